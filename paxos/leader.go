@@ -40,9 +40,11 @@ type leadership struct {
 
 // term is the state of one uninterrupted period in which this member leads.
 type term struct {
-	won            Ballot // the ballot with which the term began
-	since          Time
-	start          Instance // first instance of the term, or 0 until phase 1 completes without finding an unchosen membership change; once this instance is chosen, the leader knows all earlier instances
+	won   Ballot // the ballot with which the term began
+	since Time
+	// start is the first instance of the term. It is 0 until phase 1 completes without finding an unchosen
+	// membership change. Once this instance is chosen, the leader knows all earlier instances.
+	start          Instance
 	last           Instance // newest proposal
 	peers          []peer
 	raising        bool     // phase 1 is running for a higher ballot; no new proposals

@@ -20,8 +20,10 @@ const (
 	MsgAccept      MessageKind = 5 // phase 2a: carries Entries, contiguous from First; also serves as a heartbeat and announces Chosen
 	MsgAccepted    MessageKind = 6 // phase 2b: all entries up to the instance in Through are durable on the sender under Ballot
 	MsgHandover    MessageKind = 7 // leadership transfer: the leader renounces Ballot and all its earlier ballots in favor of the receiver
-	MsgLearn       MessageKind = 8 // carries chosen Entries, contiguous from First, and needs no ballot; without Entries, the requested range was trimmed and First is the oldest instance kept
-	MsgAsk         MessageKind = 9 // asks any member to send the chosen entries from instance First on, in a MsgLearn
+	// MsgLearn carries chosen Entries, contiguous from First, and needs no ballot. Without Entries, the
+	// requested range was trimmed, and First is the oldest instance kept.
+	MsgLearn MessageKind = 8
+	MsgAsk   MessageKind = 9 // asks any member to send the chosen entries from instance First on, in a MsgLearn
 	// MsgRenew and its response renew the lease and carry no log state, so they may overtake
 	// entries queued on a busy connection.
 	MsgRenew   MessageKind = 10 // the leader of Ballot requests a lease renewal; Sent is the leader's current time
@@ -92,10 +94,13 @@ type Message struct {
 	Able     bool // in MsgAccepted and MsgPreVoteResp: the sender could lead, because its application is healthy
 	Guarded  bool // the sender supports MsgHistory, and answers such messages
 	From, To NodeID
-	Ballot   Ballot   // the ballot that the message refers to
-	Promised Ballot   // in a rejection: the ballot that the sender has promised
-	Consent  Ballot   // in MsgPreVote and MsgPrepare: the ballot that a leader renounced with MsgHandover; leases granted under that ballot are ignored
-	First    Instance // in MsgPrepare, MsgPromise, MsgLearn and MsgAsk: the start of the range; in MsgAccept: the instance of Entries[0], or the next instance to send; in MsgAccepted: the leader's next instance to send
+	Ballot   Ballot // the ballot that the message refers to
+	Promised Ballot // in a rejection: the ballot that the sender has promised
+	Consent  Ballot // in MsgPreVote and MsgPrepare: the ballot that a leader renounced with MsgHandover; leases granted under that ballot are ignored
+	// First is the start of the range in MsgPrepare, MsgPromise, MsgLearn and MsgAsk. In MsgAccept, it is the
+	// instance of Entries[0], or the next instance to send. In MsgAccepted, it is the leader's next instance to
+	// send.
+	First    Instance
 	Through  Instance // in MsgAccepted: all entries up to this instance are durable under Ballot
 	Received Instance // in MsgAccepted: all entries up to this instance were received under Ballot, but might not be durable yet
 	Chosen   Instance // all entries up to this instance are chosen, as far as the sender knows

@@ -114,7 +114,8 @@ func renderBackups(w io.Writer, list api.BackupList, zone *time.Location) {
 		if c.Self {
 			self = " (this one)"
 		}
-		fmt.Fprintf(w, "\ncluster %s%s, copies of the data: %d (%s), log: %s\n", c.Cluster, self, c.FullBackups, display.Size(c.CopyBytes), display.Size(c.LogBytes))
+		fmt.Fprintf(w, "\ncluster %s%s, copies of the data: %d (%s), log: %s\n",
+			c.Cluster, self, c.FullBackups, display.Size(c.CopyBytes), display.Size(c.LogBytes))
 		if t := c.Timeline; t != nil && t.Began.IsZero() {
 			fmt.Fprintf(w, "  timeline %s\n", t.ID)
 		} else if t != nil {
@@ -272,7 +273,9 @@ file: keep two copies, both separate from the backups.`,
 			if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 				return fmt.Errorf("write the keys: %w", err)
 			}
-			fmt.Fprintf(io.out, "%s contains the key pair: store it in two places outside the cluster\n\nconfigure the cluster with the public key:\n  phxsql config set backup.public_key %s backup.target TARGET\n", args[0], public)
+			fmt.Fprintf(io.out, "%s contains the key pair: store it in two places outside the cluster\n\n"+
+				"configure the cluster with the public key:\n  phxsql config set backup.public_key %s backup.target TARGET\n",
+				args[0], public)
 			return nil
 		},
 	}

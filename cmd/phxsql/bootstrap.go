@@ -42,7 +42,8 @@ func (o origin) Check(ctx context.Context) error {
 		if b.CreationExpired(time.Now()) {
 			return hint.Add(
 				fmt.Errorf("all hosts are empty, and bootstrap.create_until has passed (%s)", b.CreateUntil),
-				"attach the members' disks, or set bootstrap.restore_from; to start over without the data, remove that limit (in the Helm chart: bootstrap.create=true)",
+				"attach the members' disks, or set bootstrap.restore_from; "+
+					"to start over without the data, remove that limit (in the Helm chart: bootstrap.create=true)",
 			)
 		}
 		if _, err := o.password(); err != nil {

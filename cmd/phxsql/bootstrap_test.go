@@ -37,7 +37,8 @@ func TestBootstrapChecksPreconditionsOfNewCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	check("holds backups of cluster EARLIER")
-	cfg.Bootstrap.RestoreFrom = t.TempDir() // the check must fail even with restore_from, because backup.target may hold newer backups than the backup to restore
+	// The check must fail even with restore_from, because backup.target may hold newer backups than the backup to restore.
+	cfg.Bootstrap.RestoreFrom = t.TempDir()
 	check("holds backups of cluster EARLIER")
 	cfg.Bootstrap.Create = false
 	check("bootstrap.create is false")

@@ -45,7 +45,8 @@ Environment variables apply as they do for the node; if FILE is "", only they ar
 			return checkConfig(cmd.Context(), args[0], running, std.out)
 		},
 	}
-	check.Flags().BoolVar(&running, "running", false, "check for a restart of a running node: do not require free ports, and only warn about ineffective settings")
+	check.Flags().BoolVar(&running, "running", false,
+		"check for a restart of a running node: do not require free ports, and only warn about ineffective settings")
 	return group("config", "Show or change cluster settings; print or check a configuration file",
 		append(settingsCommands(std), sample, check)...)
 }

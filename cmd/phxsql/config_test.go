@@ -37,7 +37,9 @@ func TestConfigCheckValidatesOptionsWithMysqld(t *testing.T) {
 	file := filepath.Join(dir, "node.toml")
 	write := func(options string) {
 		t.Helper()
-		text := fmt.Sprintf("[node]\nid = 1\ndata_dir = \"data\"\n[cluster]\nsecret_file = \"s\"\n[listen]\nrw = %q\nro = \"127.0.0.1:0\"\npeer = \"127.0.0.1:0\"\nadmin = \"127.0.0.1:0\"\n[engine.options]\n%s\n", l.Addr(), options)
+		text := fmt.Sprintf("[node]\nid = 1\ndata_dir = \"data\"\n[cluster]\nsecret_file = \"s\"\n"+
+			"[listen]\nrw = %q\nro = \"127.0.0.1:0\"\npeer = \"127.0.0.1:0\"\nadmin = \"127.0.0.1:0\"\n[engine.options]\n%s\n",
+			l.Addr(), options)
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

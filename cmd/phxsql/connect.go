@@ -147,7 +147,8 @@ func (t *target) open() (*api.Client, error) {
 	}
 	own := map[string]*tls.Config{}
 	for i := 1; i < len(cs); i++ {
-		if cred, err := cs[i].CommandCredentials(); err == nil { // use each node's own credentials, because the first configuration may belong to a former member
+		// Use each node's own credentials, because the first configuration may belong to a former member.
+		if cred, err := cs[i].CommandCredentials(); err == nil {
 			own[dialable(cs[i].Listen.Admin)] = api.ClientTLS(cred)
 		}
 	}

@@ -53,7 +53,8 @@ variable ` + importer.PasswordVariable + `, or from a prompt.`,
 	outputFlag(cmd, &o.output)
 	f := cmd.Flags()
 	f.StringVar(&o.source.address, "from", "", "the source server, as USER@HOST:PORT; for a cluster, several members separated by commas")
-	f.StringVar(&o.source.tls, "tls", "preferred", "TLS from this command and all members to the source server: preferred, true (verified), skip-verify or false")
+	f.StringVar(&o.source.tls, "tls", "preferred",
+		"TLS from this command and all members to the source server: preferred, true (verified), skip-verify or false")
 	f.StringVar(&o.source.ca, "tls-ca", "", "file with the CA of the source server's certificate; this command and all members refuse any other server")
 	f.BoolVar(&o.check, "check", false, "only check the source server and try its definitions in the cluster, if there is one")
 	f.BoolVar(&o.CopyOnly, "copy-only", false, "copy a consistent snapshot and do not replicate")

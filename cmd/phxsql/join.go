@@ -56,7 +56,9 @@ root runs the node as the service user.`,
 
 func (o *joinOptions) run(ctx context.Context, io stdio) error {
 	if program, err := os.Executable(); err == nil && !o.prepare {
-		_ = proc.Relax(program) // call Relax before using up the join token, because Relax may re-execute this command; if Relax fails, the serve function reports the error later
+		// Call Relax before using up the join token, because Relax may re-execute this command. If Relax fails,
+		// the serve function reports the error later.
+		_ = proc.Relax(program)
 	}
 	cfg, err := o.Prepare(ctx)
 	if err != nil {

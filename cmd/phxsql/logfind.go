@@ -46,7 +46,9 @@ what could not be searched, for example a period that log.keep has trimmed from 
 				return err
 			}
 			return o.use(func(c *api.Client) error {
-				return printStream(io.out, o.output, changePrinter(), func(f func(api.LogChange) error) error { return api.FindChanges.Call(cmd.Context(), c, q, f) })
+				return printStream(io.out, o.output, changePrinter(), func(f func(api.LogChange) error) error {
+					return api.FindChanges.Call(cmd.Context(), c, q, f)
+				})
 			})
 		},
 	}

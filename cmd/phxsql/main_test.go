@@ -186,7 +186,9 @@ func TestSwitchoverCommand(t *testing.T) {
 func TestStatusShowsRebuildProgress(t *testing.T) {
 	st := healthy()
 	st.Members[0].Log.Bytes, st.Members[0].Log.RetainedFor = 3<<30, []paxos.NodeID{2, 3}
-	st.Members[1].Rebuild = &api.RebuildProgress{Phase: "copying", Donor: 3, Bytes: 300 << 20, Total: 573 << 20, Rate: 91 << 20, Remaining: api.Seconds(3 * time.Second)}
+	st.Members[1].Rebuild = &api.RebuildProgress{
+		Phase: "copying", Donor: 3, Bytes: 300 << 20, Total: 573 << 20, Rate: 91 << 20, Remaining: api.Seconds(3 * time.Second),
+	}
 	st.Members[2].Rebuild = &api.RebuildProgress{Phase: "applying", Donor: 1, Bytes: 5 << 20}
 	var b strings.Builder
 	renderStatus(&b, st)

@@ -59,7 +59,9 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 	}
 	for _, m := range st.Members {
 		if f := m.Follow; f != nil && f.Connected && m.Alive {
-			fmt.Fprintf(w, "\nthe cluster replicates from %s, %s behind: no member is the master, and the read-write ports forward to the source; see phxsql import status\n", f.Source, shortTime(time.Duration(f.Lag)))
+			fmt.Fprintf(w, "\nthe cluster replicates from %s, %s behind: "+
+				"no member is the master, and the read-write ports forward to the source; see phxsql import status\n",
+				f.Source, shortTime(time.Duration(f.Lag)))
 		}
 	}
 	for _, m := range st.Members {
@@ -258,7 +260,8 @@ func copyLine(c api.RebuildProgress) string {
 	if c.Phase != "copying" {
 		return fmt.Sprintf("has cloned member %d (%s), and is applying the rest of the log", c.Donor, display.Size(c.Bytes))
 	}
-	return fmt.Sprintf("cloning member %d: %s of about %s, %s/s", c.Donor, display.Size(c.Bytes), display.Size(c.Total), display.Size(c.Rate)) + timeLeft(c) + whyText(c)
+	return fmt.Sprintf("cloning member %d: %s of about %s, %s/s",
+		c.Donor, display.Size(c.Bytes), display.Size(c.Total), display.Size(c.Rate)) + timeLeft(c) + whyText(c)
 }
 
 func whyText(c api.RebuildProgress) string {

@@ -63,7 +63,8 @@ func (b *backups) elected() bool {
 			continue
 		}
 		all = append(all, backup.Candidate{
-			ID: m.ID, Master: ms.State == api.StateMaster, Chosen: chosen, Sends: ms.Backup != nil, Copying: ms.Backup != nil && ms.Backup.FullBackupProgress != nil,
+			ID: m.ID, Master: ms.State == api.StateMaster, Chosen: chosen,
+			Sends: ms.Backup != nil, Copying: ms.Backup != nil && ms.Backup.FullBackupProgress != nil,
 		})
 	}
 	return backup.Elect(all) == b.a.cfg.Node.ID

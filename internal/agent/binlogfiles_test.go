@@ -23,7 +23,8 @@ func TestDuplicateRequestsStartOnlyOneBinlogFile(t *testing.T) {
 		req  beginFileRequest
 		want string
 	}{
-		{beginFileRequest{50, 0}, "1000000"}, {beginFileRequest{60, 0}, "1000000"}, {beginFileRequest{100, 0}, "2000000"}, {beginFileRequest{120, 0}, "2000000"},
+		{beginFileRequest{50, 0}, "1000000"}, {beginFileRequest{60, 0}, "1000000"},
+		{beginFileRequest{100, 0}, "2000000"}, {beginFileRequest{120, 0}, "2000000"},
 		{beginFileRequest{200, 2000003}, "2000003"}, {beginFileRequest{210, 2000003}, "2000003"},
 	} {
 		if _, err := change.beginFile(t.Context(), 2, c.req); err != nil || journal.FilesKey.Stored(now).Value != c.want {

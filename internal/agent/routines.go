@@ -59,7 +59,8 @@ func (d *localServer) removeLeftoverGrants(ctx context.Context) error {
 // log contains all of the server's transactions, and then briefly stops the applier. The caller
 // does not hold d.role.
 func (d *localServer) finishDropsLater(ctx context.Context) error {
-	if d.dropsFinished.Load() || d.dropped == nil || d.Alters.Holding() || !d.role.TryLock() { // skip the cleanup during a role change, which calls finishDrops itself
+	// Skip the cleanup during a role change, which calls finishDrops itself.
+	if d.dropsFinished.Load() || d.dropped == nil || d.Alters.Holding() || !d.role.TryLock() {
 		return nil
 	}
 	defer d.role.Unlock()

@@ -118,7 +118,8 @@ func keepGrant(t *testing.T, ctx context.Context, s *mysqld.Server) {
 	defer end()
 	for _, q := range []string{
 		"SET sql_log_bin = 0", "SET GLOBAL super_read_only = OFF",
-		"INSERT INTO mysql.procs_priv (host, db, user, routine_name, routine_type, proc_priv) VALUES ('%', 'd', 'u', 'p', 'PROCEDURE', 'Execute'), ('%', 'd', 'u', 'p', 'FUNCTION', 'Execute')",
+		"INSERT INTO mysql.procs_priv (host, db, user, routine_name, routine_type, proc_priv) VALUES " +
+			"('%', 'd', 'u', 'p', 'PROCEDURE', 'Execute'), ('%', 'd', 'u', 'p', 'FUNCTION', 'Execute')",
 		"SET GLOBAL super_read_only = ON",
 	} {
 		if _, err := session.ExecContext(ctx, q); err != nil {

@@ -34,7 +34,8 @@ func (u *undoTester) last(table string, statements ...string) string {
 	u.exec(statements...)
 	u.exec("COMMIT")
 	var name string
-	if err := api.FindChanges.Call(u.Context(), u.node.client, api.LogQuery{Tables: []string{table}}, func(c api.LogChange) error { name = c.GTID; return nil }); err != nil {
+	if err := api.FindChanges.Call(u.Context(), u.node.client, api.LogQuery{Tables: []string{table}},
+		func(c api.LogChange) error { name = c.GTID; return nil }); err != nil {
 		u.Fatal(err)
 	}
 	return name
@@ -143,7 +144,8 @@ func (u *undoTester) withForeignKeys() {
 		refused.Name != "cannot_undo" || !strings.Contains(refused.Reason, "child") {
 		u.Errorf("undo deletes a parent row that has children: %v", err)
 	}
-	const all = "SELECT CONCAT_WS('/', (SELECT GROUP_CONCAT(id) FROM shop.parent), (SELECT GROUP_CONCAT(id ORDER BY id) FROM shop.child), (SELECT COUNT(*) FROM shop.seen))"
+	const all = "SELECT CONCAT_WS('/', (SELECT GROUP_CONCAT(id) FROM shop.parent), (SELECT GROUP_CONCAT(id ORDER BY id) FROM shop.child), " +
+		"(SELECT COUNT(*) FROM shop.seen))"
 	gone := u.last("shop.parent", "DELETE FROM parent WHERE id = 1")
 	if _, err := api.Undo.Call(u.Context(), u.node.client, api.UndoRequest{GTIDs: gone, Commit: true}); err != nil {
 		if errors.As(err, &refused) && strings.Contains(refused.Reason, "did not log cascades") {

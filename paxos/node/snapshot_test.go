@@ -118,7 +118,8 @@ func TestLaggingMemberRestoresSnapshot(t *testing.T) {
 	store.failRestores = 1
 	store.mu.Unlock()
 	n := c.restart(away)
-	for ctx := testContext(t); n.groups[0].applied.Load() <= uint64(chosen) && ctx.Err() == nil; { // poll without sleeping, to detect a partial restore even if it is visible only briefly
+	// Poll without sleeping, to detect a partial restore even if it is visible only briefly.
+	for ctx := testContext(t); n.groups[0].applied.Load() <= uint64(chosen) && ctx.Err() == nil; {
 		runtime.Gosched()
 	}
 	if m, _ := n.Members(0).Find(away); m.Name != "was away" {

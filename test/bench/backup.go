@@ -86,10 +86,12 @@ func (b *backups) fill(ctx context.Context) error {
 	err := b.s.c.Exec(ctx,
 		"CREATE TABLE sbtest.seed"+columns+")", "CREATE TABLE sbtest.rows1"+columns+", KEY (k))", "CREATE TABLE sbtest.watch"+columns+")",
 		"SET SESSION cte_max_recursion_depth = 1000000",
-		fmt.Sprintf("INSERT INTO sbtest.seed (k, c, pad) WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < %d) SELECT /*+ SET_VAR(cte_max_recursion_depth = 1000000) */ FLOOR(RAND() * 1e9), %s, %s FROM n",
+		fmt.Sprintf("INSERT INTO sbtest.seed (k, c, pad) WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < %d) "+
+			"SELECT /*+ SET_VAR(cte_max_recursion_depth = 1000000) */ FLOOR(RAND() * 1e9), %s, %s FROM n",
 			chunkRows, digits(10), digits(5)))
 	for filled := int64(0); err == nil && filled < b.size; filled += chunkRows * rowBytes {
-		err = b.s.c.Exec(ctx, "INSERT INTO sbtest.rows1 (k, c, pad) SELECT FLOOR(RAND() * 1e9), CONCAT(SUBSTRING(c, 12 * (k % 9) + 1), LEFT(c, 12 * (k % 9))), REVERSE(pad) FROM sbtest.seed")
+		err = b.s.c.Exec(ctx, "INSERT INTO sbtest.rows1 (k, c, pad) "+
+			"SELECT FLOOR(RAND() * 1e9), CONCAT(SUBSTRING(c, 12 * (k % 9) + 1), LEFT(c, 12 * (k % 9))), REVERSE(pad) FROM sbtest.seed")
 	}
 	return errors.Join(err, b.s.drain(ctx))
 }

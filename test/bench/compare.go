@@ -151,7 +151,8 @@ func (b *bench) measure(ctx context.Context, test string) error {
 				}
 				c := cell{test, threads, sys.name()}
 				b.samples[c] = append(b.samples[c], s)
-				fmt.Printf("round %d  %-16s %3d threads  %6.0f tps  p95 %6.1f ms  drained %6.0f  backlog %4.1f s  CPU %5.0f us  read %4.0f KiB  other work %2.0f%%  %s\n",
+				fmt.Printf("round %d  %-16s %3d threads  %6.0f tps  p95 %6.1f ms  drained %6.0f  "+
+					"backlog %4.1f s  CPU %5.0f us  read %4.0f KiB  other work %2.0f%%  %s\n",
 					round+1, test, threads, s.tps, s.p95, s.drained, s.backlog, s.totalCPU(), s.read/1024, s.others, sys.name())
 			}
 		}

@@ -93,7 +93,8 @@ func (w route) key(threads int) string { return fmt.Sprint(w.label, w.tls, threa
 
 func reportProxyCosts(s settings, got map[string][]cost) {
 	for _, tls := range []bool{false, true} {
-		fmt.Printf("\n### %s, TLS %v, medians of %d\n\n| threads | phxsql, queries/s | us per query | haproxy, queries/s | us per query | phxsql / haproxy |\n|%s\n",
+		fmt.Printf("\n### %s, TLS %v, medians of %d\n\n"+
+			"| threads | phxsql, queries/s | us per query | haproxy, queries/s | us per query | phxsql / haproxy |\n|%s\n",
 			proxyTest, tls, s.rounds, strings.Repeat(" --- |", 6))
 		for _, threads := range s.threads {
 			own, other := medianCost(got[route{label: "phxsql", tls: tls}.key(threads)]), medianCost(got[route{label: "haproxy", tls: tls}.key(threads)])

@@ -37,7 +37,8 @@ func (semisync) join(ctx context.Context, s *servers) error {
 	_, source := s.hosts(0)
 	for _, db := range s.dbs[1:] {
 		if err := execAll(ctx, db,
-			fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_PORT=%d, SOURCE_USER='%s', SOURCE_PASSWORD='%s', SOURCE_AUTO_POSITION=1, GET_SOURCE_PUBLIC_KEY=1",
+			fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_PORT=%d, SOURCE_USER='%s', SOURCE_PASSWORD='%s', "+
+				"SOURCE_AUTO_POSITION=1, GET_SOURCE_PUBLIC_KEY=1",
 				source, s.ports[0], account, secret),
 			"START REPLICA"); err != nil {
 			return err

@@ -60,7 +60,8 @@ func delaySyncs(delay time.Duration) error {
 		for h := range queue {
 			sleepUntil(h.due)
 			r := response{id: h.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
-			_, _, _ = unix.Syscall(unix.SYS_IOCTL, listener, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&r))) // fails if the process that called fsync has died
+			// The ioctl fails if the process that called fsync has died.
+			_, _, _ = unix.Syscall(unix.SYS_IOCTL, listener, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&r)))
 		}
 	}()
 	return nil

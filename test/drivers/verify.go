@@ -227,7 +227,8 @@ func (b *bench) verify(ctx context.Context, pools []*pool, killed bool) error {
 // client's counter.
 func (p *pool) rows(ctx context.Context, db *sql.DB) (map[int64]string, error) {
 	rows, err := db.QueryContext(ctx,
-		"SELECT id, GROUP_CONCAT(part ORDER BY part) FROM entries WHERE client = ? GROUP BY id UNION ALL SELECT 0, n FROM counters WHERE client = ?", p.client, p.client)
+		"SELECT id, GROUP_CONCAT(part ORDER BY part) FROM entries WHERE client = ? GROUP BY id "+
+			"UNION ALL SELECT 0, n FROM counters WHERE client = ?", p.client, p.client)
 	if err != nil {
 		return nil, err
 	}

@@ -14,9 +14,11 @@ func TestVerifyComparesResultsWithStoredRows(t *testing.T) {
 	}
 	const carriedOut, nothing, lost = "it was carried out", "nothing was done", "Lost connection"
 	for _, x := range []struct {
-		id            int64
-		result        string
-		stored, valid []string // each item is a list of part numbers; the test tries every item of the first field, and verify must accept only the items of the second
+		id     int64
+		result string
+		// Each item is a list of part numbers. The test tries every item of stored, and verify must accept only
+		// the items of valid.
+		stored, valid []string
 	}{
 		{5, "", []string{"", "1", "1,1"}, []string{"1"}},
 		{5, carriedOut, []string{"", "1", "1,1"}, []string{"1"}},

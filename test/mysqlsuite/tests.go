@@ -58,12 +58,14 @@ var requirements = []requirement{
 	{regexp.MustCompile(`have_debug(_sync)?\.inc|debug_sync\s*=|(global|session)\s+debug\s*=`), "needs a debug build"},
 	{regexp.MustCompile(`(restart|start|shutdown|kill)_mysqld|expect_crash\.inc|force_restart\.inc|shutdown_server|(?m)^\s*(shutdown|restart)\s*;`),
 		"restarts its server"},
-	{regexp.MustCompile(`include/(rpl|group_replication|ndb)[/_]|master-slave\.inc|(change|start|reset|stop) (replication|replica|master|slave|binary logs)|clone instance`),
+	{regexp.MustCompile(`include/(rpl|group_replication|ndb)[/_]|master-slave\.inc|` +
+		`(change|start|reset|stop) (replication|replica|master|slave|binary logs)|clone instance`),
 		"sets up replication"},
 	{regexp.MustCompile(`have_\w*plugin\w*\.inc|have_\w*component\w*\.inc|install (plugin|component)|soname`), "installs plugins"},
 	{regexp.MustCompile(`engine\s*=?\s*'?(federated|ndb|ndbcluster)\b|have_ndb`), "uses another server"},
 	{regexp.MustCompile(`(?m)^\s*(--\s*)?(exec|execw|exec_in_background|system|perl)\b`), "runs programs beside the server"},
-	{regexp.MustCompile(`@@(global\.)?(datadir|innodb_data_home_dir|secure_file_priv|basedir|tmpdir)|mysqld_datadir|into (out|dump)file|load_file\s*\(|load (data|xml)( low_priority| concurrent)? infile|data directory|add datafile`),
+	{regexp.MustCompile(`@@(global\.)?(datadir|innodb_data_home_dir|secure_file_priv|basedir|tmpdir)|mysqld_datadir|` +
+		`into (out|dump)file|load_file\s*\(|load (data|xml)( low_priority| concurrent)? infile|data directory|add datafile`),
 		"uses files of the server's machine"},
 	{regexp.MustCompile(`set\s+(@@)?(global|persist|persist_only)\b|,\s*(@@)?(global|persist)[. ]\s*\w+\s*=|@@(global|persist|persist_only)\.\w+\s*:?=`),
 		"changes options of the server"},

@@ -117,7 +117,8 @@ func (c *cluster) install(t *testing.T) {
 	for _, m := range []*machine{c.db1, c.db2, c.db3, c.db4} {
 		m.run(t, blocks(t, "setting-up.md#1. Install the package")[0])
 	}
-	c.db1.refuse(t, blocks(t, "setting-up.md#Choosing the MySQL series")[0], "sha256sum -c") // these commands from the manual install micromamba, so they must fail without Internet access
+	// These commands from the manual install micromamba, so they must fail without Internet access.
+	c.db1.refuse(t, blocks(t, "setting-up.md#Choosing the MySQL series")[0], "sha256sum -c")
 	download(t, "8.4", c.db1, c.db2, c.db4)
 	setup := blocks(t, "setting-up.md#2. Set up the nodes")
 	c.db1.run(t, setup[0])
@@ -128,7 +129,8 @@ func (c *cluster) install(t *testing.T) {
 	c.sql(t, c.db2, "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY); INSERT INTO shop.t VALUES (7)")
 	c.healthy(t, 3, "8.4")
 	c.db1.run(t, "phxsql engine path | grep "+downloads)
-	c.db1.run(t, "runuser -u phxsql -- phxsql status | grep 'PhxSQL version: .* on node1, node2, node3'") // the command must work although the user phxsql cannot access the working directory, /root
+	// The command must work although the user phxsql cannot access the working directory, /root.
+	c.db1.run(t, "runuser -u phxsql -- phxsql status | grep 'PhxSQL version: .* on node1, node2, node3'")
 }
 
 // master returns the master's machine. It works only while the members are nodes 1 to 3.
@@ -242,7 +244,8 @@ func (c *cluster) replaceWithJoin(t *testing.T) {
 
 // restore restores a backup as root, with a key that only root can read.
 func (c *cluster) restore(t *testing.T) {
-	c.db1.run(t, "chmod 777 /mnt/backup; phxsql config set backup.public_key $(phxsql backup key backup.key | grep -om1 'age1[a-z0-9]*') backup.target /mnt/backup")
+	c.db1.run(t, "chmod 777 /mnt/backup; "+
+		"phxsql config set backup.public_key $(phxsql backup key backup.key | grep -om1 'age1[a-z0-9]*') backup.target /mnt/backup")
 	c.db1.await(t, "phxsql backup check --from /mnt/backup --key backup.key")
 	c.db4.run(t, loseDisk+"; rm /etc/phxsql/{node.toml,cluster.secret}; scp -p db1:backup.key .; phxsql setup --members db4 --buffer-pool 32MiB --no-start")
 	c.db4.run(t, "phxsql restore --from /mnt/backup --latest --key backup.key --config /etc/phxsql/node.toml; systemctl start phxsql")

@@ -272,7 +272,8 @@ func unreachable(failed []error) error {
 	case handshakeTimedOut(err), errors.Is(err, errNoResponse):
 		e.Hint = "the node accepts connections but does not respond: check its log and its disk, then restart it; " + otherMemberHint
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
-		e.Hint = fmt.Sprintf("the node closed the connection: it has stopped, or this machine has %d requests in progress there; %s", MaxConnections, otherMemberHint)
+		e.Hint = fmt.Sprintf("the node closed the connection: it has stopped, or this machine has %d requests in progress there; %s",
+			MaxConnections, otherMemberHint)
 	case errors.Is(err, context.DeadlineExceeded):
 		e.Name, e.Hint = "timeout", "the node did not respond in time; the outcome is unknown"
 	case errors.Is(err, context.Canceled):

@@ -42,7 +42,9 @@ func (c *Partition) Problem() Problem {
 	if c.Leader != 0 {
 		return Problem{
 			"cut_off",
-			fmt.Sprintf("this node has had no contact with member %d %s, although the others follow it: clients of its read-write port are refused, and its data is becoming stale", c.Leader, since),
+			fmt.Sprintf("this node has had no contact with member %d %s, although the others follow it: "+
+				"clients of its read-write port are refused, and its data is becoming stale",
+				c.Leader, since),
 			ask + "Repair the network between the two machines",
 		}
 	}
@@ -52,7 +54,9 @@ func (c *Partition) Problem() Problem {
 	}
 	return Problem{
 		"cut_off",
-		fmt.Sprintf("this node reaches %s of the %d other voters, and has had no quorum %s: clients of its read-write port are refused, its data is becoming stale, and the others may have a master", heard, c.OtherVoters, since),
+		fmt.Sprintf("this node reaches %s of the %d other voters, and has had no quorum %s: "+
+			"clients of its read-write port are refused, its data is becoming stale, and the others may have a master",
+			heard, c.OtherVoters, since),
 		ask + "If none responds, start them or repair the network; only if a majority is permanently lost, see 'phxsql recover --help'",
 	}
 }

@@ -64,7 +64,10 @@ func (s *Server) withActionLog(next http.HandlerFunc) http.HandlerFunc {
 			next(w, r)
 			return
 		}
-		a := &Action{Time: time.Now().UTC(), Client: r.RemoteAddr, By: display.Prefix(r.Header.Get(api.ByHeader), api.MaxBy), Action: r.URL.Path, Status: http.StatusOK}
+		a := &Action{
+			Time: time.Now().UTC(), Client: r.RemoteAddr, By: display.Prefix(r.Header.Get(api.ByHeader), api.MaxBy),
+			Action: r.URL.Path, Status: http.StatusOK,
+		}
 		if hasCertificate(r) {
 			a.Certificate = r.TLS.VerifiedChains[0][0].Subject.CommonName
 		}

@@ -29,7 +29,8 @@ func TestResultsOfLogSearchAreStreamed(t *testing.T) {
 		t.Errorf("found %d, asked for %+v: %v", seen, asked, err)
 	}
 	var e *api.Error
-	if err := api.FindChanges.Call(t.Context(), c, api.LogQuery{Keys: []string{"1"}}, count); !errors.As(err, &e) || e.Name != "no_such_transaction" || seen != 2 {
+	if err := api.FindChanges.Call(t.Context(), c, api.LogQuery{Keys: []string{"1"}}, count); !errors.As(err, &e) ||
+		e.Name != "no_such_transaction" || seen != 2 {
 		t.Errorf("an error after the first result: %v", err)
 	}
 	for name, wrong := range map[string]api.LogQuery{

@@ -14,8 +14,9 @@ import (
 func TestStatusIsExportedAsMetrics(t *testing.T) {
 	n := &fakeNode{status: api.Status{Self: 2, Problems: []api.Problem{{Name: "x"}}, Members: []api.MemberStatus{
 		{ID: 1, Name: "a"},
-		{ID: 2, Name: "b", Alive: true, State: api.StateMaster, Master: true, Epoch: 4, Lease: api.Lease{Holder: 2, Remaining: api.Seconds(800 * time.Millisecond)},
-			Log: api.Log{First: 1, Chosen: 90, Applied: 88, Bytes: 4096}, LagTransactions: 2, LagSeconds: api.Seconds(1500 * time.Millisecond),
+		{ID: 2, Name: "b", Alive: true, State: api.StateMaster, Master: true, Epoch: 4,
+			Lease: api.Lease{Holder: 2, Remaining: api.Seconds(800 * time.Millisecond)},
+			Log:   api.Log{First: 1, Chosen: 90, Applied: 88, Bytes: 4096}, LagTransactions: 2, LagSeconds: api.Seconds(1500 * time.Millisecond),
 			Engine: api.Engine{State: "running"}},
 	}}}
 	s := newServer(n, Options{})

@@ -14,7 +14,10 @@ import (
 // A partitioned node must not claim that there is no master, because the other members may have
 // elected a master.
 func TestPartitionedNodeDoesNotClaimClusterHasNoMaster(t *testing.T) {
-	c := &api.Partition{Since: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Reachable: []paxos.NodeID{}, OtherVoters: 2, AdminAddrs: []string{"db1:3309", "db2:3309"}}
+	c := &api.Partition{
+		Since: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Reachable: []paxos.NodeID{}, OtherVoters: 2,
+		AdminAddrs: []string{"db1:3309", "db2:3309"},
+	}
 	n := &fakeNode{status: api.Status{Self: 3, Partition: c},
 		err: api.Unavailable("no_master", "no member currently accepts writes", "see the problems in 'phxsql status'")}
 	cl := client(t, serve(t, n, Options{Status: func(context.Context) (api.Status, error) { return n.status, nil }}))

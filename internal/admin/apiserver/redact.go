@@ -122,7 +122,8 @@ func redactByType(pointer any) (done bool) {
 	case *events.FailoverReport:
 		public := slices.Contains(publicCauses, v.Cause)
 		redactUnless(public, &v.Reason)
-		redactUnless(public || v.Old != v.New, &v.Observed) // if the same node became master again, redact Observed too, because it holds the same text as Reason
+		// If the same node became master again, redact Observed too, because it holds the same text as Reason.
+		redactUnless(public || v.Old != v.New, &v.Observed)
 	case *telemetry.EventAttr:
 		redactUnless(slices.Contains(publicLogKeys, v.Key), &v.Value)
 	case *api.LogEntry: // remove Detail, which can quote row data, unless this is a membership entry or a chunk

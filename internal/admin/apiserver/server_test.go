@@ -184,7 +184,9 @@ func TestErrorDetailsReachClient(t *testing.T) {
 		{api.Refused("not_caught_up", "node 3 lags", "wait"), api.Problem{Name: "not_caught_up", Reason: "node 3 lags", Hint: "wait"}, 409},
 		{fmt.Errorf("switch over: %w", api.Unavailable("no_master", "nobody leads", "")), api.Problem{Name: "no_master", Reason: "nobody leads"}, 503},
 		{errors.New("disk on fire"), api.Problem{Name: "internal", Reason: "disk on fire"}, 500},
-		{context.DeadlineExceeded, api.Problem{Name: "timeout", Reason: "context deadline exceeded", Hint: "the outcome is unknown: check the status, then try again"}, 504},
+		{context.DeadlineExceeded, api.Problem{
+			Name: "timeout", Reason: "context deadline exceeded", Hint: "the outcome is unknown: check the status, then try again",
+		}, 504},
 	} {
 		addr := serve(t, &fakeNode{err: c.err}, Options{})
 		_, err := api.Switchover.Call(t.Context(), client(t, addr), api.SwitchoverRequest{To: "3"})

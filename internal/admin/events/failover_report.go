@@ -161,7 +161,9 @@ func (a *FailoverReport) useMeasuredOutage(oldReport Event) {
 			a.Phases = a.Phases[1:] // drop the first phase, which was measured wrongly; see inferOutage
 		}
 	}
-	if total(a.Phases) > a.Took+aliveInterval { // trim the phases to fit the outage; a re-elected master starts timing them when another node's leadership ends, which can be before the outage begins
+	// Trim the phases to fit the outage. A re-elected master starts timing them when another node's leadership
+	// ends, which can be before the outage begins.
+	if total(a.Phases) > a.Took+aliveInterval {
 		a.Phases = lastPhases(a.Phases, a.Took)
 	}
 	if oldReport.Kind == MasterEnded && oldReport.Took > 0 {
@@ -239,7 +241,8 @@ func (d *Discard) Description() string {
 	case d.Clean():
 		return "none of them was acknowledged: " + proof
 	}
-	return fmt.Sprintf("NOT VERIFIED that none of them was acknowledged: %d are in the server, %d are before the last acknowledged position; keep the evidence and report it",
+	return fmt.Sprintf("NOT VERIFIED that none of them was acknowledged: "+
+		"%d are in the server, %d are before the last acknowledged position; keep the evidence and report it",
 		d.InEngine, d.BeforeAck)
 }
 

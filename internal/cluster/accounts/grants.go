@@ -110,6 +110,7 @@ func (a *Keeper) Problems() []api.Problem {
 	return []api.Problem{{
 		Name:   "grants_not_converted",
 		Reason: "grants on patterns do not work as in MySQL, because partial_revokes cannot be turned off: " + list,
-		Hint:   "replace such privileges with grants on the schemas that the accounts need, and drop or redefine such objects; the master then converts all grants",
+		Hint: "replace such privileges with grants on the schemas that the accounts need, and drop or redefine such objects; " +
+			"the master then converts all grants",
 	}}
 }

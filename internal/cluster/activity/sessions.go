@@ -68,10 +68,14 @@ func (c *sessionCache) read(ctx context.Context) (res api.ActiveSessions, err er
 		return res, err
 	}
 	if locks.Unattributed {
-		res.Incomplete = []string{fmt.Sprintf("member %d: more than %d transactions wait for row locks, so their blockers are not looked up; the oldest other transactions are listed first", c.self, sqladmin.MaxRowWaits)}
+		res.Incomplete = []string{fmt.Sprintf(
+			"member %d: more than %d transactions wait for row locks, so their blockers are not looked up; "+
+				"the oldest other transactions are listed first", c.self, sqladmin.MaxRowWaits)}
 	}
 	if locks.Approximate {
-		res.Incomplete = []string{fmt.Sprintf("member %d: MySQL cannot list transactions while one runs a statement with a 4-byte character, so idle transactions and some row lock waits are missing", c.self)}
+		res.Incomplete = []string{fmt.Sprintf(
+			"member %d: MySQL cannot list transactions while one runs a statement with a 4-byte character, "+
+				"so idle transactions and some row lock waits are missing", c.self)}
 	}
 	blocks := map[uint32]int{}
 	for _, w := range locks.Waits {

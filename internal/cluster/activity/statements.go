@@ -27,7 +27,8 @@ const (
 var statementResolutions = []resolution{{10 * time.Second, 5 * time.Minute}, {time.Minute, time.Hour}, {10 * time.Minute, api.HistoryLength}}
 
 // systemStatement matches the digest text of statements that monitor or configure a server.
-var systemStatement = regexp.MustCompile("(?i)^(SELECT (@@|`WAIT_FOR_EXECUTED_GTID_SET`)|SHOW |SET |FLUSH |KILL |CLONE |(START|STOP|RESET) REPLICA|CHANGE REPLICATION)|`(performance_schema|information_schema|mysql|sys)` \\.")
+var systemStatement = regexp.MustCompile("(?i)^(SELECT (@@|`WAIT_FOR_EXECUTED_GTID_SET`)|SHOW |SET |FLUSH |KILL |CLONE |(START|STOP|RESET) REPLICA|" +
+	"CHANGE REPLICATION)|`(performance_schema|information_schema|mysql|sys)` \\.")
 
 // totals holds the statistics of each statement during one time step. The keys are interned, so
 // each statement text is stored only once.

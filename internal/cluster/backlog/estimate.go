@@ -135,7 +135,8 @@ func (e *estimator) follow(o observation) (api.Operation, api.Estimate) {
 		}
 		return op, known(left)
 	}
-	return op, api.Estimate{Complete: o.lock != "" && elapsed == 0} // the remaining time is unknown, unless the transaction is short and has only been waiting for a lock
+	// The remaining time is unknown, unless the transaction is short and has only been waiting for a lock.
+	return op, api.Estimate{Complete: o.lock != "" && elapsed == 0}
 }
 
 // progress returns the completed fraction. It returns nil if work has not begun or has exceeded its

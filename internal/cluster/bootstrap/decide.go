@@ -93,7 +93,8 @@ func obstacle(self api.Discovery, before, now reports) api.Problem {
 	case former.Former != "":
 		return api.Problem{
 			Name: "creation_refused", Reason: fmt.Sprintf("all hosts are empty, but %s has been a member of cluster %s", former.Host, former.Former),
-			Hint: fmt.Sprintf("attach the members' disks, or set bootstrap.restore_from; to start over without the data, delete %s there, and that file on the other hosts", former.FormerFile),
+			Hint: fmt.Sprintf("attach the members' disks, or set bootstrap.restore_from; "+
+				"to start over without the data, delete %s there, and that file on the other hosts", former.FormerFile),
 		}
 	case len(differing) > 0:
 		return api.Problem{

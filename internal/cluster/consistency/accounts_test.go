@@ -47,7 +47,8 @@ func TestOrderOfPartialRevokesIsIgnored(t *testing.T) {
 		}
 		return l.Text
 	}
-	two := of(`{"Restrictions": [{"Database": "a", "Privileges": ["SELECT", "INSERT"]}, {"Database": "b", "Privileges": ["DROP"]}], "metadata": {"comment": "x"}}`)
+	two := of(`{"Restrictions": [{"Database": "a", "Privileges": ["SELECT", "INSERT"]}, ` +
+		`{"Database": "b", "Privileges": ["DROP"]}], "metadata": {"comment": "x"}}`)
 	if two == "" || two != of(`{"Restrictions": [{"Privileges": ["DROP"], "Database": "b"}, {"Privileges": ["INSERT", "SELECT"], "Database": "a"}]}`) {
 		t.Errorf("another order is %q", two)
 	}

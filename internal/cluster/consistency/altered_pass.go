@@ -161,7 +161,8 @@ func readCatalog(ctx context.Context, server Database) (tableListing, error) {
 // tables whose rows may differ between members as a result of that DDL.
 func (c tableListing) toCompare(t *alteredTable) (tables []Table) {
 	for _, e := range c[t.name] {
-		altered := len(c[t.name]) == 1 || !e.created.Before(t.began) // if several tables have the same folded name, use the creation time to tell which was altered
+		// If several tables have the same folded name, use the creation time to tell which was altered.
+		altered := len(c[t.name]) == 1 || !e.created.Before(t.began)
 		if altered && (t.risk > riskGenerated || e.generated) {
 			tables = append(tables, e.Table)
 		}
@@ -177,11 +178,13 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	var urgent bool
 	a.altered.update(t, func() bool {
 		wanted, urgent, t.due = without(without(others, t.agreed), c.failed), t.urgent, time.Now().Add(alteredAfter)
-		return len(wanted) > 0 || time.Since(c.failure) < alteredMemberTimeout // keep the entry for a while after a failed repair, so that the affected member learns that it must be rebuilt
+		// Keep the entry for a while after a failed repair, so that the affected member learns that it must be rebuilt.
+		return len(wanted) > 0 || time.Since(c.failure) < alteredMemberTimeout
 	})
 	wanted = slices.DeleteFunc(wanted, func(n paxos.NodeID) bool { return !a.alive(n) })
 	c.members = intersect(c.members, wanted)
-	stuck := !c.stalled.IsZero() && time.Since(c.stalled) > alteredMemberTimeout && len(c.members) < len(wanted) // a stuck pass is restarted, because the members that it has left out may be ready by now
+	// A stuck pass is restarted, because the members that it has left out may be ready by now.
+	stuck := !c.stalled.IsZero() && time.Since(c.stalled) > alteredMemberTimeout && len(c.members) < len(wanted)
 	if len(c.members) == 0 || stuck || !c.pass.leads() {
 		c.finish()
 	}

@@ -58,7 +58,8 @@ func alteredTablesAreFound(t *testing.T, h testDatabase) {
 			statement := "ALTER TABLE " + name + " " + strings.Join(chosen, ", ")
 			for _, q := range []string{
 				"DROP TABLE IF EXISTS " + name, "SET div_precision_increment = 4",
-				"CREATE TABLE " + name + " (id INT PRIMARY KEY, v INT, spare INT, note TEXT, plain DOUBLE, price DECIMAL(9,2), day DATE, KEY k (day)" + generated + ")",
+				"CREATE TABLE " + name + " (id INT PRIMARY KEY, v INT, spare INT, note TEXT, plain DOUBLE, price DECIMAL(9,2), day DATE, KEY k (day)" +
+					generated + ")",
 				"INSERT INTO " + name + " (id, v, price, day) VALUES (1, 1, 1, '2027-01-01')", "SET timestamp = 1800000000, " + settings,
 			} {
 				run(t, conn, q)

@@ -75,7 +75,8 @@ func expressions(d table.Definition) string {
 	var text []byte
 	for _, c := range d.Columns {
 		if c.Expression != "" {
-			text = fmt.Appendf(text, "%q %q\n", c.Name, strings.ReplaceAll(c.Expression, "`", "")) // remove backticks, because quoting depends on sql_quote_show_create
+			// Remove backticks, because quoting depends on sql_quote_show_create.
+			text = fmt.Appendf(text, "%q %q\n", c.Name, strings.ReplaceAll(c.Expression, "`", ""))
 		}
 	}
 	if text == nil {
@@ -153,7 +154,9 @@ func (r *reader) sumAll(ctx context.Context, chunks []Chunk, rate int, naming bo
 			}
 		}
 		pause := time.Duration(sum.Rows)*time.Second/time.Duration(max(rate, 1)) - time.Since(began)
-		if i == len(chunks)-1 || p.Rule != "" { // do not pause after the last chunk, or after a chunk with a rule; the master pauses for those chunks after the round
+		// Do not pause after the last chunk, or after a chunk with a rule. The master pauses for those chunks
+		// after the round.
+		if i == len(chunks)-1 || p.Rule != "" {
 			continue
 		}
 		if err := retry.Sleep(ctx, pause); err != nil {

@@ -18,7 +18,8 @@ const definitionRule = "definitions/1"
 // columns identify an object.
 var definitions = []source{
 	{rule: definitionRule, Table: Table{"information_schema", "ROUTINES"}, where: schemaOf("routine_schema"),
-		columns: "routine_schema routine_name routine_type definer security_type sql_data_access is_deterministic routine_comment routine_definition " + clientCharset},
+		columns: "routine_schema routine_name routine_type definer security_type sql_data_access is_deterministic " +
+			"routine_comment routine_definition " + clientCharset},
 	{rule: definitionRule, Table: Table{"information_schema", "TRIGGERS"}, where: schemaOf("trigger_schema"),
 		columns: "trigger_schema trigger_name event_object_table event_manipulation action_timing action_order definer action_statement " + clientCharset},
 }

@@ -150,7 +150,8 @@ func (p *prober) search(ctx context.Context, x index) (search, error) {
 	var all search
 	for _, hint := range hints {
 		r, err := p.probe(ctx, x, hint, p.clustered)
-		if errors.Is(err, errUnsearchable) && len(p.clustered) > 0 { // retry without the clustered key; the optimizer does not append that key to an index that is too long
+		// Retry without the clustered key. The optimizer does not append that key to an index that is too long.
+		if errors.Is(err, errUnsearchable) && len(p.clustered) > 0 {
 			r, err = p.probe(ctx, x, hint, nil)
 		}
 		if err != nil {

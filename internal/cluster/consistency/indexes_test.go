@@ -39,7 +39,8 @@ func indexColumns(t *testing.T, conn *sql.Conn, name string) {
 			t.Fatal(err)
 		}
 		for _, c := range d.Columns {
-			if _, err := conn.ExecContext(t.Context(), "ALTER TABLE "+d.Name.Quoted()+" ADD KEY ("+sqltext.Name(c.Name)+")"); err != nil && !wire.IsServerError(err) {
+			if _, err := conn.ExecContext(t.Context(),
+				"ALTER TABLE "+d.Name.Quoted()+" ADD KEY ("+sqltext.Name(c.Name)+")"); err != nil && !wire.IsServerError(err) {
 				t.Fatal(err)
 			}
 		}

@@ -182,7 +182,9 @@ func (a *Auditor) runLocalRound(ctx context.Context, t *localRound, r *Round) {
 		if rec := a.recording.Load(); rec != nil && t.err == nil {
 			rec.add(r, certain)
 		}
-		if r.Check || r.Repair { // drop checksums that concurrent DDL may have affected; in a first comparison, a false difference is harmless and only causes a second comparison
+		// Drop checksums that concurrent DDL may have affected. In a first comparison, a false difference is
+		// harmless and only causes a second comparison.
+		if r.Check || r.Repair {
 			t.res.Sums = certain
 		}
 		if r.Repair && t.err == nil {

@@ -51,7 +51,8 @@ var objects = []source{
 	object("", "PARAMETERS", "specific_schema specific_name routine_type ordinal_position parameter_mode parameter_name dtd_identifier collation_name",
 		"t.ordinal_position > 0"),
 	object("trigger", "TRIGGERS",
-		"trigger_schema trigger_name event_object_table event_manipulation action_timing action_order definer action_statement sql_mode collation_connection", ""),
+		"trigger_schema trigger_name event_object_table event_manipulation action_timing action_order definer "+
+			"action_statement sql_mode collation_connection", ""),
 	{rule: objectRule, kind: "library", Table: Table{"information_schema", "LIBRARIES"}, where: schemaOf("library_schema"), optional: true,
 		columns: "library_schema library_name language library_definition"},
 }

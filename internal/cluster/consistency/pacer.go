@@ -45,7 +45,9 @@ type pacer struct {
 func (p *pacer) adapt(now time.Time, commit time.Duration, lagging bool, maxRate int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if commit > 0 && p.rate == 0 { // update the baseline latency only at the configured rate, so that the baseline reflects the workload and not the raised rate
+	// Update the baseline latency only at the configured rate, so that the baseline reflects the workload and
+	// not the raised rate.
+	if commit > 0 && p.rate == 0 {
 		p.baseline.Learn(commit)
 	}
 	switch {

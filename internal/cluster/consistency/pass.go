@@ -204,7 +204,9 @@ func (p *pass) step(ctx context.Context) error {
 	first, _ := p.current()
 	defer func() { p.a.claims.update(p, first, p.pause(began), time.Now()) }()
 	c := &roundBuilder{pass: p, maxWork: p.a.pacer.beginStep(), extended: p.a.prepareRound(ctx, request{}, p.only).extended()}
-	c.indexes = !p.noRetry || p.rechecks != 0 // do not compare indexes in a pass over altered tables: only the row values are in doubt, and a switchover may be waiting
+	// Do not compare indexes in a pass over altered tables: only the row values are in doubt, and a switchover
+	// may be waiting.
+	c.indexes = !p.noRetry || p.rechecks != 0
 	defer func() { p.a.pacer.endStep(began, time.Now(), c.work) }()
 	before := p.position
 	chunks, err := c.build(ctx)

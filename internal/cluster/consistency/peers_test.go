@@ -74,7 +74,8 @@ func TestChecksumVersionNegotiation(t *testing.T) {
 func TestRepairOfALargeChunk(t *testing.T) {
 	t.Parallel()
 	conn, master := loggingServer(t)
-	tablegen.Exec(t, conn, "CREATE TABLE one.t WITH RECURSIVE n AS (SELECT 0 i UNION ALL SELECT i + 1 FROM n WHERE i < 629) SELECT a.i * 630 + b.i n FROM n a, n b",
+	tablegen.Exec(t, conn, "CREATE TABLE one.t WITH RECURSIVE n AS (SELECT 0 i UNION ALL SELECT i + 1 FROM n WHERE i < 629) "+
+		"SELECT a.i * 630 + b.i n FROM n a, n b",
 		"CREATE TABLE two.t SELECT * FROM one.t", "UPDATE two.t SET n = -1 LIMIT 1")
 	a := loopbackAuditor(t)
 	local := a.rounds.arm(t.Context(), request{ID: "round"})

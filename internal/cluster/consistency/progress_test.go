@@ -47,7 +47,10 @@ func TestInterruptedCheckIsResumed(t *testing.T) {
 			return a.due(t.Context(), &s, time.Now().Add(resumeAfter))
 		}
 		newPass := func() *pass {
-			return &pass{tables: []Table{{"s", "a"}, {"s", "b"}}, position: position{ruled: []Chunk{{Rule: "x"}}}, nodes: map[paxos.NodeID]int{}, began: time.Now()}
+			return &pass{
+				tables: []Table{{"s", "a"}, {"s", "b"}}, position: position{ruled: []Chunk{{Rule: "x"}}},
+				nodes: map[paxos.NodeID]int{}, began: time.Now(),
+			}
 		}
 		if _, due := newMaster(); due {
 			t.Error("a pass is due without a checkpoint")

@@ -37,18 +37,23 @@ func (m localMaster) Rows(ctx context.Context, n int, sums []uint64) ([]byte, er
 
 // allTypes has a column of each type that a table can have, and values at their limits.
 const allTypes = `(id INT, t1 TINYINT, t2 SMALLINT UNSIGNED, t3 MEDIUMINT, t4 BIGINT UNSIGNED, f FLOAT, d DOUBLE, n DECIMAL(65,30), b BIT(64), y YEAR,
-	da DATE, dt DATETIME(6), ts TIMESTAMP(6) NULL, ti TIME(6), c CHAR(9) CHARACTER SET latin1, v VARCHAR(99) CHARACTER SET utf16, g VARCHAR(99) CHARACTER SET gbk,
-	bi BINARY(9), vb VARBINARY(99), tx TEXT CHARACTER SET latin1, bl LONGBLOB, e ENUM('a','2','1'), s SET('x','y','z'), j JSON, p GEOMETRY, ve VECTOR(3), h INT INVISIBLE DEFAULT 7)`
+	da DATE, dt DATETIME(6), ts TIMESTAMP(6) NULL, ti TIME(6), ` +
+	`c CHAR(9) CHARACTER SET latin1, v VARCHAR(99) CHARACTER SET utf16, g VARCHAR(99) CHARACTER SET gbk,
+	bi BINARY(9), vb VARBINARY(99), tx TEXT CHARACTER SET latin1, bl LONGBLOB, e ENUM('a','2','1'), s SET('x','y','z'), ` +
+	`j JSON, p GEOMETRY, ve VECTOR(3), h INT INVISIBLE DEFAULT 7)`
 
 var typeRows = []string{
 	`(1, -128, 65535, -8388608, 18446744073709551615, 1.1, 0.1 + 2e-17, -12345678901234567890123456789012345.678901234567890123456789012345, b'1', 1901,
-		'1000-01-01', '9999-12-31 23:59:59.999999', '2038-01-19 03:14:07.999999', '-838:59:59', 'é', 'ж\0x', '中文', 'a\0 ', X'00FF80', 'ü''"\\', X'00FFC3', '1', 'x,z',
+		'1000-01-01', '9999-12-31 23:59:59.999999', '2038-01-19 03:14:07.999999', '-838:59:59', ` +
+		`'é', 'ж\0x', '中文', 'a\0 ', X'00FF80', 'ü''"\\', X'00FFC3', '1', 'x,z',
 		'{"b": [1, 2.5, null, "é\\""], "a": {"c": true}}', ST_GeomFromText('POLYGON((0 0,0 1,1 1,0 0))', 4326), TO_VECTOR('[1,2.5,-3e9]'))`,
-	`(2, 127, 0, 8388607, 0, -3.4e38, 1.7976931348623157e308, 0, 18446744073709551615, 0, '0000-00-00', '0000-00-00 00:00:00', '0000-00-00 00:00:00', '838:59:59.000000',
+	`(2, 127, 0, 8388607, 0, -3.4e38, 1.7976931348623157e308, 0, 18446744073709551615, 0, ` +
+		`'0000-00-00', '0000-00-00 00:00:00', '0000-00-00 00:00:00', '838:59:59.000000',
 		'', ' ', '', '', '', '  ', '', 0, '', '[]', ST_GeomFromText('POINT(1 2)'), TO_VECTOR('[0]'))`,
 	"(3" + strings.Repeat(", NULL", 25) + ")",
 	"(3" + strings.Repeat(", NULL", 25) + ")", // a duplicate row, which is allowed because the table has no key
-	`(4, 1, 1, 1, 1, 16777216, 5e-324, 1, 0, 2155, '2026-02-31', '2026-02-30 00:00:00', '1970-01-01 00:00:01', '00:00:00.000001', 'x', 'x', 'x', 'x', 'x', 'x', REPEAT('y', 5000000), 3, 'y',
+	`(4, 1, 1, 1, 1, 16777216, 5e-324, 1, 0, 2155, '2026-02-31', '2026-02-30 00:00:00', '1970-01-01 00:00:01', '00:00:00.000001', ` +
+		`'x', 'x', 'x', 'x', 'x', 'x', REPEAT('y', 5000000), 3, 'y',
 		'"text"', ST_GeomFromText('LINESTRING(0 0,1 1)'), TO_VECTOR('[1,2]'))`,
 }
 
@@ -68,7 +73,8 @@ func TestRepairOnRealServer(t *testing.T) {
 		run(t, conn, "INSERT INTO b_keys "+numbered+"i, CONCAT('u', i), i FROM n")
 		run(t, conn, "CREATE TABLE c_child (id INT PRIMARY KEY, up INT, FOREIGN KEY (up) REFERENCES b_keys (id) ON DELETE CASCADE ON UPDATE CASCADE)")
 		run(t, conn, "INSERT INTO c_child "+numbered+"i, i FROM n")
-		run(t, conn, "CREATE TABLE d_parts (y YEAR, v INT, s INT AS (v + 1) STORED, w INT AS (v + 2) VIRTUAL, KEY (w)) PARTITION BY RANGE (y) (PARTITION a VALUES LESS THAN (2000), PARTITION b VALUES LESS THAN MAXVALUE)")
+		run(t, conn, "CREATE TABLE d_parts (y YEAR, v INT, s INT AS (v + 1) STORED, w INT AS (v + 2) VIRTUAL, KEY (w)) "+
+			"PARTITION BY RANGE (y) (PARTITION a VALUES LESS THAN (2000), PARTITION b VALUES LESS THAN MAXVALUE)")
 		run(t, conn, "INSERT INTO d_parts (y, v) VALUES (1999, 1), (2001, 2), (2001, 2), (2002, 3)")
 		run(t, conn, "CREATE TABLE e_same (id INT PRIMARY KEY)")
 		run(t, conn, "CREATE TABLE f_bare (v INT)")
@@ -85,8 +91,9 @@ func TestRepairOnRealServer(t *testing.T) {
 	run(t, conn, "INSERT INTO two.a_types VALUES "+typeRows[2])
 	run(t, conn, "INSERT INTO two.a_types (id, v) VALUES (9, 'nobody has this')")
 	run(t, conn, "UPDATE two.b_keys SET u = CONCAT('x', id) WHERE id < 5")
-	run(t, conn, "UPDATE two.b_keys SET u = CONCAT('U', id - 1) WHERE id IN (2, 3, 4)") // each row takes the unique value that the previous row has on the master
-	run(t, conn, "DELETE FROM two.b_keys WHERE id = 7")                                 // also deletes the child row
+	// Each row takes the unique value that the previous row has on the master.
+	run(t, conn, "UPDATE two.b_keys SET u = CONCAT('U', id - 1) WHERE id IN (2, 3, 4)")
+	run(t, conn, "DELETE FROM two.b_keys WHERE id = 7") // also deletes the child row
 	run(t, conn, "INSERT INTO two.b_keys VALUES (1000, 'U7', 1)")
 	run(t, conn, "DELETE FROM two.d_parts WHERE v = 2 LIMIT 1")
 	run(t, conn, "DELETE FROM two.f_bare WHERE v = 9 LIMIT 1") // one of ten identical rows
@@ -116,7 +123,8 @@ func TestRepairOnRealServer(t *testing.T) {
 func triggersOf(t *testing.T, conn *sql.Conn) string {
 	t.Helper()
 	text := ""
-	err := table.Each(t.Context(), conn, `SELECT CONCAT_WS(' ', trigger_name, action_timing, event_manipulation, action_order, action_statement, definer, sql_mode, character_set_client, collation_connection)
+	err := table.Each(t.Context(), conn, `SELECT CONCAT_WS(' ', trigger_name, action_timing, event_manipulation, action_order, `+
+		`action_statement, definer, sql_mode, character_set_client, collation_connection)
 		FROM information_schema.triggers WHERE trigger_schema = 'two' ORDER BY 1`, nil, func(rows *sql.Rows) error {
 		var line string
 		err := rows.Scan(&line)
@@ -183,7 +191,8 @@ func TestRepairOfComputedColumns(t *testing.T) {
 		run(t, conn, "CREATE DATABASE "+schema)
 		run(t, conn, "USE "+schema)
 		run(t, conn, "CREATE TABLE t (id INT PRIMARY KEY, v INT, price DECIMAL(10,2), day DATE, at TIMESTAMP NULL)")
-		run(t, conn, "INSERT INTO t WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 900) SELECT i, i, i, '2026-07-01' + INTERVAL i DAY, FROM_UNIXTIME(1e9 + i) FROM n")
+		run(t, conn, "INSERT INTO t WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 900) "+
+			"SELECT i, i, i, '2026-07-01' + INTERVAL i DAY, FROM_UNIXTIME(1e9 + i) FROM n")
 		if schema == "one" {
 			run(t, conn, "SET div_precision_increment = 12, time_zone = '+05:00', default_week_format = 3")
 		}
@@ -211,7 +220,8 @@ func TestRepairOfComputedColumns(t *testing.T) {
 	}
 	one, err := definitionsOf(t.Context(), conn, Table{"one", "t"})
 	two, too := definitionsOf(t.Context(), conn, Table{"two", "t"})
-	if err != nil || too != nil || !maps.Equal(one, two) || !strings.Contains(two["w"], ",3)") { // the expression itself must be repaired, so that future rows match too
+	// The expression itself must be repaired, so that future rows match too.
+	if err != nil || too != nil || !maps.Equal(one, two) || !strings.Contains(two["w"], ",3)") {
 		t.Errorf("the columns are %q and %q: %v, %v", one, two, err, too)
 	}
 }

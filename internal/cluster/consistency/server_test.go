@@ -74,7 +74,8 @@ func TestChunkChecksumsOnRealServer(t *testing.T) {
 			if x.create[:2] == "t6" {
 				cols = " (c, v)"
 			}
-			run(t, conn, "INSERT INTO "+x.create[:2]+cols+" WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < "+fmt.Sprint(rows)+") "+x.insert)
+			run(t, conn, "INSERT INTO "+x.create[:2]+cols+
+				" WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < "+fmt.Sprint(rows)+") "+x.insert)
 		}
 		run(t, conn, "CREATE TABLE few (v INT)")
 		run(t, conn, "SET sql_generate_invisible_primary_key = OFF")

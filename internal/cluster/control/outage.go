@@ -19,8 +19,10 @@ type Service struct {
 // outage tracks how long the cluster has accepted no writes. Unlike the timeline of a promotion, an
 // outage can span several elections.
 type outage struct {
-	active bool    // no master is known to accept writes now
-	own    Service // the last time that this node itself saw a master accept writes; a node announces only its own observation, so that message delays do not accumulate
+	active bool // no master is known to accept writes now
+	// own is the last time that this node itself saw a master accept writes. A node announces only its own
+	// observation, so that message delays do not accumulate.
+	own    Service
 	latest Service // the last time that any member saw a master accept writes; can be later than this node's observation, after a partition or restart
 	boot   string  // the master's boot ID, if the master is another member
 }
@@ -35,7 +37,9 @@ func (o *outage) served(master paxos.NodeID, epoch uint64, now time.Time) {
 // outage went unnoticed. If the outage is new, its start time is moved back by that duration.
 func (o *outage) interrupted(unnoticed time.Duration, now time.Time) {
 	if !o.active && o.own.Master != 0 {
-		if now.Sub(o.own.Until) < 4*tickSteady { // if the master was seen recently, the outage began just now, because the loop wakes on every change; a longer gap means that this process was frozen
+		// If the master was seen recently, the outage began just now, because the loop wakes on every change. A
+		// longer gap means that this process was frozen.
+		if now.Sub(o.own.Until) < 4*tickSteady {
 			o.own.Until = now
 		}
 		o.own.Until = o.own.Until.Add(-unnoticed)

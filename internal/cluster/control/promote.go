@@ -77,7 +77,8 @@ func (l *loop) refusePromotion(v *decide.View, confirm bool) *api.Error {
 		return api.Refused("target_not_able", "the member's server is not running, has errant transactions, or is switching to a clone", seeStatus)
 	case !confirm:
 		return api.Refused("confirmation_required",
-			"the member is ineligible: "+v.Ineligible()+". If it is promoted, its rows replace those of all other members, and acknowledged changes may be lost",
+			"the member is ineligible: "+v.Ineligible()+
+				". If it is promoted, its rows replace those of all other members, and acknowledged changes may be lost",
 			"start a member with correct data instead, or repeat the command with --accept-data-loss")
 	}
 	return nil

@@ -16,7 +16,9 @@ func (v *View) Ineligible() string {
 		return ""
 	case r.Differs != "":
 		return r.Differs
-	case r.Unproved && v.Outside == OutsideNone && v.verifiedMayReturn(): // unverified data is no obstacle while the cluster replicates from an external server, because the leader does not become the master during that time
+	case r.Unproved && v.Outside == OutsideNone && v.verifiedMayReturn():
+		// Unverified data is no obstacle while the cluster replicates from an external server, because the leader
+		// does not become the master during that time.
 		return "its data is new and has not been verified against a master, and a member with verified data may return"
 	}
 	return ""

@@ -148,7 +148,8 @@ func (p *plan) switchover() {
 		target, refusal := v.validateSwitchover()
 		if refusal.Name != "" {
 			p.do(EndSwitchover{Problem: refusal})
-		} else if t, _ := v.peer(target); v.electableIn(t) == 0 { // accept the request only once the target can be elected, so that clients are not blocked during the wait
+		} else if t, _ := v.peer(target); v.electableIn(t) == 0 {
+			// Accept the request only once the target can be elected, so that clients are not blocked during the wait.
 			p.do(AcceptSwitchover{Target: target})
 		}
 		return

@@ -275,7 +275,8 @@ func (a *Amender) checkDefinition(ctx context.Context, event binlog.Event, text 
 			return differsFromGlobal(p.Name, session, global), errors.Join(err, failed)
 		})
 		switch {
-		case err != nil && a.m.tracks(queryevent.Connection(event)): // the read error matters only for a tracked session; other sessions have not set the variable
+		case err != nil && a.m.tracks(queryevent.Connection(event)):
+			// The read error matters only for a tracked session. Other sessions have not set the variable.
 			return fmt.Errorf("the definition depends on %s, whose value in the session is unknown: %w", p.Name, err)
 		case err == nil && differs:
 			return fmt.Errorf("%s must have its global value for a definition that depends on it", p.Name)

@@ -160,7 +160,8 @@ func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s scri
 	if rows, err := c.Query("SELECT 1 FROM DUAL WHERE @@insert_id <> 0 LIMIT 1"); err != nil {
 		return nil, err
 	} else if rows > 0 || s.setsInsertID {
-		return nil, refusal("followers cannot number rows from insert_id, which MySQL does not log; use the table option AUTO_INCREMENT in a new session instead")
+		return nil, refusal("followers cannot number rows from insert_id, which MySQL does not log; " +
+			"use the table option AUTO_INCREMENT in a new session instead")
 	}
 	if s.single && len(s.numbered) == 1 {
 		if err := m.admitNumbering(ctx, c, w, s.numbered[0]); err != nil {

@@ -53,7 +53,9 @@ func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand) (done fun
 		if !keyless {
 			continue
 		}
-		if alone && done == nil { // serialize only commands that consist of XA statements: other statements could wait for the locks of a transaction that is queued in serializeXA
+		// Serialize only commands that consist of XA statements: other statements could wait for the locks of a
+		// transaction that is queued in serializeXA.
+		if alone && done == nil {
 			if release, err = m.serializeXA(ctx); err != nil {
 				return nil, err
 			}
@@ -110,7 +112,8 @@ func (m *Master) checkKeyless(ctx context.Context, connection uint32, name table
 	case spatial:
 		return refusal(fmt.Sprintf("followers cannot prepare an UPDATE or DELETE in %v, which has a SPATIAL index and no key%s", name, keyHint))
 	case shared:
-		return refusal(fmt.Sprintf("followers cannot prepare an UPDATE or DELETE in %v, which has no key, while another XA transaction is prepared%s", name, keyHint))
+		return refusal(fmt.Sprintf("followers cannot prepare an UPDATE or DELETE in %v, which has no key, while another XA transaction is prepared%s",
+			name, keyHint))
 	}
 	return nil
 }

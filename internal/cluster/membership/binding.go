@@ -91,9 +91,11 @@ func Bind(dir string, ms paxos.Members, self paxos.NodeID, peer string, automati
 func ForeignHint(ms paxos.Members, self paxos.NodeID, own, peer string) string {
 	for _, m := range ms.List {
 		if m.ID != self && strings.EqualFold(m.Addr, peer) {
-			return fmt.Sprintf("this host is member %d, so disks may have been swapped: attach this one to %s, and that of member %d here", m.ID, hostOf(own), m.ID)
+			return fmt.Sprintf("this host is member %d, so disks may have been swapped: attach this one to %s, and that of member %d here",
+				m.ID, hostOf(own), m.ID)
 		}
 	}
-	return fmt.Sprintf("to make this copy a separate cluster, run 'phxsql fork --from %s'; if the member has moved here, run 'phxsql member move --from %s'; otherwise correct advertise.host",
+	return fmt.Sprintf("to make this copy a separate cluster, run 'phxsql fork --from %s'; "+
+		"if the member has moved here, run 'phxsql member move --from %s'; otherwise correct advertise.host",
 		ms.Cluster, hostOf(own))
 }

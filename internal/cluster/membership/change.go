@@ -163,7 +163,8 @@ func (s *Service) onPromote(ctx context.Context, _ paxos.NodeID, req promoteRequ
 		if err := s.o.Members.GiveWay(ctx, s.o.Self); err != nil {
 			return peers.Nothing{}, err
 		}
-		return peers.Nothing{}, api.Unavailable("leader_moves", "the member to be replaced was the leader; another member has taken over", "retried automatically")
+		return peers.Nothing{}, api.Unavailable("leader_moves",
+			"the member to be replaced was the leader; another member has taken over", "retried automatically")
 	}
 	if api.RoleOf(req.Role) == paxos.Voter {
 		if err := s.checkCaughtUp(ctx, req.ID); err != nil {
@@ -281,7 +282,8 @@ func (s *Service) changeMembers(ctx context.Context, edit func(paxos.Members) ([
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return api.MembersResult{}, api.Unavailable("unknown_outcome", "the change was not committed in time", "check 'phxsql member list'; a majority must be up")
+			return api.MembersResult{}, api.Unavailable("unknown_outcome",
+				"the change was not committed in time", "check 'phxsql member list'; a majority must be up")
 		}
 	}
 }

@@ -229,7 +229,8 @@ func (s *Service) accept(req joinRequest, n State) error {
 			"a new member must be empty; remove its data directory if its data is not needed")
 	}
 	if w.Cluster != "" && w.Cluster != req.Cluster {
-		return api.Refused("other_cluster", fmt.Sprintf("node %d is joining cluster %s", s.o.Self, w.Cluster), "remove its data directory if its data is not needed")
+		return api.Refused("other_cluster", fmt.Sprintf("node %d is joining cluster %s", s.o.Self, w.Cluster),
+			"remove its data directory if its data is not needed")
 	}
 	w.Cluster, w.Members, w.Role, w.Replace = req.Cluster, req.Members, req.Role, req.Replace
 	if err := s.o.PendingJoin.put(w); err != nil {

@@ -178,7 +178,8 @@ func (k *Keys) VerifyClient(cs *tls.ConnectionState) error {
 		return nil
 	}
 	return api.Unauthenticated("former_secret", fmt.Sprintf("a former member knows the cluster secret, and node %d has not presented a member's key", id),
-		"run this command on a member as a user who can read its data directory, or use a token: 'phxsql token create' on a member creates tokens for new machines and for users")
+		"run this command on a member as a user who can read its data directory, or use a token: "+
+			"'phxsql token create' on a member creates tokens for new machines and for users")
 }
 
 // keyCheckInterval is the interval at which the leader checks for keys that are missing from the

@@ -82,7 +82,9 @@ func nextRotationStep(now, files fingerprints, others map[paxos.NodeID][]string)
 	case files.presented == now.presented:
 		return files, drop()
 	case files.presented == now.secondary:
-		return fingerprints{now.secondary, now.presented}, all("accepts the new secret", func(list []string) bool { return slices.Contains(list, now.secondary) })
+		return fingerprints{now.secondary, now.presented}, all("accepts the new secret", func(list []string) bool {
+			return slices.Contains(list, now.secondary)
+		})
 	case files.secondary == now.presented:
 		return fingerprints{now.presented, files.presented}, drop()
 	}

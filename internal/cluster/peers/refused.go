@@ -29,13 +29,16 @@ const ConflictHint = "both histories are kept; delete no data directory before y
 // refusalHints maps each permanent reason for a rejected peer connection to a hint for the
 // operator.
 var refusalHints = map[string]string{
-	transport.Reason(transport.ErrWrongLog):           lostLogHint,
-	transport.Reason(transport.ErrWrongSecret):        "compare cluster.secret_file and the clocks on both machines, and stop any node that does not belong to this cluster",
-	transport.Reason(transport.ErrWrongCluster):       "a machine of another or an earlier cluster uses an address of this one: check the addresses, or stop it",
+	transport.Reason(transport.ErrWrongLog): lostLogHint,
+	transport.Reason(transport.ErrWrongSecret): "compare cluster.secret_file and the clocks on both machines, " +
+		"and stop any node that does not belong to this cluster",
+	transport.Reason(transport.ErrWrongCluster): "a machine of another or an earlier cluster uses an address of this one: " +
+		"check the addresses, or stop it",
 	transport.Reason(transport.ErrCertificateExpired): "correct the clocks of both machines",
-	transport.Reason(transport.ErrWrongKey):           "an unknown machine uses the ID of a member: stop it. If it is the member, and its " + identity.KeyFile + " is lost, replace it: phxsql join --replace",
-	transport.Reason(transport.ErrHistoryConflict):    ConflictHint,
-	transport.Reason(transport.ErrDuplicateNode):      duplicateHint,
+	transport.Reason(transport.ErrWrongKey): "an unknown machine uses the ID of a member: stop it. " +
+		"If it is the member, and its " + identity.KeyFile + " is lost, replace it: phxsql join --replace",
+	transport.Reason(transport.ErrHistoryConflict): ConflictHint,
+	transport.Reason(transport.ErrDuplicateNode):   duplicateHint,
 }
 
 // refusedFor is how long a rejected connection is reported as a problem.

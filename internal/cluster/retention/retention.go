@@ -407,7 +407,8 @@ func (r *Retention) large(l api.Log) api.Problem {
 	}
 	if len(l.RetainedForReaders) > 0 {
 		p.Reason += "; it is retained for the readers " + strings.Join(l.RetainedForReaders, ", ")
-		p.Hint = strings.TrimPrefix(p.Hint+". Start these readers, or remove one with 'phxsql readers forget NAME'; at the limit the log is trimmed anyway, and they must take a new snapshot", ". ")
+		p.Hint = strings.TrimPrefix(p.Hint+". Start these readers, or remove one with 'phxsql readers forget NAME'; "+
+			"at the limit the log is trimmed anyway, and they must take a new snapshot", ". ")
 	}
 	if at := r.o.Journal.Undecided(); at != 0 {
 		p.Reason += fmt.Sprintf("; an XA transaction prepared at instance %d is not yet committed or rolled back", at)

@@ -40,7 +40,8 @@ func (u *Upgrade) Run(ctx context.Context, c *api.Client) error {
 	r := restarter{Options: u.Options, client: c, only: map[paxos.NodeID]bool{}, series: map[paxos.NodeID]string{}}
 	for _, e := range todo {
 		r.only[e.Member] = true
-		if e.Latest != "" && install.NewerSeries(e.Next, e.Running) { // skip a member of an older PhxSQL release, which changes the series without needing permission
+		// Skip a member of an older PhxSQL release, which changes the series without needing permission.
+		if e.Latest != "" && install.NewerSeries(e.Next, e.Running) {
 			r.series[e.Member] = install.Series(e.Next)
 		}
 		fmt.Fprintf(u.Out, "%s: MySQL %s -> %s\n", st.NameOf(e.Member), e.Running, e.Next)
@@ -51,7 +52,8 @@ func (u *Upgrade) Run(ctx context.Context, c *api.Client) error {
 
 // plan returns the members to restart.
 func (u *Upgrade) plan(st api.Status, engines []api.MemberEngine) ([]api.MemberEngine, error) {
-	engines = slices.DeleteFunc(slices.Clone(engines), func(e api.MemberEngine) bool { return e.Running == "" && e.Problem == "" }) // drop witnesses, which run no MySQL
+	// Drop witnesses, which run no MySQL.
+	engines = slices.DeleteFunc(slices.Clone(engines), func(e api.MemberEngine) bool { return e.Running == "" && e.Problem == "" })
 	if u.First != "" {
 		engines = slices.DeleteFunc(engines, func(e api.MemberEngine) bool {
 			return u.First != fmt.Sprint(e.Member) && u.First != st.NameOf(e.Member)

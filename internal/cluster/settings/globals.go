@@ -109,7 +109,8 @@ func (sh *Shared) globalsRequest(now *journal.Settings, c proxy.GlobalChange) (a
 		switch {
 		case alternatives[name] != "":
 			return req, refuse(codeNeedsPrivilege, name+" is managed by the cluster", alternatives[name])
-		case strings.HasPrefix(name, config.ValidatePasswordPrefix) && name != statement.ValidatePassword && set && !enables && !sh.Now().ValidatePassword.Enabled:
+		case strings.HasPrefix(name, config.ValidatePasswordPrefix) && name != statement.ValidatePassword &&
+			set && !enables && !sh.Now().ValidatePassword.Enabled:
 			return req, refuse(codeNeedsPrivilege, "password validation is not enabled", "run INSTALL COMPONENT 'file://component_validate_password'")
 		case set:
 			req.Set[key] = settingValue(sh.Now(), key, value)

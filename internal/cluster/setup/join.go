@@ -36,7 +36,8 @@ type Join struct {
 func (o *Join) Prepare(ctx context.Context) (config.Config, error) {
 	cfg, err := o.prepareNode(ctx)
 	service := ServiceOwner(o.Config, cfg.Node.DataDir)
-	if cfg.Node.DataDir != "" && service.NeedsSwitch() { // give the files to the service user even after an error, because some files may already have been created
+	// Give the files to the service user even after an error, because some files may already have been created.
+	if cfg.Node.DataDir != "" && service.NeedsSwitch() {
 		err = errors.Join(err, service.ChownNodeFiles(&cfg))
 	}
 	if err != nil {

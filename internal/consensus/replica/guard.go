@@ -107,8 +107,10 @@ type guard struct {
 	rand  func(n int64) int64
 	peers []*peer
 
-	started bool   // true once the ID of the current process start has been added to startIDs
-	token   uint64 // identifies the current period in which this member abstains from voting; never saved, because a saved token could be restored from a disk snapshot
+	started bool // true once the ID of the current process start has been added to startIDs
+	// token identifies the current period in which this member abstains from voting. It is never saved, because
+	// a saved token could be restored from a disk snapshot.
+	token uint64
 
 	durable    mark // this member's state on disk; only this mark may be reported to peers
 	pending    mark // the mark that is durable once the log is synced through pendingLSN
@@ -358,7 +360,9 @@ func (g *guard) send(now paxos.Time, p *peer) {
 	if g.lostBy != 0 {
 		rep.token = g.token
 	}
-	if p.verified { // send this member's mark only to a verified peer. An unverified peer may hold evidence that this member has lost state, and the mark could overwrite that evidence
+	// Send this member's mark only to a verified peer. An unverified peer may hold evidence that this member has
+	// lost state, and the mark could overwrite that evidence.
+	if p.verified {
 		rep.sender = g.durable
 	}
 	p.sentAt = now

@@ -167,7 +167,8 @@ func explain(err error) error {
 		return fmt.Errorf("handshake: by the peer's clock this node's certificate is not valid now (check the clocks of both machines): %w",
 			ErrCertificateExpired)
 	case errors.As(err, &op) && op.Op == "remote error" && strings.Contains(err.Error(), "certificate"):
-		return fmt.Errorf("handshake: the peer does not accept this node's certificate (compare the secret files, the clocks, and the node id expected at this address): %w",
+		return fmt.Errorf("handshake: the peer does not accept this node's certificate "+
+			"(compare the secret files, the clocks, and the node id expected at this address): %w",
 			ErrWrongSecret)
 	}
 	return err

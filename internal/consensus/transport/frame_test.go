@@ -120,7 +120,9 @@ func FuzzFrames(f *testing.F) {
 	f.Add(appendFrame(nil, frameRequest, []byte{0, 0, 0, 0, 0, 0, 0, 0, 255}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) >= headerSize && int(binary.LittleEndian.Uint32(b)) > len(b)+1<<20 {
-			return // skip inputs whose frame length far exceeds the input size. The reader would allocate the whole length, which is acceptable in production because peers are authenticated
+			// Skip inputs whose frame length far exceeds the input size. The reader would allocate the whole
+			// length, which is acceptable in production because peers are authenticated.
+			return
 		}
 		frames, err := readAll(newFrameReader(bytes.NewReader(b)))
 		if err == nil {

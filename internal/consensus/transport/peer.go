@@ -141,7 +141,8 @@ func (p *peer) connect(addr string) (time.Duration, error) {
 	}
 	ip := hostOf(raw.RemoteAddr())
 	p.mu.Lock()
-	p.ip, p.indirect = ip, addr != p.addr || p.indirect && ip == p.ip // keep the indirect flag while the IP address is unchanged, so that routes to this IP address stay valid
+	// Keep the indirect flag while the IP address is unchanged, so that routes to this IP address stay valid.
+	p.ip, p.indirect = ip, addr != p.addr || p.indirect && ip == p.ip
 	p.mu.Unlock()
 	start := time.Now()
 	err = p.serve(c)

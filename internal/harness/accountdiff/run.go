@@ -76,7 +76,9 @@ func (t *Tester) Run(ctx context.Context, sequences []Sequence, fault sessiondif
 	}
 	var runners []*runner
 	for _, s := range sequences {
-		runners = append(runners, &runner{Sequence: s, batch: b, ctx: ctx, credentials: credentials{}, sessions: map[string]*session{}, result: Result{Seed: s.seed}})
+		runners = append(runners, &runner{
+			Sequence: s, batch: b, ctx: ctx, credentials: credentials{}, sessions: map[string]*session{}, result: Result{Seed: s.seed},
+		})
 	}
 	forEach(runners, (*runner).firstHalf)
 	injected := make(chan error, 1)
@@ -161,7 +163,8 @@ func (t *Tester) compareMembers(ctx context.Context, runners []*runner) error {
 // slower as the grant tables grow.
 func (t *Tester) dropAll(ctx context.Context) error {
 	users := collect(t.Stock.QueryContext(ctx, `SELECT CONCAT(QUOTE(user), '@', QUOTE(host)) FROM mysql.user WHERE user REGEXP '^[a-z]_[0-9]+$'`))
-	drops := collect(t.Stock.QueryContext(ctx, `SELECT CONCAT('DROP DATABASE IF EXISTS ', schema_name) FROM information_schema.schemata WHERE schema_name REGEXP '^ad.a[0-9]+$'`))
+	drops := collect(t.Stock.QueryContext(ctx,
+		`SELECT CONCAT('DROP DATABASE IF EXISTS ', schema_name) FROM information_schema.schemata WHERE schema_name REGEXP '^ad.a[0-9]+$'`))
 	if err := errors.Join(users.err, drops.err); err != nil {
 		return fmt.Errorf("list the objects to drop: %w", err)
 	}

@@ -42,7 +42,8 @@ func (g *generator) alter(s *Scene, table string) transaction {
 	clauses := []string{
 		fmt.Sprintf("ADD %s %s DEFAULT (%s)", name, e.sqlType, e.text),
 		fmt.Sprintf("ADD %s %s AS (%s) STORED", name, e.sqlType, e.text),
-		fmt.Sprintf("ADD %s %s", name, pick(g, "DATETIME(6) DEFAULT NOW(6)", "TIMESTAMP DEFAULT '2026-01-01 00:00:00'", "INT DEFAULT 7", "CHAR(36) DEFAULT (UUID())",
+		fmt.Sprintf("ADD %s %s", name, pick(g, "DATETIME(6) DEFAULT NOW(6)", "TIMESTAMP DEFAULT '2026-01-01 00:00:00'",
+			"INT DEFAULT 7", "CHAR(36) DEFAULT (UUID())",
 			"VARBINARY(32) DEFAULT (AES_ENCRYPT(v, 'key'))")),
 		fmt.Sprintf("ADD KEY %s (%s)", name, pick(g, "v", "d, v", "ts", "(v % 5)")),
 	}

@@ -48,7 +48,8 @@ func (g *generator) keyed(s *Scene) {
 	s.add("plain", g.withKey(table{columns: []column{nameColumn, nullableColumn}, rest: "UNIQUE KEY by_u (u), KEY by_name (name, v)"}))
 	s.add("wide", g.withKey(pick(g,
 		table{columns: []column{jsonColumn, largeColumn}, rest: multiValuedIndex, keys: 3},
-		table{columns: []column{jsonColumn}, rest: multiValuedIndex + ", changed TIMESTAMP(6) DEFAULT NOW(6) ON UPDATE NOW(6), token CHAR(36) DEFAULT (UUID())"},
+		table{columns: []column{jsonColumn},
+			rest: multiValuedIndex + ", changed TIMESTAMP(6) DEFAULT NOW(6) ON UPDATE NOW(6), token CHAR(36) DEFAULT (UUID())"},
 		table{columns: []column{pointColumn, floatColumn}, rest: "SPATIAL KEY by_p (p), CHECK (v % 11 < 10)"},
 	)))
 }

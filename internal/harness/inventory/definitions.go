@@ -23,8 +23,10 @@ var definitions = []catalog{
 		"partition_ordinal_position partition_method subpartition_method partition_expression subpartition_expression partition_description"},
 	{"view", "views", "table_schema", "table_name", "view_definition check_option definer security_type"},
 	{"routine", "routines", "routine_schema", "routine_type routine_name",
-		"dtd_identifier routine_definition is_deterministic sql_data_access security_type sql_mode routine_comment definer character_set_client collation_connection"},
-	{"parameter", "parameters", "specific_schema", "routine_type specific_name ordinal_position", "parameter_mode parameter_name dtd_identifier collation_name"},
+		"dtd_identifier routine_definition is_deterministic sql_data_access security_type " +
+			"sql_mode routine_comment definer character_set_client collation_connection"},
+	{"parameter", "parameters", "specific_schema", "routine_type specific_name ordinal_position",
+		"parameter_mode parameter_name dtd_identifier collation_name"},
 	{"trigger", "triggers", "trigger_schema", "trigger_name",
 		"event_manipulation event_object_table action_order action_statement action_timing sql_mode definer character_set_client collation_connection"},
 }

@@ -77,7 +77,9 @@ func (r *reader) normalizeRow(row record) record {
 			row["column_default"] = string(text)
 		}
 	}
-	if row["collation_name"] == "binary" { // ignore the member list of an ENUM or SET, because MySQL 5.7 truncates members that are not UTF-8; the function Rows compares the stored values
+	// Ignore the member list of an ENUM or SET, because MySQL 5.7 truncates members that are not UTF-8. Rows
+	// compares the stored values.
+	if row["collation_name"] == "binary" {
 		row["column_type"] = row["data_type"]
 	}
 	// Ignore the default of a binary column: MySQL 5.7 truncates it at the first byte that is not

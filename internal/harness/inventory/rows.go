@@ -14,7 +14,8 @@ import (
 // bytes of literal string defaults, which information_schema does not show exactly.
 func Rows(r *reader) {
 	tables := map[string][]record{}
-	for _, c := range r.query(`SELECT c.* FROM information_schema.columns c WHERE c.table_schema` + userSchema + ` AND c.extra NOT LIKE '%VIRTUAL%' ORDER BY c.ordinal_position`) {
+	for _, c := range r.query(`SELECT c.* FROM information_schema.columns c WHERE c.table_schema` + userSchema +
+		` AND c.extra NOT LIKE '%VIRTUAL%' ORDER BY c.ordinal_position`) {
 		name := c.join("table_schema table_name", ".")
 		tables[name] = append(tables[name], c)
 	}

@@ -117,7 +117,9 @@ var enablesTracker = regexp.MustCompile(`(?i)^SET session_track_transaction_info
 func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 	t := tolerance{unrequested: true}
 	texts := map[int]string{}
-	previous, deferred := 0, false // previous is the test phase of the previous response; deferred is true if that response had no OK packet to carry session tracker data
+	// previous is the test phase of the previous response. deferred is true if that response had no OK packet to
+	// carry session tracker data.
+	previous, deferred := 0, false
 	for i, e := range r.delivered() {
 		switch cmd := r.session.commands[i]; e.claim() {
 		case answered:

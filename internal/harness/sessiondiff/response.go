@@ -39,7 +39,8 @@ func (p packet) String() string {
 	if p.kind != "OK" && p.kind != "EOF" {
 		return p.kind + " " + p.text
 	}
-	return fmt.Sprintf("%s affected=%d id=%d status=%#x warnings=%d info=%q tracker=[%s]", p.kind, p.affected, p.insertID, p.status, p.warnings, p.info, p.tracker)
+	return fmt.Sprintf("%s affected=%d id=%d status=%#x warnings=%d info=%q tracker=[%s]",
+		p.kind, p.affected, p.insertID, p.status, p.warnings, p.info, p.tracker)
 }
 
 // response is everything that a client received for a command.

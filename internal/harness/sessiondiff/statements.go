@@ -59,8 +59,10 @@ var userVariables = []string{
 var systemVariables = []string{
 	"SET {|SESSION |LOCAL |@@|@@session.}time_zone = {'+01:00'|'-09:30'|DEFAULT|CONCAT('+0', $k, ':00')}",
 	"SET sql_mode = {''|'ansi'|'ansi_quotes'|'no_backslash_escapes'|'traditional'|'ignore_space'|DEFAULT|CONCAT(@@sql_mode, ',no_backslash_escapes')}",
-	"SET {NAMES {latin1|gbk|sjis|binary|utf8mb4|'utf8mb4' COLLATE 'utf8mb4_unicode_ci'}|CHARACTER SET latin1|character_set_results = NULL|collation_connection = utf8mb4_bin}",
-	"SET {group_concat_max_len = $n|foreign_key_checks = 0|sql_select_limit = {0|2|DEFAULT}|lc_time_names = 'de_de'|sql_notes = 0|innodb_lock_wait_timeout = 77}{|, $v = $n}",
+	"SET {NAMES {latin1|gbk|sjis|binary|utf8mb4|'utf8mb4' COLLATE 'utf8mb4_unicode_ci'}|" +
+		"CHARACTER SET latin1|character_set_results = NULL|collation_connection = utf8mb4_bin}",
+	"SET {group_concat_max_len = $n|foreign_key_checks = 0|sql_select_limit = {0|2|DEFAULT}|" +
+		"lc_time_names = 'de_de'|sql_notes = 0|innodb_lock_wait_timeout = 77}{|, $v = $n}",
 	"SET {timestamp = {1000000000.5|DEFAULT}|last_insert_id = $n|sql_safe_updates = 1|long_query_time = 99.5|optimizer_switch = 'mrr=off'}",
 	"SET resultset_metadata = {NONE|NONE|FULL}", "SELECT /*+set_var(group_concat_max_len=7)*/ @@group_concat_max_len AS n",
 }
@@ -122,7 +124,8 @@ var parameterized = []string{
 var macros = []string{
 	"$t", "{sd.t|sd.t|t|~sd~.~t~}", "$k", "{1|2|3|4}", "$n", "{1|2|3|4|5|6|7|8|9}{1|2|3|4|5|6|8|9}",
 	"$v", "{@a|@a|@A|@b|@c|@app.user|@~x-y~|@'x-y'}",
-	"$e", "{12|-7|18446744073709551615|1.50|0.1e0|1e0 / 3|NULL|''|$q|$q|x'00ff27'|_latin1 x'e9'|_utf16'ab'|_utf8mb4'x' COLLATE utf8mb4_bin|DATE '2020-02-29'|JSON_ARRAY(1)|@@time_zone}",
+	"$e", "{12|-7|18446744073709551615|1.50|0.1e0|1e0 / 3|NULL|''|$q|$q|x'00ff27'|" +
+		"_latin1 x'e9'|_utf16'ab'|_utf8mb4'x' COLLATE utf8mb4_bin|DATE '2020-02-29'|JSON_ARRAY(1)|@@time_zone}",
 }
 
 // literals are SQL strings. For some, the closing quote depends on sql_mode or on the character set.
@@ -135,7 +138,8 @@ var separators = []string{"\n", "\t", "  ", "/**/", " /* it's; BEGIN */ ", " -- 
 
 // stateProbe is the query that reads a session's state. Its LIMIT clause overrides
 // sql_select_limit.
-const stateProbe = "SELECT @a, @b, @c, @app.user, @`x-y`, CONCAT_WS('/', @n + 0, @id + 0, @old_price + 0, IF(@a IS NULL, '', COLLATION(@a)), IF(@b IS NULL, '', COLLATION(@b)), " +
+const stateProbe = "SELECT @a, @b, @c, @app.user, @`x-y`, CONCAT_WS('/', @n + 0, @id + 0, @old_price + 0, " +
+	"IF(@a IS NULL, '', COLLATION(@a)), IF(@b IS NULL, '', COLLATION(@b)), " +
 	"DATABASE(), CURRENT_USER(), CURRENT_ROLE(), IS_USED_LOCK('sd$s') = CONNECTION_ID(), @@autocommit, @@completion_type, " +
 	"@@transaction_isolation, @@transaction_read_only, @@time_zone, @@sql_mode, @@character_set_client, @@character_set_results, " +
 	"@@collation_connection, @@collation_database, @@group_concat_max_len, @@foreign_key_checks, @@sql_select_limit, @@lc_time_names, @@sql_notes, " +

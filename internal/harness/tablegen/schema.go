@@ -85,7 +85,8 @@ func (g *Table) addKey(r *rand.Rand) (partitioned bool) {
 		return false
 	}
 	if kind == "surrogate" {
-		g.addPlain("id", "BIGINT"+pick(r, "", " AUTO_INCREMENT", " AUTO_INCREMENT INVISIBLE")+" PRIMARY KEY", strings.Fields("-5 0 1 2 3 4 5 6 7 8 9 4294967296")...)
+		g.addPlain("id", "BIGINT"+pick(r, "", " AUTO_INCREMENT", " AUTO_INCREMENT INVISIBLE")+" PRIMARY KEY",
+			strings.Fields("-5 0 1 2 3 4 5 6 7 8 9 4294967296")...)
 	} else {
 		g.addPlain("id", "INT", "1", "7")
 	}

@@ -21,7 +21,8 @@ import (
 
 // Settings is the SET statement that prepares a session for the generated statements. Create and
 // Load execute it.
-const Settings = "SET SESSION sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', div_precision_increment = DEFAULT, lc_time_names = DEFAULT"
+const Settings = "SET SESSION sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', " +
+	"div_precision_increment = DEFAULT, lc_time_names = DEFAULT"
 
 // longSuiteTables is the number of tables in the long suite.
 const longSuiteTables = 2000

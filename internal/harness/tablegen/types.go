@@ -109,7 +109,8 @@ func stringType(r *rand.Rand) dataType {
 	if t.defaults = "'a''b'"; strings.HasSuffix(t.sqlType, "TEXT") {
 		t.prefix, t.defaults = "(5)", "('a')"
 	}
-	t.sqlType += " CHARACTER SET " + pick(r, "binary", "utf8mb4", "utf8mb4 COLLATE utf8mb4_bin", pick(r, charsets...), pick(r, charsets...), pick(r, charsets...))
+	t.sqlType += " CHARACTER SET " + pick(r, "binary", "utf8mb4", "utf8mb4 COLLATE utf8mb4_bin",
+		pick(r, charsets...), pick(r, charsets...), pick(r, charsets...))
 	t.value = func(r *rand.Rand) string {
 		return pick(r, "''", "' '", "'a '", "'A'", "'NULL'", `'\\N'`, `'\0\t\n\r\Z\\''"#?'`, "'éßж中表👍'", "x'815C'", "x'8790'", "x'00'",
 			randomBytes(r), randomBytes(r), "'"+digits(r, 5)+"'", fmt.Sprintf("REPEAT('é\\\\', %d)", pick(r, 100, 100, 25000)))

@@ -71,7 +71,8 @@ func TestEveryKindOfFailureIsReported(t *testing.T) {
 		"panic": {good + `{"Action":"output","Package":"q","Test":"TestD","Output":"panic: lost\n"}
 {"Action":"fail","Package":"q","Elapsed":0.2}
 `, []string{"UNFINISHED  q TestD\npanic: lost\n", "1 passed, 1 failed, 1 skipped\n"}},
-		"repeat": {good + `{"Action":"output","Package":"q","Test":"TestC","Output":"    c_test.go:1: seed 7 breaks \"order\"; repeat with: go run ./q -seed 7\n"}
+		"repeat": {good + `{"Action":"output","Package":"q","Test":"TestC",` +
+			`"Output":"    c_test.go:1: seed 7 breaks \"order\"; repeat with: go run ./q -seed 7\n"}
 {"Action":"output","Package":"q","Test":"TestC","Output":"    more\n"}
 {"Action":"fail","Package":"q","Test":"TestC","Elapsed":0.1}
 {"Action":"fail","Package":"q","Elapsed":0.2}

@@ -29,13 +29,15 @@ type step struct {
 // shopSchema creates and fills the tables. It is idempotent.
 var shopSchema = []step{
 	{query: "CREATE DATABASE IF NOT EXISTS demo_shop"},
-	{query: "CREATE TABLE IF NOT EXISTS demo_shop.products (id INT PRIMARY KEY, name VARCHAR(40) NOT NULL, price DECIMAL(8,2) NOT NULL, sold INT NOT NULL DEFAULT 0)"},
+	{query: "CREATE TABLE IF NOT EXISTS demo_shop.products (id INT PRIMARY KEY, name VARCHAR(40) NOT NULL, " +
+		"price DECIMAL(8,2) NOT NULL, sold INT NOT NULL DEFAULT 0)"},
 	{query: "CREATE TABLE IF NOT EXISTS demo_shop.customers (id INT PRIMARY KEY, email VARCHAR(60) NOT NULL, country CHAR(2) NOT NULL)"},
 	{query: `CREATE TABLE IF NOT EXISTS demo_shop.orders (id BIGINT PRIMARY KEY AUTO_INCREMENT, customer INT NOT NULL, product INT NOT NULL,
 		quantity INT NOT NULL, created DATETIME NOT NULL DEFAULT CURRENT_TIMESTAMP, KEY (customer))`},
 	{"INSERT IGNORE INTO demo_shop.products (id, name, price) " + shopNumbers + "SELECT i, CONCAT('Product ', i), 4.99 + i MOD 50 FROM n",
 		[]any{shopProducts}},
-	{"INSERT IGNORE INTO demo_shop.customers " + shopNumbers + "SELECT i, CONCAT('customer', i, '@example.com'), ELT(1 + i MOD 4, 'CN', 'DE', 'US', 'BR') FROM n",
+	{"INSERT IGNORE INTO demo_shop.customers " + shopNumbers +
+		"SELECT i, CONCAT('customer', i, '@example.com'), ELT(1 + i MOD 4, 'CN', 'DE', 'US', 'BR') FROM n",
 		[]any{shopCustomers}},
 }
 

@@ -100,8 +100,10 @@ func Difference(a, b string) string {
 // checksums returns the checksums of the tables that match a condition on
 // information_schema.tables.
 func checksums(ctx context.Context, db *sql.DB, which string) (string, error) {
-	tables, err := query(ctx, db, "SELECT CONCAT('`', REPLACE(table_schema, '`', '``'), '`.`', REPLACE(table_name, '`', '``'), '`') FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND "+
-		which+" ORDER BY 1")
+	tables, err := query(ctx, db,
+		"SELECT CONCAT('`', REPLACE(table_schema, '`', '``'), '`.`', REPLACE(table_name, '`', '``'), '`') "+
+			"FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND "+
+			which+" ORDER BY 1")
 	if err != nil {
 		return "", err
 	}

@@ -46,7 +46,8 @@ func (c *Cluster) closeDisks() error {
 		if n.disk == nil {
 			continue
 		}
-		if text, err := os.ReadFile(filepath.Join(n.DataDir, DataPart, "error.log")); err == nil { // save mysqld's error log, because the simulated disk is discarded with all its files
+		// Save mysqld's error log, because the simulated disk is discarded with all its files.
+		if text, err := os.ReadFile(filepath.Join(n.DataDir, DataPart, "error.log")); err == nil {
 			errs = append(errs, os.WriteFile(n.DataDir+".mysqld.log", text, 0o600))
 		}
 		errs = append(errs, n.disk.Close())

@@ -160,7 +160,8 @@ func TestHistoryIsWritten(t *testing.T) {
 func TestFailoverPhasesAreParsedFromLog(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "node2.log")
 	text := `time=2026-11-22T20:22:04.029Z level=INFO msg="gate opened" node=2 epoch=4
-time=2026-11-22T20:22:04.029Z level=INFO msg="this node is the master" node=2 epoch=4 duration=11.87806s phases.reason="the old leader is gone" phases.elected=837.98ms phases.gate_open=177.84ms
+time=2026-11-22T20:22:04.029Z level=INFO msg="this node is the master" node=2 epoch=4 duration=11.87806s ` +
+		`phases.reason="the old leader is gone" phases.elected=837.98ms phases.gate_open=177.84ms
 `
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)

@@ -216,7 +216,8 @@ func (r *run) auditFindsNothing(ctx context.Context) error {
 	if !slices.ContainsFunc(r.loads, func(l Load) bool { _, ok := l.(*sqlLoad); return ok }) {
 		return nil
 	}
-	res, err := api.RunAudit.Call(ctx, r.c.API(), api.AuditRequest{AcceptMaster: []string{api.AllTables}}) // AcceptMaster makes the result also report a master whose data differs from the majority's
+	// AcceptMaster makes the result also report a master whose data differs from the majority's.
+	res, err := api.RunAudit.Call(ctx, r.c.API(), api.AuditRequest{AcceptMaster: []string{api.AllTables}})
 	if err != nil {
 		return fmt.Errorf("audit: %w", err)
 	}

@@ -111,5 +111,7 @@ func init() {
 	add("thin-link-follower", "a follower's link has low bandwidth", 4, false, onFollower, lowBandwidth)
 	add("lossy-link-master", "the master's link loses packets", 5, true, onMaster, lossy)
 	add("lossy-links", "all links lose packets", 4, true, onAll, lossy)
-	Kinds = append(Kinds, Kind{Name: "swing-link-master", Family: "link", Weight: 6, Hold: seconds(0, 0.5), Unsupported: needsNamespaces, Make: alternateLatency})
+	Kinds = append(Kinds, Kind{
+		Name: "swing-link-master", Family: "link", Weight: 6, Hold: seconds(0, 0.5), Unsupported: needsNamespaces, Make: alternateLatency,
+	})
 }

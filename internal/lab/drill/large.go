@@ -51,7 +51,8 @@ type large struct {
 
 func startLarge(ctx context.Context, s Site) (Load, error) {
 	err := prepare(ctx, s.Target, "CREATE DATABASE IF NOT EXISTS "+largeSchema,
-		"CREATE TABLE IF NOT EXISTS large.t (id BIGINT NOT NULL, part INT NOT NULL, seed CHAR(32) NOT NULL, data LONGTEXT CHARACTER SET ascii NOT NULL, PRIMARY KEY (id, part))")
+		"CREATE TABLE IF NOT EXISTS large.t (id BIGINT NOT NULL, part INT NOT NULL, seed CHAR(32) NOT NULL, "+
+			"data LONGTEXT CHARACTER SET ascii NOT NULL, PRIMARY KEY (id, part))")
 	if err != nil {
 		return nil, err
 	}

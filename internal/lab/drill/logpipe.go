@@ -74,7 +74,8 @@ func (p *logPipe) stall(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("fill log pipe: %w", err)
 	}
-	for filled := true; filled && err == nil; wait(ctx, logFull) { // keep filling until the pipe stays full, because the reader may consume one more chunk before it blocks
+	// Keep filling until the pipe stays full, because the reader may consume one more chunk before it blocks.
+	for filled := true; filled && err == nil; wait(ctx, logFull) {
 		filled, err = fill(raw)
 	}
 	if err != nil {

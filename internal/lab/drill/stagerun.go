@@ -87,7 +87,8 @@ func (s *Stage) checkUnused(ctx context.Context) error {
 		return fmt.Errorf("inspect target: %w", err)
 	}
 	if len(there) > 0 {
-		return fmt.Errorf("inspect target: it has schemas with names that the drill uses: %s (hint: an earlier drill left them; drop them if they are not needed)",
+		return fmt.Errorf("inspect target: it has schemas with names that the drill uses: %s "+
+			"(hint: an earlier drill left them; drop them if they are not needed)",
 			strings.Join(there, ", "))
 	}
 	return nil
@@ -132,7 +133,8 @@ func (r *stageRun) fault(ctx context.Context, n int) (bool, error) {
 	} else {
 		b.HealthyAt = r.rec.Now()
 		b.Pause = r.rec.Pause(b.InjectedAt, b.HealthyAt)
-		r.logf("fault %d: %s without commits, all nodes healthy %s after the repair", n, formatSeconds(b.Pause), formatSeconds(time.Duration(b.HealthyAt-b.RepairedAt)))
+		r.logf("fault %d: %s without commits, all nodes healthy %s after the repair",
+			n, formatSeconds(b.Pause), formatSeconds(time.Duration(b.HealthyAt-b.RepairedAt)))
 	}
 	r.verdict.Faults = append(r.verdict.Faults, b)
 	return b.HealthyAt > 0, nil

@@ -150,7 +150,8 @@ func checkPastXA(ctx context.Context, c Target, p Ports, writes []pastWrite) ([]
 // role. The query ddlObjects lists the same objects.
 var ddlObject = regexp.MustCompile(`^(CREATE|DROP) (?:TABLE|VIEW|PROCEDURE|ROLE) ([tvpr]\d+)\b`)
 
-const ddlObjects = `SELECT CAST(table_name AS BINARY) FROM information_schema.tables WHERE table_schema = '` + ddlSchema + `' AND LEFT(table_name, 1) IN ('t', 'v')
+const ddlObjects = `SELECT CAST(table_name AS BINARY) FROM information_schema.tables ` +
+	`WHERE table_schema = '` + ddlSchema + `' AND LEFT(table_name, 1) IN ('t', 'v')
 	UNION ALL SELECT CAST(routine_name AS BINARY) FROM information_schema.routines WHERE routine_schema = '` + ddlSchema + `'
 	UNION ALL SELECT CAST(user AS BINARY) FROM mysql.user WHERE user REGEXP '^r[0-9]+$'`
 

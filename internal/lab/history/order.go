@@ -246,7 +246,8 @@ func (b *analysis) checkFreshness() {
 			as := must[o.Key]
 			n := sort.Search(len(as), func(n int) bool { return as[n].end >= t.Begin })
 			if o.Append == 0 && n > 0 && len(o.Read) < as[n-1].pos && isPrefix(o.Read, b.order[o.Key]) {
-				b.found.add(StaleRead, "list %d was read as %s, but was %s before that began: T%d %v", o.Key, shorten(o.Read), shorten(b.order[o.Key][:as[n-1].pos]), i, t)
+				b.found.add(StaleRead, "list %d was read as %s, but was %s before that began: T%d %v",
+					o.Key, shorten(o.Read), shorten(b.order[o.Key][:as[n-1].pos]), i, t)
 			}
 		}
 	}

@@ -173,7 +173,8 @@ func (g *grantTables) obstacles() (found []string) {
 		for _, schema := range g.schemas {
 			patterns, _ := g.matching(e.grants, schema)
 			if i := slices.IndexFunc(patterns, func(p string) bool { return e.wouldGain(p, schema) }); i >= 0 {
-				found = append(found, fmt.Sprintf("%s would gain privileges on %s through its grant on %s", e.name, sqltext.Name(schema), sqltext.Name(patterns[i])))
+				found = append(found, fmt.Sprintf("%s would gain privileges on %s through its grant on %s",
+					e.name, sqltext.Name(schema), sqltext.Name(patterns[i])))
 			}
 		}
 	}

@@ -131,7 +131,8 @@ func TestConversionKeepsAccess(t *testing.T) {
 	sqltest.SetWritable(t, s, true) // a crash can roll back the last commits, which a node would replay from the log
 	convert(true, Conversion{Done: true})
 	var left int
-	if err := s.QueryRow(sqltest.Context(t), "count", "SELECT COUNT(*) FROM mysql.user WHERE INSTR(user_attributes, '"+patternAttribute+"')", &left); err != nil || left > 0 {
+	if err := s.QueryRow(sqltest.Context(t), "count",
+		"SELECT COUNT(*) FROM mysql.user WHERE INSTR(user_attributes, '"+patternAttribute+"')", &left); err != nil || left > 0 {
 		t.Errorf("%d accounts still have the attribute: %v", left, err)
 	}
 	if !rewrite.RecordsConversion(recordStage(stageDone)) {

@@ -42,7 +42,9 @@ func TestSequenceNumbersIncreaseAcrossLogs(t *testing.T) {
 			{1, numbers{2, 3}, numbers{16, 17}},
 			{1, numbers{0, 1}, numbers{17, 18}},
 		},
-		"a master of before comes back": { // an earlier master becomes the master again; its sequence numbers increase, but do not account for the other master's transactions
+		// An earlier master becomes the master again. Its sequence numbers increase, but do not account for the
+		// other master's transactions.
+		"a master of before comes back": {
 			{1, numbers{12, 14}, numbers{12, 14}},
 			{2, numbers{0, 1}, numbers{14, 15}},
 			{1, numbers{3, 20}, numbers{15, 16}},

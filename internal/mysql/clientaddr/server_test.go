@@ -38,7 +38,8 @@ func start(t *testing.T) *Addresses {
 		Args: []string{"--skip-log-bin", "--skip-name-resolve"}, Addr: a.Server().String(), Wrap: a.Wrap, Params: "multiStatements=true",
 	})
 	testenv.EventuallyNil(t, "client addresses to be available", a.Err)
-	s.Exec(t, "CREATE USER app@'203.0.113.%' IDENTIFIED BY ''; CREATE USER app@'2001:db8::7' IDENTIFIED BY ''; CREATE USER app@localhost IDENTIFIED BY ''; GRANT PROCESS ON *.* TO app@'203.0.113.%'")
+	s.Exec(t, "CREATE USER app@'203.0.113.%' IDENTIFIED BY ''; CREATE USER app@'2001:db8::7' IDENTIFIED BY ''; "+
+		"CREATE USER app@localhost IDENTIFIED BY ''; GRANT PROCESS ON *.* TO app@'203.0.113.%'")
 	return a
 }
 

@@ -39,7 +39,8 @@ func newApt(ctx context.Context, dir string) (*apt, error) {
 	for _, tool := range []string{"apt-get", "apt-config", "dpkg-deb"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			return nil, fmt.Errorf(
-				"fetch engine: this system has no %s (hint: install MySQL or Percona Server >= 8.4 with your system's package manager, or specify an installation with %s)",
+				"fetch engine: this system has no %s (hint: install MySQL or Percona Server >= 8.4 "+
+					"with your system's package manager, or specify an installation with %s)",
 				tool, EnvBasedir)
 		}
 	}

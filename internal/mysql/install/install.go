@@ -115,7 +115,8 @@ func (in Install) CheckUnchanged(ctx context.Context) error {
 	if err != nil || now.Version.Series() == in.Version.Series() {
 		return err
 	}
-	return fmt.Errorf("%s was replaced by another series: it is %s, but the node runs %s (hint: reinstall MySQL %[3]s; or run 'phxsql engine upgrade --new-series --local' on this machine, and restart the node)",
+	return fmt.Errorf("%s was replaced by another series: it is %s, but the node runs %s "+
+		"(hint: reinstall MySQL %[3]s; or run 'phxsql engine upgrade --new-series --local' on this machine, and restart the node)",
 		in.Server, now.Version, in.Version.Series())
 }
 

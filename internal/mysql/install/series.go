@@ -42,7 +42,8 @@ func (v *Version) series(release string) bool {
 func CheckUpgrade(from, to string) error {
 	for _, lts := range longTerm {
 		if NewerSeries(lts, from) && NewerSeries(to, lts) {
-			return fmt.Errorf("MySQL does not support an upgrade from %s to %s without the LTS series %s in between", Series(from), Series(to), lts) //nolint:staticcheck // starts with a proper name
+			//nolint:staticcheck // starts with a proper name
+			return fmt.Errorf("MySQL does not support an upgrade from %s to %s without the LTS series %s in between", Series(from), Series(to), lts)
 		}
 	}
 	return nil

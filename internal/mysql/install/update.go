@@ -35,7 +35,8 @@ func Update(ctx context.Context, o Options) (in Install, isNew bool, err error) 
 		in, err = FetchRelease(ctx, o, release)
 		return in, err == nil, err
 	case filepath.Dir(root) != cache:
-		return old, false, fmt.Errorf("update %s: it was not installed by 'phxsql engine fetch' (hint: update it with the tool that installed it, such as the system's package manager, then run 'phxsql engine upgrade')",
+		return old, false, fmt.Errorf("update %s: it was not installed by 'phxsql engine fetch' "+
+			"(hint: update it with the tool that installed it, such as the system's package manager, then run 'phxsql engine upgrade')",
 			old)
 	}
 	return updateDebian(ctx, o, cache, old)

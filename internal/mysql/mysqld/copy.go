@@ -188,7 +188,8 @@ func (c Config) checkFreeSpace(bytes int64) error {
 	free, need := int64(st.Bavail)*st.Bsize, bytes+bytes/10+copyReserve
 	if free < need {
 		return fmt.Errorf(
-			"copy %d MiB: %d MiB are free and %d MiB are needed: %w (hint: free space on the file system of %s; the old data is kept until the copy is verified)",
+			"copy %d MiB: %d MiB are free and %d MiB are needed: %w "+
+				"(hint: free space on the file system of %s; the old data is kept until the copy is verified)",
 			bytes>>20, free>>20, need>>20, ErrNoSpace, c.Dir)
 	}
 	return nil

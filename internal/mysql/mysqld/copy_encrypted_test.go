@@ -65,7 +65,8 @@ func TestEncryptedTablesAreCopied(t *testing.T) {
 		cfg.ServerID, cfg.Install = id, withKeyring(t, cfg.Install)
 		s := openServer(t, cfg)
 		write(t, filepath.Join(cfg.Dir, dataName, "mysqld.my"), `{"components": "file://component_keyring_file"}`)
-		write(t, filepath.Join(cfg.Dir, dataName, "component_keyring_file.cnf"), fmt.Sprintf(`{"path": %q, "read_only": false}`, filepath.Join(cfg.Dir, "keyring")))
+		write(t, filepath.Join(cfg.Dir, dataName, "component_keyring_file.cnf"),
+			fmt.Sprintf(`{"path": %q, "read_only": false}`, filepath.Join(cfg.Dir, "keyring")))
 		sqltest.Start(t, s)
 		return s
 	}

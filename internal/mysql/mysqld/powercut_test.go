@@ -125,7 +125,8 @@ func powerCommit(ctx context.Context, db *sql.DB, w int, random *rand.Rand) erro
 	defer tx.Rollback() //nolint:errcheck // after a commit there is nothing to undo
 	for range powerChanges {
 		id := 1 + random.IntN(powerRows)
-		if _, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE power.t%d SET v = v + 1, body = REPEAT(SHA2(id * 7 + v, 256), 32) WHERE id = ?", w), id); err != nil {
+		if _, err := tx.ExecContext(ctx,
+			fmt.Sprintf("UPDATE power.t%d SET v = v + 1, body = REPEAT(SHA2(id * 7 + v, 256), 32) WHERE id = ?", w), id); err != nil {
 			return err
 		}
 	}

@@ -27,7 +27,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.work.Lock()
 	defer s.work.Unlock()
 	p := s.current()
-	if p == nil || s.Alters.Holding() { // kill the server if an ALTER TABLE is held back (sqladmin.HeldAlter): a normal shutdown would end the blocking sessions and let that statement commit
+	// Kill the server if an ALTER TABLE is held back (sqladmin.HeldAlter): a normal shutdown would end the
+	// blocking sessions and let that statement commit.
+	if p == nil || s.Alters.Holding() {
 		return s.Kill()
 	}
 	ctx, cancel := s.prepareShutdown(ctx, p)

@@ -9,10 +9,12 @@ import (
 
 func TestLocationsAreRemoved(t *testing.T) {
 	for text, want := range map[string]string{
-		"CREATE TABLE t (a int) /*!50100 TABLESPACE `x``y` */ ENGINE=InnoDB DATA DIRECTORY='/a''b/' COMMENT='c CONNECTION=''x'''": "CREATE TABLE t (a int) /*!50100 */ ENGINE=InnoDB COMMENT='c CONNECTION=''x'''",
+		"CREATE TABLE t (a int) /*!50100 TABLESPACE `x``y` */ ENGINE=InnoDB DATA DIRECTORY='/a''b/' COMMENT='c CONNECTION=''x'''": "" +
+			"CREATE TABLE t (a int) /*!50100 */ ENGINE=InnoDB COMMENT='c CONNECTION=''x'''",
 
-		"CREATE TABLE t (a INT) TABLESPACE = cold STORAGE DISK":                          "CREATE TABLE t (a INT)",
-		"CREATE TABLE t (a INT) COMMENT 'a', INDEX DIRECTORY '/d'":                       "CREATE TABLE t (a INT) COMMENT 'a', TABLESPACE innodb_file_per_table",
+		"CREATE TABLE t (a INT) TABLESPACE = cold STORAGE DISK": "CREATE TABLE t (a INT)",
+		"CREATE TABLE t (a INT) COMMENT 'a', INDEX DIRECTORY '/d'": "" +
+			"CREATE TABLE t (a INT) COMMENT 'a', TABLESPACE innodb_file_per_table",
 		"ALTER TABLE t TABLESPACE cold, ADD tablespace INT":                              "ALTER TABLE t TABLESPACE innodb_file_per_table, ADD tablespace INT",
 		"ALTER TABLE t ADD PARTITION (PARTITION p VALUES IN (1) DATA DIRECTORY '/d')":    "ALTER TABLE t ADD PARTITION (PARTITION p VALUES IN (1))",
 		"ALTER TABLE t PARTITION BY KEY (a) (PARTITION tablespace TABLESPACE = `x` )":    "ALTER TABLE t PARTITION BY KEY (a) (PARTITION tablespace )",

@@ -10,7 +10,8 @@ func TestAddingAutoIncrementColumnForcesTableCopy(t *testing.T) {
 	for _, c := range []struct{ in, out, table string }{
 		{"ALTER TABLE t ADD id INT AUTO_INCREMENT PRIMARY KEY", "ALTER TABLE t ALGORITHM=COPY, ADD id INT AUTO_INCREMENT PRIMARY KEY", ".t"},
 		{"alter table `s`. `t`add column id serial first", "alter table `s`. `t`ALGORITHM=COPY, add column id serial first", "s.t"},
-		{"ALTER TABLE t ADD (a INT, id INT SERIAL DEFAULT VALUE), ALGORITHM INPLACE", "ALTER TABLE t ADD (a INT, id INT SERIAL DEFAULT VALUE), ALGORITHM COPY", ".t"},
+		{"ALTER TABLE t ADD (a INT, id INT SERIAL DEFAULT VALUE), ALGORITHM INPLACE",
+			"ALTER TABLE t ADD (a INT, id INT SERIAL DEFAULT VALUE), ALGORITHM COPY", ".t"},
 		{"ALTER TABLE t ADD id SERIAL, ALGORITHM=INSTANT", "=", ".t"},
 		{"ALTER TABLE t MODIFY id INT AUTO_INCREMENT PRIMARY KEY", "=", ".t"},
 		{"ALTER TABLE t CHANGE serial id SERIAL", "=", ".t"},

@@ -11,7 +11,8 @@ import (
 // ALGORITHM and LOCK, whose support varies by release.
 func Older(text string, mode sqltext.Mode, version int) string {
 	text = sqltext.QuoteReserved(text, mode, version)
-	if version < NewUTF8MB4Default && sqltext.Tokenize(text, mode).DefinesProgram() { // only stored programs need an explicit collation: for tables, the replica itself applies the old default collation
+	// Only stored programs need an explicit collation: for tables, the replica itself applies the old default collation.
+	if version < NewUTF8MB4Default && sqltext.Tokenize(text, mode).DefinesProgram() {
 		text = ExplicitCollation(text, mode)
 	}
 	for {

@@ -50,15 +50,16 @@ func TestConversionsToUTF8MB4AreFound(t *testing.T) {
 
 func TestExplicitCollation(t *testing.T) {
 	for text, want := range map[string]string{
-		"`a` text CHARACTER SET utf8mb4 COMMENT 'CHARACTER SET utf8mb4'": "`a` text CHARACTER SET utf8mb4 COLLATE utf8mb4_general_ci COMMENT 'CHARACTER SET utf8mb4'",
-		"`a` text CHARACTER SET utf8mb4 COLLATE utf8mb4_bin":             "`a` text CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
-		") ENGINE=InnoDB DEFAULT CHARSET=utf8mb4":                        ") ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_general_ci",
-		") ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_bin":    ") ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_bin",
-		"RETURNS varchar(9) CHARSET utf8mb4 /* it's */ RETURN 'x'":       "RETURNS varchar(9) CHARSET utf8mb4 COLLATE utf8mb4_general_ci /* it's */ RETURN 'x'",
-		"declare a text charset utf8mb4":                                 "declare a text charset utf8mb4 COLLATE utf8mb4_general_ci",
-		"CAST(a AS CHAR(3) CHARSET utf8mb4)":                             "CAST(a AS CHAR(3) CHARSET utf8mb4)",
-		"-- it's\nDECLARE a TEXT CHARSET utf8mb4;":                       "-- it's\nDECLARE a TEXT CHARSET utf8mb4 COLLATE utf8mb4_general_ci;",
-		"`CHARSET utf8mb4` latin1 CHARACTER SET latin1":                  "`CHARSET utf8mb4` latin1 CHARACTER SET latin1",
+		"`a` text CHARACTER SET utf8mb4 COMMENT 'CHARACTER SET utf8mb4'": "" +
+			"`a` text CHARACTER SET utf8mb4 COLLATE utf8mb4_general_ci COMMENT 'CHARACTER SET utf8mb4'",
+		"`a` text CHARACTER SET utf8mb4 COLLATE utf8mb4_bin":          "`a` text CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
+		") ENGINE=InnoDB DEFAULT CHARSET=utf8mb4":                     ") ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_general_ci",
+		") ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_bin": ") ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_bin",
+		"RETURNS varchar(9) CHARSET utf8mb4 /* it's */ RETURN 'x'":    "RETURNS varchar(9) CHARSET utf8mb4 COLLATE utf8mb4_general_ci /* it's */ RETURN 'x'",
+		"declare a text charset utf8mb4":                              "declare a text charset utf8mb4 COLLATE utf8mb4_general_ci",
+		"CAST(a AS CHAR(3) CHARSET utf8mb4)":                          "CAST(a AS CHAR(3) CHARSET utf8mb4)",
+		"-- it's\nDECLARE a TEXT CHARSET utf8mb4;":                    "-- it's\nDECLARE a TEXT CHARSET utf8mb4 COLLATE utf8mb4_general_ci;",
+		"`CHARSET utf8mb4` latin1 CHARACTER SET latin1":               "`CHARSET utf8mb4` latin1 CHARACTER SET latin1",
 	} {
 		if got := ExplicitCollation(text, sqltext.Mode{}); got != want {
 			t.Errorf("%s\nbecomes  %s\nand not  %s", text, got, want)

@@ -37,7 +37,10 @@ var fixedVariables = map[string][]string{
 // variables.
 var dumpVariables = map[scope][]string{
 	scopeSession: {"sql_log_bin", "innodb_strict_mode"},
-	scopeGlobal:  {"gtid_purged", "gtid_slave_pos", "innodb_stats_auto_recalc", "log_bin_trust_function_creators", "log_output", "general_log", "slow_query_log"},
+	scopeGlobal: {
+		"gtid_purged", "gtid_slave_pos", "innodb_stats_auto_recalc", "log_bin_trust_function_creators",
+		"log_output", "general_log", "slow_query_log",
+	},
 }
 
 // obsoleteModes are SQL modes that older servers write into dumps. None affects stored data.

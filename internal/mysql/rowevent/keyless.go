@@ -127,7 +127,8 @@ func (k *KeylessRewriter) head(h binlog.Header, head []byte) error {
 			return err
 		}
 	}
-	if !h.Type.IsRows() && (h.Type != binlog.TableMap || k.header.Type != binlog.TableMap) { // this event is not part of the previous statement, so reset the statement's state
+	// This event is not part of the previous statement, so reset the statement's state.
+	if !h.Type.IsRows() && (h.Type != binlog.TableMap || k.header.Type != binlog.TableMap) {
 		clear(k.tables)
 		k.referenced, k.maps = false, 0
 		k.store.reset(storeBlock)

@@ -28,7 +28,8 @@ func (s Session) CheckChanges(text string) (reason string, err error) {
 			if found, err := s.hasAmbiguousRows(r, calls); err != nil {
 				return "", err
 			} else if found {
-				return fmt.Sprintf("rows of %s differ only in a JSON type, so followers cannot distinguish them; add a primary key to the table first", r.table), nil
+				return fmt.Sprintf("rows of %s differ only in a JSON type, so followers cannot distinguish them; "+
+					"add a primary key to the table first", r.table), nil
 			}
 		}
 	}
@@ -58,7 +59,8 @@ func typeCalls(s sqltext.Tokens) (calls []string) {
 // whether the table has any duplicate rows.
 func (s Session) hasAmbiguousRows(r reference, calls []string) (bool, error) {
 	columns, err := s.columns(r.table)
-	if err != nil || slices.ContainsFunc(columns, func(c column) bool { return c.key }) || !slices.ContainsFunc(columns, func(c column) bool { return c.json }) {
+	if err != nil || slices.ContainsFunc(columns, func(c column) bool { return c.key }) ||
+		!slices.ContainsFunc(columns, func(c column) bool { return c.json }) {
 		return false, err
 	}
 	var values, differences []string

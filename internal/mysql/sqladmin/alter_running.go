@@ -127,7 +127,8 @@ func executionOf(variables map[string]string) (*queryevent.Execution, error) {
 	if err = errors.Join(append(errs, err)...); err != nil {
 		return nil, fmt.Errorf("read session variables: %w", err)
 	}
-	if locale := variables["lc_time_names"]; locale != "en_US" { // other locales are unsupported: the binary log needs the locale's number, which SQL does not expose
+	// Other locales are unsupported: the binary log needs the locale's number, which SQL does not expose.
+	if locale := variables["lc_time_names"]; locale != "en_US" {
 		return nil, fmt.Errorf("read session variables: lc_time_names is %s", locale)
 	}
 	return e, nil

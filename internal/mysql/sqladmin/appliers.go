@@ -52,7 +52,8 @@ func (r *Replica) Appliers(ctx context.Context) ([]Applier, error) {
 // number of rows that one of them has changed, and whether any of them waits for a row lock.
 func (r *Replica) AppliedRows(ctx context.Context) (rows uint64, waits bool, err error) {
 	err = r.QueryRow(ctx, "read the progress of replication", `SELECT COALESCE(MAX(trx_rows_modified), 0), COALESCE(MAX(trx_state = 'LOCK WAIT'), 0)
-		FROM information_schema.innodb_trx WHERE trx_mysql_thread_id IN (SELECT id FROM information_schema.processlist WHERE `+isApplierSession+`)`, &rows, &waits)
+		FROM information_schema.innodb_trx WHERE trx_mysql_thread_id IN `+
+		`(SELECT id FROM information_schema.processlist WHERE `+isApplierSession+`)`, &rows, &waits)
 	return rows, waits, err
 }
 

@@ -48,7 +48,8 @@ func (s *Admin) BufferPool() BufferPool { return BufferPool{s.Client} }
 // Save and Load overwrite that list.
 func (b BufferPool) Available(ctx context.Context) (bool, error) {
 	var available bool
-	err := b.QueryRow(ctx, "check the buffer pool options", `SELECT @@innodb_buffer_pool_load_at_startup AND @@innodb_buffer_pool_filename = '`+bufferPoolName+`'
+	err := b.QueryRow(ctx, "check the buffer pool options",
+		`SELECT @@innodb_buffer_pool_load_at_startup AND @@innodb_buffer_pool_filename = '`+bufferPoolName+`'
 		AND NOT EXISTS (SELECT 1 FROM information_schema.processlist WHERE user = '`+CopyUser+`' OR info LIKE 'CLONE %')`,
 		&available)
 	if err != nil || !available {
@@ -146,7 +147,8 @@ type tablespace struct{ name, path string }
 // tablespaces returns the user tablespaces by ID. The query opens none of their files.
 func (b BufferPool) tablespaces(ctx context.Context) (map[uint64]tablespace, error) {
 	spaces := map[uint64]tablespace{}
-	const query = "SELECT space, name, path FROM information_schema.innodb_tablespaces_brief WHERE path LIKE '%.ibd' AND name <> 'mysql' AND name NOT LIKE 'mysql/%'"
+	const query = "SELECT space, name, path FROM information_schema.innodb_tablespaces_brief " +
+		"WHERE path LIKE '%.ibd' AND name <> 'mysql' AND name NOT LIKE 'mysql/%'"
 	err := b.inspect(ctx, "list tablespaces", query, nil, func(row *sql.Rows) error {
 		var id uint64
 		var space tablespace

@@ -41,7 +41,8 @@ func TestBufferPoolLoadsPagesByTablespaceName(t *testing.T) {
 	for name, options := range tables {
 		sqltest.Exec(t, s, fmt.Sprintf("CREATE TABLE shop.%s (id INT PRIMARY KEY, v VARBINARY(1000)) %s", name, options))
 		sqltest.Exec(t, s,
-			fmt.Sprintf("INSERT INTO shop.%s WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 900) SELECT i, RANDOM_BYTES(1000) FROM n",
+			fmt.Sprintf("INSERT INTO shop.%s WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 900) "+
+				"SELECT i, RANDOM_BYTES(1000) FROM n",
 				name))
 	}
 	pages, err := pool.Save(ctx)
@@ -61,7 +62,8 @@ func TestBufferPoolLoadsPagesByTablespaceName(t *testing.T) {
 	}
 	cached := func() int {
 		return sqltest.Scan[int](t, s,
-			"SELECT COUNT(*) FROM information_schema.innodb_buffer_page b JOIN information_schema.innodb_tablespaces_brief t USING (space) WHERE t.name = 'shop/plain'")
+			"SELECT COUNT(*) FROM information_schema.innodb_buffer_page b "+
+				"JOIN information_schema.innodb_tablespaces_brief t USING (space) WHERE t.name = 'shop/plain'")
 	}
 	awaitWarm := func() {
 		t.Helper()

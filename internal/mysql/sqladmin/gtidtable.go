@@ -125,7 +125,8 @@ func (g *GTIDTable) replaceRows(ctx context.Context, conn *sql.Conn) error {
 		for _, in := range intervals {
 			rows = append(rows, fmt.Sprintf("('%s', '%s', %d, %d)", source.UUID, source.Tag, in.First, in.Last))
 		}
-		statements = append(statements, "INSERT INTO mysql.gtid_executed (source_uuid, gtid_tag, interval_start, interval_end) VALUES "+strings.Join(rows, ", "))
+		statements = append(statements,
+			"INSERT INTO mysql.gtid_executed (source_uuid, gtid_tag, interval_start, interval_end) VALUES "+strings.Join(rows, ", "))
 	}
 	for _, statement := range append(statements, "COMMIT") {
 		if err := ExecOn(ctx, conn, "replace the rows", statement); err != nil {

@@ -202,10 +202,13 @@ func (i *Inspector) StoredExpressions(ctx context.Context, virtual bool) ([]Obje
 func (i *Inspector) Uses(ctx context.Context) ([]ObjectText, error) {
 	const quoted = "CONCAT('`', REPLACE(%s, '`', '``'), '`.`', REPLACE(%s, '`', '``'), '`')"
 	return i.objectTexts(ctx, `SELECT table_schema, table_name, view_definition FROM information_schema.views WHERE table_schema <> 'sys'
-		UNION ALL SELECT routine_schema, routine_name, COALESCE(routine_definition, '') FROM information_schema.routines WHERE routine_schema NOT IN ('mysql', 'sys')
+		UNION ALL SELECT routine_schema, routine_name, COALESCE(routine_definition, '') `+
+		`FROM information_schema.routines WHERE routine_schema NOT IN ('mysql', 'sys')
 		UNION ALL SELECT trigger_schema, event_object_table, action_statement FROM information_schema.triggers WHERE trigger_schema <> 'sys'
-		UNION ALL SELECT unique_constraint_schema, referenced_table_name, `+fmt.Sprintf(quoted, "constraint_schema", "table_name")+` FROM information_schema.referential_constraints
-		UNION ALL SELECT constraint_schema, table_name, `+fmt.Sprintf(quoted, "unique_constraint_schema", "referenced_table_name")+` FROM information_schema.referential_constraints`)
+		UNION ALL SELECT unique_constraint_schema, referenced_table_name, `+fmt.Sprintf(quoted, "constraint_schema", "table_name")+
+		` FROM information_schema.referential_constraints
+		UNION ALL SELECT constraint_schema, table_name, `+fmt.Sprintf(quoted, "unique_constraint_schema", "referenced_table_name")+
+		` FROM information_schema.referential_constraints`)
 }
 
 // ProceduresWithDDL returns the procedures whose bodies contain ALTER or CREATE.

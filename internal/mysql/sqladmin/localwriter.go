@@ -24,7 +24,8 @@ const cleanupTimeout = 10 * time.Second
 
 // acceptDefinitions relaxes the session's settings before a local ALTER TABLE. The server validates
 // the whole table definition again, and strict settings could reject an existing table.
-const acceptDefinitions = "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', innodb_strict_mode = OFF, sql_require_primary_key = OFF, sql_generate_invisible_primary_key = OFF"
+const acceptDefinitions = "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', innodb_strict_mode = OFF, " +
+	"sql_require_primary_key = OFF, sql_generate_invisible_primary_key = OFF"
 
 // write calls f with a connection that bypasses the binary log and super_read_only. The caller must
 // ensure that there are no other writers meanwhile.

@@ -222,7 +222,8 @@ func (s *Sessions) metadataWaits(ctx context.Context, waits map[uint32]LockWait)
 func conflicting(byType map[string][]uint32, wanted string, waiter uint32) []uint32 {
 	var all []uint32
 	for lockType, ids := range byType {
-		if lockType == "EXCLUSIVE" || wanted == "EXCLUSIVE" || slices.Contains(incompatible[lockType], wanted) || slices.Contains(incompatible[wanted], lockType) {
+		if lockType == "EXCLUSIVE" || wanted == "EXCLUSIVE" ||
+			slices.Contains(incompatible[lockType], wanted) || slices.Contains(incompatible[wanted], lockType) {
 			all = append(all, ids[:min(len(ids), maxBlockers+1)]...)
 		}
 	}

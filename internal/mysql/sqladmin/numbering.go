@@ -45,7 +45,8 @@ func (i *Inspector) Layout(ctx context.Context, name table.Name) (l Layout, err 
 			}
 			value := sqltext.Name(column)
 			l.definitions = append(l.definitions, value+" "+definition+map[bool]string{true: " NULL", false: " NOT NULL"}[nullable])
-			if dataType == "enum" || dataType == "set" { // copy ENUM and SET values by number, because information_schema cannot show all characters of their names
+			// Copy ENUM and SET values by number, because information_schema cannot show all characters of their names.
+			if dataType == "enum" || dataType == "set" {
 				value = "CAST(" + value + " AS UNSIGNED)"
 			}
 			l.values = append(l.values, value)

@@ -19,7 +19,8 @@ func TestInterruptedRepairExecutesPendingStatements(t *testing.T) {
 	sqltest.Exec(t, source, "CREATE DATABASE d")
 	sqltest.Exec(t, source, "CREATE TABLE d.t (id INT PRIMARY KEY)")
 	caughtUp(t, source, replica)
-	sqltest.Exec(t, replica, "SET GLOBAL innodb_flush_log_at_trx_commit = 0") // with this setting, killing the server loses unflushed commits, as a power failure would
+	// With this setting, killing the server loses unflushed commits, as a power failure would.
+	sqltest.Exec(t, replica, "SET GLOBAL innodb_flush_log_at_trx_commit = 0")
 	before, err := replica.Flush(sqltest.Context(t))
 	if err != nil {
 		t.Fatal(err)

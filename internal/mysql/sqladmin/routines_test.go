@@ -14,9 +14,11 @@ func TestLeftoverGrantsOnDroppedRoutinesAreRemoved(t *testing.T) {
 	s := startServer(t, sqltest.Config{})
 	sqltest.SetWritable(t, s, true)
 	for _, q := range []string{
-		"CREATE DATABASE d", "CREATE USER u", "CREATE USER v", "CREATE USER w", "CREATE PROCEDURE d.stays() SELECT 1", "GRANT EXECUTE ON PROCEDURE d.stays TO u",
+		"CREATE DATABASE d", "CREATE USER u", "CREATE USER v", "CREATE USER w",
+		"CREATE PROCEDURE d.stays() SELECT 1", "GRANT EXECUTE ON PROCEDURE d.stays TO u",
 		"INSERT INTO mysql.procs_priv (host, db, user, routine_name, routine_type, proc_priv) VALUES ('%', 'd', 'u', 'Gone', 'PROCEDURE', 'Execute')," +
-			"('%', 'd', 'v', 'gone', 'PROCEDURE', 'Execute'), ('%', 'd', 'u', 'gone', 'FUNCTION', 'Execute'), ('%', 'D', 'u', 'gone', 'PROCEDURE', 'Execute')," +
+			"('%', 'd', 'v', 'gone', 'PROCEDURE', 'Execute'), ('%', 'd', 'u', 'gone', 'FUNCTION', 'Execute'), " +
+			"('%', 'D', 'u', 'gone', 'PROCEDURE', 'Execute')," +
 			"('%', 'd', 'w', 'göne', 'PROCEDURE', 'Execute'), ('%', 'd', 'u', 'other', 'PROCEDURE', 'Execute')",
 		"FLUSH PRIVILEGES",
 	} {

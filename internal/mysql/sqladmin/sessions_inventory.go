@@ -108,7 +108,8 @@ func lowerASCII(name string) string {
 func (s *Sessions) UserVariable(ctx context.Context, connection uint32, name string) (string, error) {
 	var value sql.NullString
 	err := s.db.QueryRowContext(ctx, `SELECT (SELECT variable_value FROM performance_schema.user_variables_by_thread v
-		WHERE v.thread_id = t.thread_id AND LOWER(variable_name) = ?) FROM performance_schema.threads t WHERE processlist_id = ?`, name, connection).Scan(&value)
+		WHERE v.thread_id = t.thread_id AND LOWER(variable_name) = ?) FROM performance_schema.threads t WHERE processlist_id = ?`,
+		name, connection).Scan(&value)
 	if errors.Is(err, sql.ErrNoRows) {
 		err = ErrNotInstrumented
 	}

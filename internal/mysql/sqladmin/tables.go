@@ -51,9 +51,10 @@ func (t *Tables) UnloggedCascades(ctx context.Context) (children map[string][]st
 }
 
 func (t *Tables) cascades(ctx context.Context, condition string) (map[string][]string, error) {
-	keys, err := collectRows(ctx, t.db, "SELECT DISTINCT CONCAT(unique_constraint_schema, '.', referenced_table_name), CONCAT(constraint_schema, '.', table_name)"+
-		" FROM information_schema.referential_constraints WHERE (update_rule IN ('CASCADE', 'SET NULL') OR delete_rule IN ('CASCADE', 'SET NULL')) AND "+
-		condition+" ORDER BY 1, 2", nil, func(k *[2]string) []any { return []any{&k[0], &k[1]} })
+	keys, err := collectRows(ctx, t.db,
+		"SELECT DISTINCT CONCAT(unique_constraint_schema, '.', referenced_table_name), CONCAT(constraint_schema, '.', table_name)"+
+			" FROM information_schema.referential_constraints WHERE (update_rule IN ('CASCADE', 'SET NULL') OR delete_rule IN ('CASCADE', 'SET NULL')) AND "+
+			condition+" ORDER BY 1, 2", nil, func(k *[2]string) []any { return []any{&k[0], &k[1]} })
 	if err != nil {
 		return nil, fmt.Errorf("list foreign keys: %w", err)
 	}

@@ -81,7 +81,8 @@ func (s *SpatialIndexes) unselective(ctx context.Context, name table.Name) ([]st
 	distinct := make([]int, len(indexes))
 	for i, index := range indexes {
 		list := strings.Join(columns[index], ", ")
-		query := fmt.Sprintf("SELECT COUNT(*) FROM (SELECT DISTINCT * FROM (SELECT %s FROM %s USE INDEX () LIMIT %d) s) d", list, name.Quoted(), selectivitySample)
+		query := fmt.Sprintf("SELECT COUNT(*) FROM (SELECT DISTINCT * FROM (SELECT %s FROM %s USE INDEX () LIMIT %d) s) d",
+			list, name.Quoted(), selectivitySample)
 		if err := s.server.QueryRow(ctx, "sample "+name.String(), query, &distinct[i]); err != nil {
 			return nil, err
 		}

@@ -117,7 +117,8 @@ func (s *Admin) EvictPrepared(ctx context.Context) error {
 	if err != nil || len(prepared) == 0 {
 		return err
 	}
-	if st, err := s.Replica.Status(ctx); err != nil || !st.SQL { // roll nothing back if the applier has stopped, because the server may become the master at any time
+	// Roll nothing back if the applier has stopped, because the server may become the master at any time.
+	if st, err := s.Replica.Status(ctx); err != nil || !st.SQL {
 		return err
 	}
 	return s.local.write(ctx, func(conn *sql.Conn) error {

@@ -33,7 +33,8 @@ func (i *Inspector) SearchesSpatial(ctx context.Context, name table.Name) (bool,
 // take such locks, but INSERT does not.
 func (i *Inspector) LocksRows(ctx context.Context, connection uint32, name table.Name) (locks bool, err error) {
 	err = i.db.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM performance_schema.data_locks WHERE thread_id = PS_THREAD_ID(?)
-		AND object_schema = ? AND object_name = ? AND lock_type = 'RECORD' AND lock_mode IN ('X', 'X,REC_NOT_GAP'))`, connection, name.Schema, name.Name).Scan(&locks)
+		AND object_schema = ? AND object_name = ? AND lock_type = 'RECORD' AND lock_mode IN ('X', 'X,REC_NOT_GAP'))`,
+		connection, name.Schema, name.Name).Scan(&locks)
 	return locks, err
 }
 

@@ -49,7 +49,8 @@ func TestChecksumIsTheSameOnMySQL57(t *testing.T) {
 				b VARBINARY(9), d DATE, c TIME(2), m DATETIME(6), s TIMESTAMP(1) NULL, e ENUM('', 'x'), bits BIT(9), l TEXT CHARSET latin1, j JSON)`,
 			"INSERT INTO target.t VALUES ()",
 			`INSERT INTO target.t VALUES (-1, 7, -0.5, 0, '', '', '', '0000-00-00', '-1:02:03', '2020-02-31', 0, '', 0, '', '[]'),
-				(1, NULL, 1e16, 2026, x'e92c20', REPEAT('é,', 1500), x'00ff', '2026-01-02', '838:00:00', NULL, '2026-01-02', 'x', 256, REPEAT('l', 9000), '{"a": 1}')`))
+				(1, NULL, 1e16, 2026, x'e92c20', REPEAT('é,', 1500), x'00ff', '2026-01-02', '838:00:00', NULL, '2026-01-02', 'x', `+
+				`256, REPEAT('l', 9000), '{"a": 1}')`))
 		if d.Version == "" {
 			d, err = table.Describe(t.Context(), conn, table.Name{Schema: "target", Name: "t"})
 			check(t, err)

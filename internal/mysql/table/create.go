@@ -111,7 +111,8 @@ func (d Definition) members(ctx context.Context, s Session, c Column) (members [
 	}
 	scratch := d.scratch().Quoted()
 	defer func() { err = errors.Join(err, d.dropScratch(ctx, s)) }()
-	err = Exec(ctx, s, "CREATE TEMPORARY TABLE "+scratch+" ("+scratchKey+")"+c.scratchEngine()+" SELECT "+sqltext.Name(c.Name)+" AS v FROM "+d.Name.Quoted()+" LIMIT 0",
+	err = Exec(ctx, s, "CREATE TEMPORARY TABLE "+scratch+" ("+scratchKey+")"+c.scratchEngine()+
+		" SELECT "+sqltext.Name(c.Name)+" AS v FROM "+d.Name.Quoted()+" LIMIT 0",
 		"INSERT IGNORE INTO "+scratch+" (v) VALUES "+strings.Join(numbers, ","))
 	if err != nil {
 		return nil, err

@@ -33,7 +33,8 @@ func jsonTypes57(name string, version int) string {
 		return codes
 	}
 	return fmt.Sprintf(
-		"IF(JSON_VALID(%[2]s) AND JSON_STORAGE_SIZE(%[1]s) = JSON_STORAGE_SIZE(%[2]s) AND (LENGTH(%[2]s) > 2048 OR %[2]s NOT REGEXP '[0-9][.][0-9]'), '', %[3]s)",
+		"IF(JSON_VALID(%[2]s) AND JSON_STORAGE_SIZE(%[1]s) = JSON_STORAGE_SIZE(%[2]s) "+
+			"AND (LENGTH(%[2]s) > 2048 OR %[2]s NOT REGEXP '[0-9][.][0-9]'), '', %[3]s)",
 		name, "CONVERT("+name+" USING utf8mb4)", codes)
 }
 

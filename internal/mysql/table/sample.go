@@ -11,7 +11,8 @@ import (
 // keys, which tend to be the newest.
 func (d Definition) Sample(ctx context.Context, s Session, n int) (rows []Row, err error) {
 	f := Filter{tail: " LIMIT " + strconv.Itoa(n)}
-	if key := d.PrimaryKey(); len(key) > 0 && key[0].class() == classNumber { // sort only by a numeric key: a string key may have a prefix index, which cannot provide the order
+	// Sort only by a numeric key: a string key may have a prefix index, which cannot provide the order.
+	if key := d.PrimaryKey(); len(key) > 0 && key[0].class() == classNumber {
 		f.tail = " ORDER BY " + sqltext.Name(key[0].Name) + " DESC" + f.tail
 	}
 	err = d.Read(ctx, s, f, func(row Row) error {

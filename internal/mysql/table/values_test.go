@@ -56,9 +56,11 @@ func TestChecksumVersionsAreStable(t *testing.T) {
 	crc := func(s string) uint64 { return uint64(crc32.ChecksumIEEE([]byte(s))) }
 	sha := func(s string) []byte { sum := sha256.Sum256([]byte(s)); return sum[:] }
 	for version, want := range map[table.Checksum]uint64{
-		table.ChecksumCRC32:     crc(fmt.Sprintf("a##b#%X#x#FF#%d#%d#2026-01-02#000100000", "2026030", crc("[1.50]"), crc("s"))),
-		table.ChecksumSHA256:    binary.BigEndian.Uint64(sha(fmt.Sprintf("6123,62,2026027.0,N,1,78,255,%x,%x,%x,2026-01-02,", sha("[1.50]"), sha("02"), sha("s")))),
-		table.ChecksumSHA256Raw: binary.BigEndian.Uint64(sha(fmt.Sprintf("2,a#,1,b,2026027.0,,1,78,255,%x,%x,%x,2026-01-02,", sha("[1.50]"), sha("02"), sha("s")))),
+		table.ChecksumCRC32: crc(fmt.Sprintf("a##b#%X#x#FF#%d#%d#2026-01-02#000100000", "2026030", crc("[1.50]"), crc("s"))),
+		table.ChecksumSHA256: binary.BigEndian.Uint64(sha(fmt.Sprintf("6123,62,2026027.0,N,1,78,255,%x,%x,%x,2026-01-02,",
+			sha("[1.50]"), sha("02"), sha("s")))),
+		table.ChecksumSHA256Raw: binary.BigEndian.Uint64(sha(fmt.Sprintf("2,a#,1,b,2026027.0,,1,78,255,%x,%x,%x,2026-01-02,",
+			sha("[1.50]"), sha("02"), sha("s")))),
 	} {
 		if sum, err := d.Sum(t.Context(), conn, version, table.Filter{}); err != nil || sum.Xor != want {
 			t.Errorf("version %d: got %d, %v, want %d", version, sum.Xor, err, want)

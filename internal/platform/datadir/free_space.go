@@ -21,7 +21,8 @@ func CheckFreeSpace(dir string, bytes int64, next string) error {
 	}
 	free, need := int64(st.Bavail)*st.Bsize, bytes+bytes/10+reserve
 	if free < need {
-		return hint.Add(fmt.Errorf("the disk of %s does not have enough space for the data: %d MiB are free and %d MiB are needed", dir, free>>20, need>>20), next)
+		return hint.Add(fmt.Errorf("the disk of %s does not have enough space for the data: %d MiB are free and %d MiB are needed",
+			dir, free>>20, need>>20), next)
 	}
 	return nil
 }

@@ -31,7 +31,9 @@ func TestAccessTokenRoundTrip(t *testing.T) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	join := Token{Maker: 3, Secret: "s", Authority: want.Authority}
-	for _, text := range []string{"", "x", accessPrefix, accessPrefix + "S", want.String()[:40], want.String() + "x", join.String(), strings.Repeat("x", 2000)} {
+	for _, text := range []string{
+		"", "x", accessPrefix, accessPrefix + "S", want.String()[:40], want.String() + "x", join.String(), strings.Repeat("x", 2000),
+	} {
 		if _, err := ParseAccess(text); !errors.Is(err, ErrNoAccess) {
 			t.Errorf("%.20q: %v", text, err)
 		}

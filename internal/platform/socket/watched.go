@@ -288,7 +288,8 @@ func (l *Loop) setEvents(w *Watched, events uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conns[w.fd] == w {
-		_ = unix.EpollCtl(l.ep, unix.EPOLL_CTL_MOD, int(w.fd), &unix.EpollEvent{Events: events, Fd: w.fd}) // cannot fail, because fd is registered and the arguments are valid
+		// EpollCtl cannot fail, because fd is registered and the arguments are valid.
+		_ = unix.EpollCtl(l.ep, unix.EPOLL_CTL_MOD, int(w.fd), &unix.EpollEvent{Events: events, Fd: w.fd})
 	}
 }
 

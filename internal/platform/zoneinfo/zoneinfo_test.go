@@ -95,7 +95,9 @@ func TestZoneTransitionsMatchGoTimePackage(t *testing.T) {
 		}
 		end := time.Date(horizon, 1, 1, 0, 0, 0, 0, time.UTC)
 		if last := len(z.Transitions) - 1; last+1 == maxTransitions {
-			end = time.Unix(z.Transitions[last].At, 0) // the zone's transitions were cut off at maxTransitions; this happens for Gaza, which has four transitions in some years
+			// The zone's transitions were cut off at maxTransitions. This happens for Gaza, which has four
+			// transitions in some years.
+			end = time.Unix(z.Transitions[last].At, 0)
 		}
 		for at := time.Unix(1, 0); at.Before(end); at = at.Add(41*24*time.Hour + 5*time.Hour) {
 			if _, want := at.In(loc).Zone(); z.offset(at) != want {

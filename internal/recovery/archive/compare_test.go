@@ -89,7 +89,8 @@ func TestCompareDetectsDivergedLogHistory(t *testing.T) {
 		switch {
 		case len(archived) <= common:
 			check(second, Prefix)
-		case len(archived) <= len(second) && !anchors && skew < 0: // the comparison may be inconclusive, because the first object's time may be carried over from the common history
+		case len(archived) <= len(second) && !anchors && skew < 0:
+			// The comparison may be inconclusive, because the first object's time may be carried over from the common history.
 			check(second, Diverged, Unverified)
 		case len(archived) <= len(second):
 			check(second, Diverged)

@@ -124,7 +124,8 @@ func TestInventoryListsRestorableRangesOfDamagedArchive(t *testing.T) {
 		if err := v.Latest(); (err == nil) != h.restorable(damagedArchiveEnd) {
 			t.Fatalf("the latest point: %v", err)
 		}
-		expired := h.lost[h.copies[0].path()] && h.lost[partName(h.copies[0].name(), 1)] // losing both the manifest and the data of the oldest backup looks like normal expiry
+		// Losing both the manifest and the data of the oldest backup looks like normal expiry.
+		expired := h.lost[h.copies[0].path()] && h.lost[partName(h.copies[0].name(), 1)]
 		if defects := v.Defects(); !expired && (len(defects) > 0) != (len(h.lost) > 0) {
 			t.Fatalf("lost %v, reported %v", h.lost, defects)
 		}

@@ -56,7 +56,8 @@ func openS3(p config.Bucket, o Options, transport http.RoundTripper) (Store, err
 	if err != nil {
 		return nil, fmt.Errorf("open object store: %w", err)
 	}
-	c.SetS3EnableDualstack(strings.Contains(p.Endpoint.Host, ".dualstack.")) // without this call, the client rewrites every Amazon endpoint to its dual-stack form
+	// Without this call, the client rewrites every Amazon endpoint to its dual-stack form.
+	c.SetS3EnableDualstack(strings.Contains(p.Endpoint.Host, ".dualstack."))
 	if o.OnRetry == nil {
 		o.OnRetry = func(error) {}
 	}
@@ -78,7 +79,9 @@ func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
 	return b.do(ctx, "write", name, len(data), func(ctx context.Context) error {
 		_, err := b.client.PutObject(ctx, b.Name, b.Prefix+name, bytes.NewReader(data), int64(len(data)), minio.PutObjectOptions{
 			ContentType: "application/octet-stream", SendContentMd5: true, DisableMultipart: true,
-			DisableContentSha256: true, // over HTTP, SHA-256 would select aws-chunked encoding, which Alibaba OSS refuses; the signed MD5 protects the content instead
+			// Over HTTP, SHA-256 would select aws-chunked encoding, which Alibaba OSS refuses. The signed MD5
+			// protects the content instead.
+			DisableContentSha256: true,
 		})
 		return err
 	})

@@ -64,7 +64,8 @@ func (b *bucket) transient(err error) bool {
 	}
 	switch r.Code {
 	case "ExpiredToken", "InvalidToken", "TokenRefreshRequired", "InvalidAccessKeyId", "SignatureDoesNotMatch":
-		return b.authorized.Load() && (b.options.CredentialsFile != "" || b.keys.temporary.Load()) // a rejection may only mean that the keys are being rotated, so retry
+		// A rejection may only mean that the keys are being rotated, so retry.
+		return b.authorized.Load() && (b.options.CredentialsFile != "" || b.keys.temporary.Load())
 	case "RequestTimeout", "BadDigest", "IncompleteBody", "OperationAborted":
 		return true
 	}

@@ -167,7 +167,8 @@ func unseal(r io.Reader, keys Keys) (*unsealer, error) {
 	}
 	frames := bufio.NewReader(r)
 	var link Anchor
-	if b, _ := frames.Peek(linkSize); len(b) == linkSize && bytes.HasPrefix(b, []byte(linkMagic)) { // the error is ignored here, because the zstd decoder reports a short read
+	// The error is ignored here, because the zstd decoder reports a short read.
+	if b, _ := frames.Peek(linkSize); len(b) == linkSize && bytes.HasPrefix(b, []byte(linkMagic)) {
 		var err error
 		if link, err = decodeLink([linkSize]byte(b)); err != nil {
 			return nil, fmt.Errorf("open sealed content: %w", damaged(err))

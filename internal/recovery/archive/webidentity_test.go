@@ -69,7 +69,9 @@ func TestBucketAuthenticatesWithWebIdentity(t *testing.T) {
 			}
 			open := func(endpoint string) (Store, error) {
 				o, token := Options{RetryFor: time.Minute}, filepath.Join(dir, "token")
-				env := map[string]string{"AWS_ACCESS_KEY_ID": "", "AWS_WEB_IDENTITY_TOKEN_FILE": token, "AWS_ROLE_ARN": "role", "AWS_ENDPOINT_URL_STS": endpoint}
+				env := map[string]string{
+					"AWS_ACCESS_KEY_ID": "", "AWS_WEB_IDENTITY_TOKEN_FILE": token, "AWS_ROLE_ARN": "role", "AWS_ENDPOINT_URL_STS": endpoint,
+				}
 				if source == "file" {
 					o.CredentialsFile, env = write("keys", "role_arn = role\nweb_identity_token_file = "+token+"\nsts_endpoint = "+endpoint), nil
 				}

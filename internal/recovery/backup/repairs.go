@@ -73,7 +73,9 @@ func (w *logWriter) recordRepair(ctx context.Context, e paxos.Entry, now time.Ti
 // before that ALTER. Otherwise it returns the given time.
 func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, now time.Time) time.Time {
 	exact, altered, repairing := now, false, map[auditPass]bool{}
-	reachedEnd := map[auditPass]bool{} // for each pass of a consistency check, whether it covered the table's end; passes interleave, and only a pass over the whole table ends the search
+	// reachedEnd records, for each pass of a consistency check, whether it covered the table's end. Passes
+	// interleave, and only a pass over the whole table ends the search.
+	reachedEnd := map[auditPass]bool{}
 	for i, size := notice, 0; i >= max(log.First(), 1) && size < maxRepairScan; i-- {
 		e, err := log.Read(i)
 		if err != nil {

@@ -72,7 +72,8 @@ var (
 func planTrial(last archive.Trial, newest archive.Copy, decryptable bool, every time.Duration, now time.Time) (try, newBackup bool) {
 	since := now.Sub(last.At)
 	switch {
-	case last.Wrong != "" && last.Copy == newest.ID: // the backup failed its trial restore: replace it at once after the first failure, and then once per interval
+	case last.Wrong != "" && last.Copy == newest.ID:
+		// The backup failed its trial restore: replace it at once after the first failure, and then once per interval.
 		try = last.Failures == 1 || since >= every
 		return try, try
 	case last.Wrong != "", since >= every:
@@ -95,7 +96,8 @@ func (s *session) planTrial(newest archive.Copy, asked bool) (try, newBackup boo
 		return true, !decryptable
 	case every == 0 || s.replacement.pending() || time.Now().Before(s.nextTrialAt):
 		return false, false
-	case s.config.Time != "" && s.trial.Wrong == "": // backup.time is set, so run a trial restore only right after a full backup, which is near the configured time
+	case s.config.Time != "" && s.trial.Wrong == "":
+		// backup.time is set, so run a trial restore only right after a full backup, which is near the configured time.
 		return decryptable && s.trial.Copy != newest.ID && time.Since(s.trial.At) >= every/2, false
 	}
 	return planTrial(s.trial, newest, decryptable, every, time.Now())

@@ -36,7 +36,8 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 		return res, cmp.Or(context.Cause(ctx), err)
 	}
 	_, _, res.Newest = p.log.Progress()
-	if from.Limit != nil && res.Newest.After(from.To) { // check again that the backup covers the restore point: for a point given as a GTID, the commit time is known only now
+	// Check again that the backup covers the restore point: for a point given as a GTID, the commit time is known only now.
+	if from.Limit != nil && res.Newest.After(from.To) {
 		return res, from.Limit
 	}
 	err = finish(ctx, p, &res)

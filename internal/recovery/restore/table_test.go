@@ -90,15 +90,18 @@ func dialer(t *testing.T, s *mysqld.Server, failures int, stream uint64) *mysql.
 // edgeCaseTables are test tables with values and definitions that other tools fail to preserve.
 // Most entries include an INSERT of one row.
 var edgeCaseTables = []struct{ create, insert string }{
-	{"texts (id INT PRIMARY KEY AUTO_INCREMENT, g VARCHAR(9) CHARACTER SET gbk, s CHAR(9) CHARACTER SET sjis, u VARCHAR(9) CHARACTER SET ucs2, l TEXT CHARACTER SET latin1, b VARBINARY(9), e ENUM('é','ß') CHARACTER SET latin1, m SET('a','b','c'))",
+	{"texts (id INT PRIMARY KEY AUTO_INCREMENT, g VARCHAR(9) CHARACTER SET gbk, s CHAR(9) CHARACTER SET sjis, u VARCHAR(9) CHARACTER SET ucs2, " +
+		"l TEXT CHARACTER SET latin1, b VARBINARY(9), e ENUM('é','ß') CHARACTER SET latin1, m SET('a','b','c'))",
 		`(0, _gbk 0x815C, _sjis 0x835C, _ucs2 0x0041, _latin1 0x8127, 0x00FF5C27, 'ß', 'a,c')`},
 	{"numbers (f FLOAT, d DOUBLE, x DECIMAL(60,30), y YEAR, b BIT(64), u BIGINT UNSIGNED, PRIMARY KEY (u))",
-		"(16777217, 1e0/3, 123456789012345678901234567890.123456789012345678901234567891, 0, b'1000000000000000000000000000000000000000000000000000000000000001', 18446744073709551615)"},
+		"(16777217, 1e0/3, 123456789012345678901234567890.123456789012345678901234567891, 0, " +
+			"b'1000000000000000000000000000000000000000000000000000000000000001', 18446744073709551615)"},
 	{"times (t TIMESTAMP(6) NULL, d DATETIME, z DATE, h TIME(3), PRIMARY KEY (d))",
 		"('2026-10-25 00:30:00.000001', '0000-00-00 00:00:00', '2026-02-31', '-838:59:59.000')"},
 	{"others (j JSON, g GEOMETRY SRID 4326, n LONGBLOB, v VECTOR(3), i INT INVISIBLE) COMMENT 'it''s \\\\ größer'",
 		`('{"é": [1.0, null]}', ST_GeomFromText('POINT(1 2)', 4326), REPEAT(UNHEX('FF005C27'), 700000), STRING_TO_VECTOR('[1,2.5,-3]'))`},
-	{"computed (a INT PRIMARY KEY, v INT AS (a + 1) VIRTUAL, s INT AS (a * 2) STORED, KEY (s), d VARCHAR(40) DEFAULT (UUID()), CONSTRAINT positive CHECK (a > 0)) PARTITION BY HASH (a) PARTITIONS 3", ""},
+	{"computed (a INT PRIMARY KEY, v INT AS (a + 1) VIRTUAL, s INT AS (a * 2) STORED, KEY (s), d VARCHAR(40) DEFAULT (UUID()), " +
+		"CONSTRAINT positive CHECK (a > 0)) PARTITION BY HASH (a) PARTITIONS 3", ""},
 	{"`größe ``x y` (`a``b` INT PRIMARY KEY, parent INT, KEY (parent), FOREIGN KEY (parent) REFERENCES `größe ``x y` (`a``b`))", "(1, 1)"},
 	{"`empty` (id INT PRIMARY KEY)", ""},
 }
@@ -196,7 +199,9 @@ func testTableFailures(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
 		t.Errorf("%v has changed", taken)
 	}
 	var left int
-	if err := conn.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM information_schema.tables WHERE table_name LIKE 'phxsql%' AND table_schema IN ('shop', 'old shop')").Scan(&left); err != nil || left != 0 {
+	if err := conn.QueryRowContext(t.Context(),
+		"SELECT COUNT(*) FROM information_schema.tables WHERE table_name LIKE 'phxsql%' AND table_schema IN ('shop', 'old shop')").
+		Scan(&left); err != nil || left != 0 {
 		t.Errorf("%d tables are left, %v", left, err)
 	}
 	run(t, conn, "CREATE TABLE "+l.marker.Quoted()+" (id INT PRIMARY KEY)")

@@ -96,7 +96,8 @@ func (k keyless) revertBatch(ctx context.Context, batch []pair) error {
 		return errRestart
 	case wire.HasCode(err, errNoRow):
 		return refuse("add a primary key on existing columns; if the rows were being changed concurrently, repeat the command",
-			"MySQL cannot locate rows of %v by their images, as happens without a primary key if a table has a SPATIAL index or generated columns that depend on the session", k.name)
+			"MySQL cannot locate rows of %v by their images, "+
+				"as happens without a primary key if a table has a SPATIAL index or generated columns that depend on the session", k.name)
 	case violation(err) != "":
 		return refuse("change that row first", "a row of %v cannot be restored: %q", k.name, violation(err))
 	case err != nil:

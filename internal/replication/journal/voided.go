@@ -20,7 +20,8 @@ const VoidKey Key[string] = "follow.void"
 
 // ErrVoided means that a Reader cannot continue, because transactions that it has already delivered
 // have since been voided.
-var ErrVoided = errors.New("transactions that this reader has received were voided, because the cluster could not apply them during an import; take a new snapshot")
+var ErrVoided = errors.New("transactions that this reader has received were voided, " +
+	"because the cluster could not apply them during an import; take a new snapshot")
 
 func voidedOf(s *Settings) *gtid.Set {
 	set, err := gtid.ParseSet(VoidKey.Get(s))

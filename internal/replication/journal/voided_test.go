@@ -33,7 +33,8 @@ func TestVoidedTransactionIsEmptyUnlessAlreadyRead(t *testing.T) {
 	var all []gtid.GTID
 	for n := range int64(3) {
 		g := gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{1}}, GNO: n + 1}
-		events := queryevent.Append(binlog.AppendGTID(nil, binlog.Transaction{GTID: g, Length: 200}, 1, time.Unix(1, 0), 0), "DROP TABLE t", 1, time.Unix(1, 0), 0)
+		events := queryevent.Append(binlog.AppendGTID(nil, binlog.Transaction{GTID: g, Length: 200}, 1, time.Unix(1, 0), 0),
+			"DROP TABLE t", 1, time.Unix(1, 0), 0)
 		l.Add(&entry.Value{Kind: entry.Transactions, Epoch: 1, Node: 1, Txns: []entry.Txn{{GTID: g, Size: uint64(len(events))}}, Events: events})
 		all = append(all, g)
 	}

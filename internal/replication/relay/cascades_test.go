@@ -74,7 +74,8 @@ func compressedDeletions(t *testing.T, r *rig, follower *server) {
 		t.Fatal(err)
 	}
 	kinds := &payloadList{before: r.journal.Executed()}
-	const noise = "WITH RECURSIVE n (i) AS (SELECT 100 UNION ALL SELECT i + 1 FROM n WHERE i < 999) SELECT i, CONCAT(RANDOM_BYTES(1000), RANDOM_BYTES(1000)) FROM n"
+	const noise = "WITH RECURSIVE n (i) AS (SELECT 100 UNION ALL SELECT i + 1 FROM n WHERE i < 999) " +
+		"SELECT i, CONCAT(RANDOM_BYTES(1000), RANDOM_BYTES(1000)) FROM n"
 	replicate(r, follower, "USE t", "SET binlog_transaction_compression = 1", "INSERT INTO owner VALUES (7, 'g')", "INSERT INTO owner "+noise,
 		"REPLACE INTO owner VALUES (1, 'h')", "REPLACE INTO owner VALUES (2, REPEAT('i', 3000000))", "REPLACE INTO owner "+noise,
 		"SET gtid_next = 'AUTOMATIC:green'", "REPLACE INTO owner VALUES (3, REPEAT('j', 20000))", "SET gtid_next = 'AUTOMATIC'",

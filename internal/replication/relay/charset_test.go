@@ -64,13 +64,20 @@ func clientCharacterSets(t *testing.T, r *rig, follower *server) {
 		"SELECT GROUP_CONCAT(HEX(user), authentication_string, update_priv, delete_priv, max_user_connections ORDER BY user) FROM mysql.user" + odd,
 		"SELECT GROUP_CONCAT(HEX(user), HEX(db), insert_priv ORDER BY user) FROM mysql.db" + odd,
 		"SELECT GROUP_CONCAT(HEX(user), HEX(db), HEX(table_name), HEX(column_name) ORDER BY user) FROM mysql.columns_priv" + odd,
-		"SELECT GROUP_CONCAT(HEX(table_schema), HEX(table_name), HEX(table_comment) ORDER BY table_schema, table_name) FROM information_schema.tables WHERE table_schema LIKE 'd_%'",
-		"SELECT GROUP_CONCAT(HEX(table_name), HEX(view_definition), definer, character_set_client ORDER BY table_name) FROM information_schema.views WHERE table_schema LIKE 'd_%'",
-		"SELECT GROUP_CONCAT(HEX(routine_name), HEX(routine_definition), HEX(routine_comment), definer, character_set_client ORDER BY routine_name) FROM information_schema.routines WHERE routine_schema LIKE 'd_%'",
-		"SELECT GROUP_CONCAT(HEX(parameter_name), HEX(dtd_identifier) ORDER BY specific_name, ordinal_position) FROM information_schema.parameters WHERE specific_schema LIKE 'd_%'",
-		"SELECT GROUP_CONCAT(HEX(event_name), HEX(event_definition), HEX(event_comment), definer, character_set_client ORDER BY event_name) FROM information_schema.events WHERE event_schema LIKE 'd_%'",
-		"SELECT GROUP_CONCAT(HEX(trigger_name), HEX(action_statement), definer, character_set_client ORDER BY trigger_name) FROM information_schema.triggers WHERE trigger_schema LIKE 'd_%'",
-		"SELECT GROUP_CONCAT(HEX(column_name), HEX(column_comment), HEX(column_type), HEX(column_default) ORDER BY table_schema, table_name, column_name) FROM information_schema.columns WHERE table_schema LIKE 'd_%'",
+		"SELECT GROUP_CONCAT(HEX(table_schema), HEX(table_name), HEX(table_comment) ORDER BY table_schema, table_name) " +
+			"FROM information_schema.tables WHERE table_schema LIKE 'd_%'",
+		"SELECT GROUP_CONCAT(HEX(table_name), HEX(view_definition), definer, character_set_client ORDER BY table_name) " +
+			"FROM information_schema.views WHERE table_schema LIKE 'd_%'",
+		"SELECT GROUP_CONCAT(HEX(routine_name), HEX(routine_definition), HEX(routine_comment), definer, character_set_client ORDER BY routine_name) " +
+			"FROM information_schema.routines WHERE routine_schema LIKE 'd_%'",
+		"SELECT GROUP_CONCAT(HEX(parameter_name), HEX(dtd_identifier) ORDER BY specific_name, ordinal_position) " +
+			"FROM information_schema.parameters WHERE specific_schema LIKE 'd_%'",
+		"SELECT GROUP_CONCAT(HEX(event_name), HEX(event_definition), HEX(event_comment), definer, character_set_client ORDER BY event_name) " +
+			"FROM information_schema.events WHERE event_schema LIKE 'd_%'",
+		"SELECT GROUP_CONCAT(HEX(trigger_name), HEX(action_statement), definer, character_set_client ORDER BY trigger_name) " +
+			"FROM information_schema.triggers WHERE trigger_schema LIKE 'd_%'",
+		"SELECT GROUP_CONCAT(HEX(column_name), HEX(column_comment), HEX(column_type), HEX(column_default) ORDER BY table_schema, table_name, column_name) " +
+			"FROM information_schema.columns WHERE table_schema LIKE 'd_%'",
 	} {
 		if a, b := r.master.one(q), follower.one(q); a != b || a == "" {
 			t.Errorf("%s:\nmaster   %s\nfollower %s", q, a, b)

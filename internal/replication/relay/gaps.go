@@ -41,7 +41,8 @@ func (d *dump) shouldSendEmpty(t *entry.Txn, r io.Reader, first []byte) (bool, e
 		if d.lost, err = d.cursor.Undecided(); err != nil {
 			return false, err
 		}
-		d.s.logger.Info("xa_prepare_missing", "undecided", d.lost.Count(), "reason", "replicas keep only committed or rolled-back XA transactions; prepared ones are sent again")
+		d.s.logger.Info("xa_prepare_missing", "undecided", d.lost.Count(),
+			"reason", "replicas keep only committed or rolled-back XA transactions; prepared ones are sent again")
 	}
 	return !d.lost.Contains(t.GTID), nil
 }

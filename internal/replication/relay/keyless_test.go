@@ -239,7 +239,8 @@ func (k *keylessRig) generatedStatements(t *testing.T) {
 				"UPDATE g SET c = CONCAT(LEFT(c, 150), a)"+where, "DELETE FROM g"+where+" ORDER BY u LIMIT "+strconv.Itoa(r.IntN(200)),
 				"INSERT IGNORE "+rows(), "REPLACE "+rows(), "INSERT "+rows()+" ON DUPLICATE KEY UPDATE a = a + 1")
 		}
-		create := "CREATE TABLE g (a INT, u INT, c VARCHAR(200)" + pick("", ", KEY (a)", ", UNIQUE (u)", ", KEY (a), UNIQUE (u)", ", UNIQUE (u), FULLTEXT (c)") + ")"
+		create := "CREATE TABLE g (a INT, u INT, c VARCHAR(200)" +
+			pick("", ", KEY (a)", ", UNIQUE (u)", ", KEY (a), UNIQUE (u)", ", UNIQUE (u), FULLTEXT (c)") + ")"
 		statements := []string{"DROP TABLE IF EXISTS g", create, "INSERT IGNORE " + rows()}
 		for range 4 {
 			statements = append(statements, change())

@@ -29,7 +29,8 @@ func rareCharacterSets(_ *testing.T, r *rig, follower *server) {
 			fmt.Sprintf("CREATE PROCEDURE `%s%s` () COMMENT '%s' DO 1", c.set, c.name, c.comment))
 	}
 	r.requireSameResult(follower, "SELECT GROUP_CONCAT(table_name ORDER BY table_name) FROM information_schema.views WHERE table_schema = 'rare'")
-	r.requireSameResult(follower, "SELECT GROUP_CONCAT(routine_name, routine_comment ORDER BY routine_name) FROM information_schema.routines WHERE routine_schema = 'rare'")
+	r.requireSameResult(follower,
+		"SELECT GROUP_CONCAT(routine_name, routine_comment ORDER BY routine_name) FROM information_schema.routines WHERE routine_schema = 'rare'")
 	r.master.mustSession("DROP DATABASE rare")
 }
 
@@ -44,7 +45,8 @@ func createTableAsSelect(_ *testing.T, r *rig, follower *server) {
 		FROM information_schema.columns WHERE table_schema = 'made'`)
 	r.master.mustSession("USE made", "SET NAMES latin1, sql_mode = 'NO_BACKSLASH_ESCAPES'",
 		"CREATE FUNCTION f (a ENUM('\\')) RETURNS ENUM('\xe9', 'a\\b''c') DETERMINISTIC COMMENT '\xe9\\\nline' RETURN LENGTH('\\')")
-	r.requireSameResult(follower, "SELECT CONCAT(dtd_identifier, routine_comment, routine_definition) FROM information_schema.routines WHERE routine_schema = 'made'")
+	r.requireSameResult(follower,
+		"SELECT CONCAT(dtd_identifier, routine_comment, routine_definition) FROM information_schema.routines WHERE routine_schema = 'made'")
 	r.master.mustSession("DROP DATABASE made")
 }
 

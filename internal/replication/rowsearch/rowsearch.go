@@ -152,7 +152,8 @@ func (s *search) Committed(t *entry.Txn) error {
 // Begin implements rowevent.Handler.
 func (s *search) Begin(at time.Time) bool {
 	if s.trimmed && s.q.From.Before(at) {
-		s.failed = s.f(Found{Note: "changes before " + at.UTC().Format("2006-01-02 15:04:05.000 UTC") + " were not searched: they are not in the log; see log.keep"})
+		s.failed = s.f(Found{Note: "changes before " + at.UTC().Format("2006-01-02 15:04:05.000 UTC") +
+			" were not searched: they are not in the log; see log.keep"})
 	}
 	s.current.At, s.trimmed = at, false
 	return s.failed == nil && (s.inRange() || len(s.undecided) > 0)

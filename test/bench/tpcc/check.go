@@ -26,8 +26,10 @@ func (s Scale) joins() map[string][]condition {
 			{8, "w_ytd = paid"},
 		},
 		`district
-		LEFT JOIN (SELECT o_w_id d_w_id, o_d_id d_id, MAX(o_id) last_order, COUNT(*) placed, SUM(o_ol_cnt) ordered FROM orders GROUP BY 1, 2) o USING (d_w_id, d_id)
-		LEFT JOIN (SELECT no_w_id d_w_id, no_d_id d_id, MIN(no_o_id) first_new, MAX(no_o_id) last_new, COUNT(*) waiting FROM new_order GROUP BY 1, 2) n USING (d_w_id, d_id)
+		LEFT JOIN (SELECT o_w_id d_w_id, o_d_id d_id, MAX(o_id) last_order, COUNT(*) placed, SUM(o_ol_cnt) ordered ` +
+			`FROM orders GROUP BY 1, 2) o USING (d_w_id, d_id)
+		LEFT JOIN (SELECT no_w_id d_w_id, no_d_id d_id, MIN(no_o_id) first_new, MAX(no_o_id) last_new, COUNT(*) waiting ` +
+			`FROM new_order GROUP BY 1, 2) n USING (d_w_id, d_id)
 		LEFT JOIN (SELECT ol_w_id d_w_id, ol_d_id d_id, COUNT(*) line_count FROM order_line GROUP BY 1, 2) l USING (d_w_id, d_id)
 		LEFT JOIN (SELECT h_w_id d_w_id, h_d_id d_id, SUM(h_amount) paid FROM history GROUP BY 1, 2) h USING (d_w_id, d_id)
 		LEFT JOIN (SELECT c_w_id d_w_id, c_d_id d_id, SUM(c_delivery_cnt) deliveries FROM customer GROUP BY 1, 2) c USING (d_w_id, d_id)`: {

@@ -71,7 +71,8 @@ func (t *terminal) newOrder(ctx context.Context, w int) {
 			if left < 10 {
 				left += 91
 			}
-			t.exec(ctx, "UPDATE stock SET s_quantity = ?, s_ytd = s_ytd + ?, s_order_cnt = s_order_cnt + 1, s_remote_cnt = s_remote_cnt + ? WHERE s_w_id = ? AND s_i_id = ?",
+			t.exec(ctx, "UPDATE stock SET s_quantity = ?, s_ytd = s_ytd + ?, s_order_cnt = s_order_cnt + 1, s_remote_cnt = s_remote_cnt + ? "+
+				"WHERE s_w_id = ? AND s_i_id = ?",
 				left, quantity, supplier != w, supplier, s.item)
 			lines = append(lines, []any{w, d, o, len(lines) + 1, s.item, supplier, nil, quantity,
 				fmt.Sprintf("%.2f", float64(quantity)*prices[s.item]), s.info})

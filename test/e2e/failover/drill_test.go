@@ -48,7 +48,8 @@ func TestDrill(t *testing.T) {
 	}
 	for _, seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			cmd := exec.CommandContext(fixture.Timeout(t, 15*time.Minute), fixture.Program, "drill", "--seed", fmt.Sprint(seed), "--faults", strconv.Itoa(drillLength),
+			cmd := exec.CommandContext(fixture.Timeout(t, 15*time.Minute), fixture.Program,
+				"drill", "--seed", fmt.Sprint(seed), "--faults", strconv.Itoa(drillLength),
 				"--faults-of", faults, "--workloads", drillLoads, "--dir", filepath.Join(fixture.TempDir(t), "report"))
 			out, err := cmd.CombinedOutput()
 			t.Logf("%s", out)
@@ -71,7 +72,8 @@ func TestFaultDrillOnRunningCluster(t *testing.T) {
 		text += fmt.Sprintf("[[node]]\nname = \"node%d\"\nrw = %q\nro = %q\n", n.ID, n.RW, n.RO)
 		files[fmt.Sprintf("node%d.pid", n.ID)] = strconv.Itoa(n.PID())
 	}
-	text += fmt.Sprintf("[[fault]]\nname = \"pause\"\non = \"master\"\nbreak = \"kill -STOP $(cat %[1]s/{node}.pid)\"\nmend = \"kill -CONT $(cat %[1]s/{node}.pid)\"\n", dir)
+	text += fmt.Sprintf("[[fault]]\nname = \"pause\"\non = \"master\"\n"+
+		"break = \"kill -STOP $(cat %[1]s/{node}.pid)\"\nmend = \"kill -CONT $(cat %[1]s/{node}.pid)\"\n", dir)
 	files["stage.toml"] = text
 	for name, text := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {

@@ -26,7 +26,8 @@ func TestLeaseChangeUnderLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitLease(t, c, 4*time.Second, 6*time.Second)
-	if took := failOver(ctx, t, c, w); took < 2*time.Second { // a failover within 2 s is too early, because at least 4 s of the lease remained just before the kill
+	// A failover within 2 s is too early, because at least 4 s of the lease remained just before the kill.
+	if took := failOver(ctx, t, c, w); took < 2*time.Second {
 		t.Errorf("another master took over after %v, the lease was 6s long", took)
 	}
 	awaitLease(t, c, 4*time.Second, 6*time.Second)

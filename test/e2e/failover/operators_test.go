@@ -210,7 +210,8 @@ func faultDuringLargeTransaction(t *testing.T, ctx context.Context, c *drill.Clu
 	}
 	result := make(chan error, 1)
 	go func() {
-		_, err := db.ExecContext(ctx, "INSERT INTO b (v) WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 100) SELECT REPEAT(CHAR(65 + i % 26), 1048576) FROM n")
+		_, err := db.ExecContext(ctx, "INSERT INTO b (v) WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 100) "+
+			"SELECT REPEAT(CHAR(65 + i % 26), 1048576) FROM n")
 		result <- err
 	}()
 	if err := drill.Eventually(ctx, func() error {

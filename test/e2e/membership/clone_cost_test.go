@@ -27,7 +27,8 @@ type latencyProbe struct {
 
 func startLatencyProbe(t *testing.T, c *drill.Cluster, master *drill.Node, writers int) *latencyProbe {
 	t.Helper()
-	if err := c.Exec(fixture.Timeout(t, time.Minute), "CREATE DATABASE watch", "CREATE TABLE watch.t (id INT PRIMARY KEY AUTO_INCREMENT, v VARCHAR(100))"); err != nil {
+	if err := c.Exec(fixture.Timeout(t, time.Minute),
+		"CREATE DATABASE watch", "CREATE TABLE watch.t (id INT PRIMARY KEY AUTO_INCREMENT, v VARCHAR(100))"); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -193,7 +193,9 @@ func TestMemberWithConflictingHistoryIsFenced(t *testing.T) {
 	unaware := first.Dir() + ".snapshot"
 	fixture.NoError(t, drill.SaveDisk(ctx, first, unaware))
 	for round := range 3 {
-		if round == 1 { // revert the node's disk, so that it forgets that it is fenced; it must be fenced again, although the other members refuse its connections and it cannot compare histories itself
+		// Revert the node's disk, so that it forgets that it is fenced. It must be fenced again, although the
+		// other members refuse its connections and it cannot compare histories itself.
+		if round == 1 {
 			fixture.NoError(t, drill.RevertDisk(ctx, first, unaware))
 		}
 		fixture.NoError(t, first.Start())

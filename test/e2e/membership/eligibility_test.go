@@ -28,7 +28,8 @@ const sumOfItems = "SELECT SUM(v) FROM shop.items"
 func fillItems(t *testing.T, c *drill.Cluster, ctx context.Context) {
 	t.Helper()
 	if err := c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.items (id INT PRIMARY KEY, v INT)",
-		"INSERT INTO shop.items WITH RECURSIVE n AS (SELECT 0 i UNION ALL SELECT i + 1 FROM n WHERE i < 99) SELECT a.i * 100 + b.i, 1 FROM n a, n b WHERE a.i < 80"); err != nil {
+		"INSERT INTO shop.items WITH RECURSIVE n AS (SELECT 0 i UNION ALL SELECT i + 1 FROM n WHERE i < 99) "+
+			"SELECT a.i * 100 + b.i, 1 FROM n a, n b WHERE a.i < 80"); err != nil {
 		t.Fatal(err)
 	}
 	allRead(t, c, ctx, "8000")

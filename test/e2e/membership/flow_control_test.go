@@ -102,7 +102,8 @@ func TestFlowControlLetsNewNodeCatchUp(t *testing.T) {
 	w := fixture.Load(t, c)
 	first := c.Nodes[0]
 	watch := startLatencyProbe(t, c, first, 64)
-	if err := w.WaitAck(fixture.Timeout(t, time.Minute), time.Now().Add(20*time.Second)); err != nil { // let the load run, so that the new node has a backlog to apply
+	// Let the load run, so that the new node has a backlog to apply.
+	if err := w.WaitAck(fixture.Timeout(t, time.Minute), time.Now().Add(20*time.Second)); err != nil {
 		t.Fatal(err)
 	}
 	token, err := c.Run(fixture.Timeout(t, time.Minute), "token", "create")

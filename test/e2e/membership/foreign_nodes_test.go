@@ -196,7 +196,8 @@ func checkTokenHidden(t *testing.T, c *drill.Cluster, s *foreignNode, token stri
 	if err := l.(*net.TCPListener).SetDeadline(time.Now().Add(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(fixture.Program, "join", "--prepare", "--config", s.ConfigFile, "--seed", l.Addr().String(), "--seed", c.Nodes[0].Admin, "--token", token)
+	cmd := exec.Command(fixture.Program, "join", "--prepare", "--config", s.ConfigFile,
+		"--seed", l.Addr().String(), "--seed", c.Nodes[0].Admin, "--token", token)
 	var out strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Start(); err != nil {

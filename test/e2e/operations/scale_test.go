@@ -178,7 +178,8 @@ func (s *scaleRun) fill() {
 	}
 	exec("SET sql_log_bin = 0")
 	exec("CREATE DATABASE big")
-	exec("CREATE TEMPORARY TABLE big.seed (PRIMARY KEY (i)) SELECT i, RPAD('', %d, SHA2(i, 256)) c FROM (%s) x", *scaleRowBytes-40, fixture.Sequence(batch/1000))
+	exec("CREATE TEMPORARY TABLE big.seed (PRIMARY KEY (i)) SELECT i, RPAD('', %d, SHA2(i, 256)) c FROM (%s) x",
+		*scaleRowBytes-40, fixture.Sequence(batch/1000))
 	for n := range *scaleTables {
 		name := fmt.Sprintf("big.t%d", n)
 		s.tables = append(s.tables, name)

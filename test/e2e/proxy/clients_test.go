@@ -113,7 +113,8 @@ SELECT COUNT(*), SUM(LENGTH(v)) FROM blobs;
 
 // dumpAndReload dumps a schema with mysqldump, and loads it under another name.
 func dumpAndReload(t *testing.T, ctx context.Context, c *drill.Cluster) {
-	args := append(fixture.ClientArgs(t, c, c.Nodes[2].RW), "--single-transaction", "--routines", "--triggers", "--set-gtid-purged=OFF", "--no-tablespaces", "shop")
+	args := append(fixture.ClientArgs(t, c, c.Nodes[2].RW),
+		"--single-transaction", "--routines", "--triggers", "--set-gtid-purged=OFF", "--no-tablespaces", "shop")
 	text := fixture.RunWithInput(t, fixture.Engine.Command(ctx, "mysqldump", args...), "")
 	fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, "CREATE DATABASE shop2; USE shop2;\n"+text)
 	got := fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, "SELECT (SELECT COUNT(*) FROM shop.item) = (SELECT COUNT(*) FROM shop2.item);")

@@ -83,13 +83,15 @@ func runSuiteSample(t *testing.T, c *drill.Cluster) {
 		few = slices.DeleteFunc(slices.Clone(few), func(test string) bool { return slices.Contains(later, test) })
 	}
 	var results []mysqlsuite.Result
-	runSuite(t, fixture.Timeout(t, 5*time.Minute), c, t.TempDir(), func(test string) bool { return slices.Contains(few, test) }, func(r mysqlsuite.Result) bool {
-		results = append(results, r)
-		if r.Verdict != mysqlsuite.Same {
-			t.Errorf("%s: %s: %s", r.Test, r.Verdict, r.Reason)
-		}
-		return true
-	})
+	runSuite(t, fixture.Timeout(t, 5*time.Minute), c, t.TempDir(),
+		func(test string) bool { return slices.Contains(few, test) },
+		func(r mysqlsuite.Result) bool {
+			results = append(results, r)
+			if r.Verdict != mysqlsuite.Same {
+				t.Errorf("%s: %s: %s", r.Test, r.Verdict, r.Reason)
+			}
+			return true
+		})
 	if len(results) != len(few) {
 		t.Errorf("%d tests ran, not %d", len(results), len(few))
 	}
@@ -127,7 +129,8 @@ func runSuite(t *testing.T, ctx context.Context, c *drill.Cluster, dir string, w
 	seeAddresses("false")
 	defer seeAddresses("true")
 	folder := filepath.Join(t.TempDir(), "single")
-	single, end, err := mysqlsuite.StartSingle(ctx, fixture.Engine, folder, "--skip-name-resolve", "--log-bin-trust-function-creators") // the same options that nodes give their mysqld
+	// These are the options that nodes give their mysqld.
+	single, end, err := mysqlsuite.StartSingle(ctx, fixture.Engine, folder, "--skip-name-resolve", "--log-bin-trust-function-creators")
 	defer end()
 	if err != nil {
 		t.Fatal(err)

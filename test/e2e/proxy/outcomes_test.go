@@ -93,7 +93,8 @@ func (w *writers) survive(ctx context.Context, c *drill.Cluster, master *drill.N
 		if n == master {
 			continue
 		}
-		compressed := func(cfg *mysql.Config) { _ = cfg.Apply(mysql.EnableCompression(len(idle) == 0)) } // only the first of the two nodes gets a compressed connection
+		// Only the first of the two nodes gets a compressed connection.
+		compressed := func(cfg *mysql.Config) { _ = cfg.Apply(mysql.EnableCompression(len(idle) == 0)) }
 		db, err := c.Open(n.RW, "known", compressed)
 		if err != nil {
 			w.t.Fatal(err)

@@ -73,7 +73,8 @@ func restoreTable(t *testing.T, s *fixture.Backup) {
 	}
 	defer db.Close()
 	var rows, want, same int
-	err = db.QueryRowContext(ctx, "SELECT (SELECT COUNT(*) FROM writes), (SELECT COUNT(*) FROM kept), (SELECT COUNT(*) FROM writes JOIN kept USING (id, node, filler))").
+	err = db.QueryRowContext(ctx, "SELECT (SELECT COUNT(*) FROM writes), (SELECT COUNT(*) FROM kept), "+
+		"(SELECT COUNT(*) FROM writes JOIN kept USING (id, node, filler))").
 		Scan(&rows, &want, &same)
 	if err != nil || rows == 0 || rows != want || rows != same {
 		t.Errorf("%d rows were restored, of which %d match, want %d, %v", rows, same, want, err)

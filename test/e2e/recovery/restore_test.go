@@ -66,7 +66,8 @@ func TestArchiveFromEarlierReleaseIsRestorable(t *testing.T) {
 func restoreRepaired(t *testing.T, s *fixture.Backup) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 5*time.Minute)
-	err := s.Cluster.Exec(ctx, "CREATE DATABASE weeks", "CREATE TABLE weeks.t (d DATE PRIMARY KEY)", "CREATE TABLE weeks.large (id INT PRIMARY KEY, b LONGBLOB)",
+	err := s.Cluster.Exec(ctx, "CREATE DATABASE weeks", "CREATE TABLE weeks.t (d DATE PRIMARY KEY)",
+		"CREATE TABLE weeks.large (id INT PRIMARY KEY, b LONGBLOB)",
 		"INSERT INTO weeks.t VALUES ('2026-07-01')")
 	if err != nil {
 		t.Fatal(err)

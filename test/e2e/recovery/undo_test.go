@@ -121,7 +121,8 @@ func TestUndoMillionRows(t *testing.T) {
 	for _, key := range []string{"PRIMARY KEY", "NULL"} {
 		for _, rows := range []int{250_000, 1_000_000} {
 			s.exec("DROP TABLE IF EXISTS u.t", "CREATE TABLE u.t (id INT "+key+", n INT, note VARCHAR(40))", fmt.Sprintf(`INSERT u.t
-				WITH RECURSIVE c (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM c WHERE n < 999) SELECT a.n * 1000 + b.n, 0, UUID() FROM c a, c b LIMIT %d`, rows))
+				WITH RECURSIVE c (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM c WHERE n < 999) `+
+				`SELECT a.n * 1000 + b.n, 0, UUID() FROM c a, c b LIMIT %d`, rows))
 			gtids := s.exec("UPDATE u.t SET n = 1")
 			before, begun := fixture.PeakMemory(c.Nodes[0].PID())>>20, time.Now()
 			if out, err := c.Run(ctx, "undo", gtids, "--yes"); err != nil {

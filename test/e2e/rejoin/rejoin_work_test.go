@@ -67,7 +67,8 @@ var (
 				list = append(list, fmt.Sprintf("CREATE TABLE %s.t%d (id INT PRIMARY KEY, v VARCHAR(20))", s, i),
 					fmt.Sprintf("INSERT INTO %s.t%d VALUES (1, 'one'), (2, 'two'), (3, 'three')", s, i))
 			}
-			return append(list, "CREATE TABLE "+s+".p (id INT PRIMARY KEY) PARTITION BY RANGE (id) (PARTITION p0 VALUES LESS THAN (10), PARTITION p1 VALUES LESS THAN (20))",
+			return append(list, "CREATE TABLE "+s+".p (id INT PRIMARY KEY) PARTITION BY RANGE (id) "+
+				"(PARTITION p0 VALUES LESS THAN (10), PARTITION p1 VALUES LESS THAN (20))",
 				"INSERT INTO "+s+".p VALUES (1), (11)")
 		},
 		sessions: func(s string) []session {

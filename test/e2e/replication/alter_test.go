@@ -286,7 +286,9 @@ func (r *alterRound) reach(phase alterPhase, holder *alterSession) (reached bool
 	if reached = r.await(r.follower, alterChannel); !reached || phase == phaseRunning {
 		return reached, end
 	}
-	if r.inPlace { // wait until the follower starts altering the table, because it also waits for a lock before that stage; the stage can be too brief to observe
+	// Wait until the follower starts altering the table, because it also waits for a lock before that stage. The
+	// stage can be too brief to observe.
+	if r.inPlace {
 		r.awaitFor(10*time.Second, r.follower, alterChannel+" AND (PROCESSLIST_STATE = 'altering table' OR PROCESSLIST_STATE LIKE 'alter table (%')")
 	}
 	if phase == phaseReleased {

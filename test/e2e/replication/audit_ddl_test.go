@@ -24,7 +24,8 @@ func TestAuditWithDDL(t *testing.T) {
 		"WITH RECURSIVE n AS (SELECT 0 i UNION ALL SELECT i + 1 FROM n WHERE i < 99) SELECT a.i * 100 + b.i id FROM n a, n b"}
 	for _, name := range []string{"before_switchover", "during_drain"} {
 		statements = append(statements, "CREATE TABLE shop."+name+" (id INT PRIMARY KEY, day DATE)",
-			"INSERT INTO shop."+name+" WITH RECURSIVE n AS (SELECT 1 i UNION ALL SELECT i + 1 FROM n WHERE i < 900) SELECT i, '2026-07-01' + INTERVAL i DAY FROM n")
+			"INSERT INTO shop."+name+" WITH RECURSIVE n AS (SELECT 1 i UNION ALL SELECT i + 1 FROM n WHERE i < 900) "+
+				"SELECT i, '2026-07-01' + INTERVAL i DAY FROM n")
 	}
 	if err := c.Exec(ctx, statements...); err != nil {
 		t.Fatal(err)

@@ -31,7 +31,8 @@ func TestAudit(t *testing.T) {
 	ctx := fixture.Timeout(t, 8*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE shop",
 		"CREATE TABLE shop.items (id INT PRIMARY KEY, name VARCHAR(40), price DECIMAL(9,2), at TIMESTAMP DEFAULT CURRENT_TIMESTAMP, t TEXT, f DOUBLE, j JSON)",
-		"INSERT INTO shop.items (id, name, price, t, f, j) WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 900) SELECT i, CONCAT('item ', i), i / 7, REPEAT('x', i), i / 3, JSON_OBJECT('a', i) FROM n",
+		"INSERT INTO shop.items (id, name, price, t, f, j) WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 900) "+
+			"SELECT i, CONCAT('item ', i), i / 7, REPEAT('x', i), i / 3, JSON_OBJECT('a', i) FROM n",
 		"INSERT INTO shop.items (id, name) SELECT id + 1000, name FROM shop.items", "INSERT INTO shop.items (id, name) SELECT id + 2000, name FROM shop.items",
 		"CREATE TABLE shop.pairs (a VARCHAR(20) COLLATE utf8mb4_0900_ai_ci, b BIGINT UNSIGNED, v INT, PRIMARY KEY (a, b))",
 		"INSERT INTO shop.pairs SELECT CONCAT('K', id % 5), 18446744073709551615 - id, id FROM shop.items",

@@ -36,7 +36,8 @@ func shuffled(rows int, then ...string) []string {
 	return append([]string{
 		"SET cte_max_recursion_depth = 100000",
 		"CREATE TABLE t (`e``mail` VARCHAR(60) UNIQUE, n INT, j JSON, e ENUM('😀', '🙂'), g INT AS (n * 2), note TEXT, KEY (n))",
-		"INSERT INTO t (`e``mail`, n, j, e, note) " + series(rows) + " SELECT CONCAT('user', i), i, JSON_OBJECT('a', i / 2), 1 + i % 2, REPEAT('x', 200) FROM s",
+		"INSERT INTO t (`e``mail`, n, j, e, note) " + series(rows) +
+			" SELECT CONCAT('user', i), i, JSON_OBJECT('a', i / 2), 1 + i % 2, REPEAT('x', 200) FROM s",
 		"UPDATE t SET n = -n WHERE n % 2 = 1",
 	}, then...)
 }
@@ -53,7 +54,8 @@ var computations = []computation{
 	{"numbers by a prepared statement", shuffled(200, "?"+addKey), numbered},
 	{"numbers in one text", []string{strings.Join(shuffled(200, "ALTER TABLE t ORDER BY e", addKey), "; ")}, numbered},
 	{"numbers by EXECUTE", shuffled(200, "SELECT CONCAT('ALTER TABLE ', 't', ' ADD id SERIAL') INTO @s", "PREPARE s FROM @s", "EXECUTE s"), numbered},
-	{"numbers by a hidden copy", shuffled(200, "SET old_alter_table = ON, auto_increment_increment = 3", "SET @s = '"+addKey+"'", "PREPARE s FROM @s", "EXECUTE s"), numbered},
+	{"numbers by a hidden copy", shuffled(200, "SET old_alter_table = ON, auto_increment_increment = 3",
+		"SET @s = '"+addKey+"'", "PREPARE s FROM @s", "EXECUTE s"), numbered},
 	{"numbers by a procedure", shuffled(200, "CREATE PROCEDURE p() BEGIN DO 1; "+addKey+"; END", "CALL p()"), numbered},
 	{"numbers by dynamic SQL in a procedure", shuffled(200,
 		"CREATE PROCEDURE p(name TEXT) BEGIN SET @s = CONCAT('ALTER TABLE ', name, ' ADD id SERIAL'); PREPARE s FROM @s; EXECUTE s; END", "CALL p('t')"),
@@ -80,7 +82,8 @@ var computations = []computation{
 		"SELECT w, w0 FROM v, u"},
 	{"a table from a query", []string{
 		"SET time_zone = '+08:00', innodb_ft_enable_stopword = OFF",
-		"CREATE TABLE t (h INT AS (HOUR(at)) STORED, at TIMESTAMP, title TEXT, FULLTEXT (title) WITH PARSER ngram) SELECT TIMESTAMP'2026-01-02 01:00:00' at, 'java' title"},
+		"CREATE TABLE t (h INT AS (HOUR(at)) STORED, at TIMESTAMP, title TEXT, FULLTEXT (title) WITH PARSER ngram) " +
+			"SELECT TIMESTAMP'2026-01-02 01:00:00' at, 'java' title"},
 		"SELECT h FROM t WHERE MATCH (title) AGAINST ('ja' IN BOOLEAN MODE)"},
 	{"stopwords", []string{
 		"CREATE TABLE t (id INT PRIMARY KEY, title TEXT)", "INSERT INTO t VALUES (1, 'java')", "SET innodb_ft_enable_stopword = OFF",
@@ -93,7 +96,8 @@ var computations = []computation{
 		later + "INSERT INTO t (id, at, pad) VALUES (2, '2026-01-02 01:00', REPEAT('x', 3000000)); COMMIT",
 		"SET time_zone = '-03:00'", later + "INSERT INTO u VALUES (1, '2026-01-02 01:00'); COMMIT",
 		"SET time_zone = DEFAULT", later + "INSERT INTO t (id, at) VALUES (3, '2026-01-02 01:00'); COMMIT"},
-		"SELECT id, day, (SELECT COUNT(*) FROM u) FROM t WHERE id IN (SELECT /*+ NO_SEMIJOIN() */ id FROM t FORCE INDEX (by_hour) WHERE HOUR(at) < 2) OR id < 0 ORDER BY id"},
+		"SELECT id, day, (SELECT COUNT(*) FROM u) FROM t WHERE id IN (SELECT /*+ NO_SEMIJOIN() */ id FROM t FORCE INDEX (by_hour) WHERE HOUR(at) < 2) " +
+			"OR id < 0 ORDER BY id"},
 	{"time zones without a key", []string{
 		"CREATE TABLE t (k INT, at TIMESTAMP, h INT AS (HOUR(at)) STORED, v INT AS (h + 1), j JSON, KEY (v))",
 		"SET time_zone = '+08:00'", "INSERT INTO t (k, at) VALUES (1, '2026-01-01 10:00'), (2, '2026-01-01 11:00'), (3, NULL), (4, '2026-01-01 12:00')",
@@ -210,7 +214,8 @@ func TestMembersComputeSameValuesAsStandaloneServer(t *testing.T) {
 			ctx, schema := fixture.Timeout(t, 2*time.Minute), fmt.Sprint("computed", i)
 			db, err := stock.Open("multiStatements=true")
 			conn := sessionOn(t, ctx, db, err, schema)
-			execAll(t, ctx, conn, "SET innodb_parallel_read_threads = 1") // use one read thread, because parallel reads make the AUTO_INCREMENT values vary between runs
+			// Use one read thread, because parallel reads make the AUTO_INCREMENT values vary between runs.
+			execAll(t, ctx, conn, "SET innodb_parallel_read_threads = 1")
 			computation.run(t, ctx, conn)
 			want, err := queryResult(ctx, db, schema, computation.query)
 			if err != nil {

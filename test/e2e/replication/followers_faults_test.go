@@ -65,7 +65,8 @@ func (r *followerRound) removeMaster() (restore func()) {
 		r.crashed[n] = false
 	}
 	switch fault := r.plan.Fault; {
-	case fault == failoverdiff.KillServer && !r.crashed[n]: // kill mysqld only once per agent process, because the agent delays the restart after a second crash
+	case fault == failoverdiff.KillServer && !r.crashed[n]:
+		// Kill mysqld only once per agent process, because the agent delays the restart after a second crash.
 		r.crashed[n] = true
 		r.must(n.KillServer())
 		return func() {}

@@ -173,7 +173,8 @@ func (r *followerRound) saveStatements() {
 	if r.t.Failed() {
 		path := filepath.Join(filepath.Dir(r.Nodes[0].Log()), "statements.txt")
 		r.must(os.WriteFile(path, []byte(r.run.Statements()), 0o600))
-		r.t.Logf("all statements are in %s; repeat with: make follower-drill FAILOVERS=1 FOLLOWER_SEED=%d FOLLOWER_SERIES=%s", path, r.plan.Seed, *fixture.EngineSeries)
+		r.t.Logf("all statements are in %s; repeat with: make follower-drill FAILOVERS=1 FOLLOWER_SEED=%d FOLLOWER_SERIES=%s",
+			path, r.plan.Seed, *fixture.EngineSeries)
 	}
 }
 

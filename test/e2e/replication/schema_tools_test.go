@@ -103,7 +103,8 @@ func TestSchemaChangeTools(t *testing.T) {
 func (tool schemaTool) migrate(t *testing.T, c *drill.Cluster, table, fault string) {
 	ctx := fixture.Timeout(t, 10*time.Minute)
 	err := c.Exec(ctx, "CREATE TABLE shop."+table+" (id INT PRIMARY KEY, n INT NOT NULL, pad CHAR(80) NOT NULL DEFAULT 'x')",
-		fmt.Sprintf("INSERT /*+ SET_VAR(cte_max_recursion_depth = %d) */ INTO shop.%s (id, n) WITH RECURSIVE s AS (SELECT 0 i UNION ALL SELECT i + 1 FROM s WHERE i + 1 < %[1]d) SELECT i, 0 FROM s",
+		fmt.Sprintf("INSERT /*+ SET_VAR(cte_max_recursion_depth = %d) */ INTO shop.%s (id, n) "+
+			"WITH RECURSIVE s AS (SELECT 0 i UNION ALL SELECT i + 1 FROM s WHERE i + 1 < %[1]d) SELECT i, 0 FROM s",
 			toolRows, table),
 		"ANALYZE TABLE shop."+table) // without statistics, pt-online-schema-change considers the table small and copies it in one step
 	if err != nil {

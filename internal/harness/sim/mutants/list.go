@@ -70,7 +70,8 @@ var All = []Mutant{
 
 	{Name: "install-forgets-promise", Every: sim.Forget, Why: "a snapshot discards the promise along with the log", File: recovery,
 		Old: `log.Append(wal.Record{Group: group, Kind: wal.KindState, Key: stateSnapshot,`,
-		New: `log.Append(wal.Record{Group: group, Kind: wal.KindState, Key: stateBallot, Head: make([]byte, 16)}, wal.Record{Group: group, Kind: wal.KindState, Key: stateSnapshot,`},
+		New: `log.Append(wal.Record{Group: group, Kind: wal.KindState, Key: stateBallot, Head: make([]byte, 16)}, ` +
+			`wal.Record{Group: group, Kind: wal.KindState, Key: stateSnapshot,`},
 	{Name: "install-before-sync", Every: sim.Forget, Why: "a member continues from a snapshot that is not on disk yet", File: recovery,
 		Old: `if _, err := log.Sync(); err != nil {`, New: `if err := error(nil); err != nil {`},
 	{Name: "install-keeps-members", Every: sim.Forget, Why: "behind a snapshot the members are those from before", File: recovery,
@@ -136,10 +137,12 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 	{Name: "damage-not-repaired", Every: sim.Disk, Why: "damaged entries are not asked for", File: repair,
 		Old: `		r.damaged[i] = true
 `, New: ``},
-	{Name: "damage-hides-the-log", Test: "TestRequestForDamagedEntryReturnsNextAvailablePosition", Why: "who asks for what is damaged at the leader gets no answer", File: replica,
+	{Name: "damage-hides-the-log", Test: "TestRequestForDamagedEntryReturnsNextAvailablePosition",
+		Why: "who asks for what is damaged at the leader gets no answer", File: replica,
 		Old: `				oldest = i + 1
 `, New: ``},
-	{Name: "repair-from-proposal", Test: "TestRepairUsesOnlyChosenEntries", Why: "a damaged entry is repaired from a proposal, which need not be chosen", File: repair,
+	{Name: "repair-from-proposal", Test: "TestRepairUsesOnlyChosenEntries",
+		Why: "a damaged entry is repaired from a proposal, which need not be chosen", File: repair,
 		Old: `ev.Message.Kind == paxos.MsgLearn && `, New: ``},
 
 	{Name: "window-kept", Test: "TestSendWindowShrinksAfterFollowerReportsGap", In: "paxos", Why: "a leader resends everything after each gap", File: leader,

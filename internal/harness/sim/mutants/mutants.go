@@ -52,7 +52,8 @@ func (m Mutant) Source(root string) ([]byte, error) {
 		return nil, fmt.Errorf("read source of mutant %s: %w", m.Name, err)
 	}
 	if n := bytes.Count(b, []byte(m.Old)); n != 1 {
-		return nil, fmt.Errorf("patch mutant %s: its text is %d times in %s, want once (hint: the source has moved on, bring the mutant up to date)", m.Name, n, m.File)
+		return nil, fmt.Errorf("patch mutant %s: its text is %d times in %s, want once "+
+			"(hint: the source has moved on, bring the mutant up to date)", m.Name, n, m.File)
 	}
 	return bytes.Replace(b, []byte(m.Old), []byte(m.New), 1), nil
 }

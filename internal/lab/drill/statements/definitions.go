@@ -73,13 +73,15 @@ func unusualTables(d *Generator) {
 		d.addf("SELECT * FROM %s WHERE MATCH (said) AGAINST ('fox' IN BOOLEAN MODE)", t)
 		d.add(d.pick("OPTIMIZE TABLE "+t, "ALTER TABLE "+t+" DROP INDEX words"))
 	case 2:
-		d.addf("CREATE TABLE %s (id INT PRIMARY KEY, doc JSON, tag INT AS (doc->'$.tag') VIRTUAL, KEY (tag), KEY many ((CAST(doc->'$.list' AS UNSIGNED ARRAY))))", t)
+		d.addf("CREATE TABLE %s (id INT PRIMARY KEY, doc JSON, tag INT AS (doc->'$.tag') VIRTUAL, "+
+			"KEY (tag), KEY many ((CAST(doc->'$.list' AS UNSIGNED ARRAY))))", t)
 		d.addf(`INSERT INTO %s (id, doc) VALUES (1, '{"tag": 3, "list": [1, 2, 3]}'), (2, '{"tag": 4, "text": "%s"}')`, t,
 			d.pick("a", "it''s", "\\\\u00e4", "long text of some words"))
 		d.addf(`UPDATE %s SET doc = JSON_SET(doc, '$.tag', %d)`, t, d.intN(100))
 		d.addf("SELECT id FROM %s WHERE 3 MEMBER OF (doc->'$.list')", t)
 	case 3:
-		d.addf("CREATE TABLE %s (e ENUM('a','b','%s'), s SET('x','y'), b BIT(5), y YEAR, t TIME(3), f FLOAT, v VECTOR(3), u BINARY(16) DEFAULT (UUID_TO_BIN(UUID())))", t, d.pick("c", "d e"))
+		d.addf("CREATE TABLE %s (e ENUM('a','b','%s'), s SET('x','y'), b BIT(5), y YEAR, t TIME(3), f FLOAT, "+
+			"v VECTOR(3), u BINARY(16) DEFAULT (UUID_TO_BIN(UUID())))", t, d.pick("c", "d e"))
 		d.addf("INSERT INTO %s (e, s, b, y, t, f) VALUES (1, 3, b'101', 2026, '-11:22:33.444', 1e-7), ('b', 'x,y', 1, 70, NOW(3), 1.1)", t)
 		d.addf("DELETE FROM %s LIMIT 1", t)
 	default:
@@ -98,7 +100,8 @@ func partitions(d *Generator) {
 		"CREATE TABLE "+t+" (id INT, a INT, b VARCHAR(60), day DATE NOT NULL, price DECIMAL(10,2), doc JSON"+d.pick("", ", KEY (a)")+") "+d.pick(
 			"PARTITION BY RANGE COLUMNS (day) (PARTITION p0 VALUES LESS THAN ('2026-02-01'), PARTITION p1 VALUES LESS THAN (MAXVALUE))",
 			"PARTITION BY HASH (MONTH(day)) PARTITIONS 4", "PARTITION BY KEY (day) PARTITIONS 3",
-			"PARTITION BY RANGE (YEAR(day)) SUBPARTITION BY HASH (DAY(day)) SUBPARTITIONS 2 (PARTITION p0 VALUES LESS THAN (2026), PARTITION p1 VALUES LESS THAN MAXVALUE)"))
+			"PARTITION BY RANGE (YEAR(day)) SUBPARTITION BY HASH (DAY(day)) SUBPARTITIONS 2 "+
+				"(PARTITION p0 VALUES LESS THAN (2026), PARTITION p1 VALUES LESS THAN MAXVALUE)"))
 	d.fill(t)
 	d.addSome(1+d.intN(4),
 		"ALTER TABLE "+t+" REORGANIZE PARTITION p1 INTO (PARTITION p1 VALUES LESS THAN ('2026-03-01'), PARTITION p2 VALUES LESS THAN (MAXVALUE))",

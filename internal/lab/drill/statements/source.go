@@ -46,7 +46,8 @@ var Setup = []string{
 }
 
 // columns are the column definitions of most tables.
-const columns = "id INT NOT NULL AUTO_INCREMENT, a INT, b VARCHAR(60) DEFAULT 'x', day DATE, price DECIMAL(10,2), doc JSON, changed TIMESTAMP NULL DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP"
+const columns = "id INT NOT NULL AUTO_INCREMENT, a INT, b VARCHAR(60) DEFAULT 'x', day DATE, price DECIMAL(10,2), doc JSON, " +
+	"changed TIMESTAMP NULL DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP"
 
 // Step is one statement of a session.
 type Step struct {
@@ -196,12 +197,14 @@ func (d *Generator) table(prefix string) string {
 
 // octal is an SQL subquery that yields the numbers 0 to 7. It is written out because MySQL 5.7 has
 // no recursive queries.
-const octal = "(SELECT 0 AS d UNION ALL SELECT 1 UNION ALL SELECT 2 UNION ALL SELECT 3 UNION ALL SELECT 4 UNION ALL SELECT 5 UNION ALL SELECT 6 UNION ALL SELECT 7)"
+const octal = "(SELECT 0 AS d UNION ALL SELECT 1 UNION ALL SELECT 2 UNION ALL SELECT 3 " +
+	"UNION ALL SELECT 4 UNION ALL SELECT 5 UNION ALL SELECT 6 UNION ALL SELECT 7)"
 
 // fill inserts rows.
 func (d *Generator) fill(table string) {
 	n := 3 + d.intN(60)
-	d.addf("INSERT INTO %s (a, b, day, price, doc) SELECT i, CONCAT('row ', i), '2026-01-01' + INTERVAL i * %d DAY, i / 7, JSON_OBJECT('n', i, 'tags', JSON_ARRAY(i, i + 1)) "+
+	d.addf("INSERT INTO %s (a, b, day, price, doc) "+
+		"SELECT i, CONCAT('row ', i), '2026-01-01' + INTERVAL i * %d DAY, i / 7, JSON_OBJECT('n', i, 'tags', JSON_ARRAY(i, i + 1)) "+
 		"FROM (SELECT x.d * 8 + y.d + 1 AS i FROM %s x, %s y) n WHERE i <= %d ORDER BY i", table, 1+d.intN(9), octal, octal, n)
 }
 

@@ -65,7 +65,11 @@ func main() {
 	}
 	sum, failures := runAll(*workers, *seed, *step, *keep, more, func(v *sim.Violation) { report(v, *lines, *quiet, time.Since(start)) })
 	took := time.Since(start)
-	fmt.Printf("phxsim: %d schedules from seed %d in %v (%.0f/s, %.0f per second of CPU), %d steps, %d instances chosen, %d proposals acknowledged, %d terms, %d crashes, %d memberships, %d snapshots (%d refused), %d full disks, %d failed syncs, %d flipped bits (%d entries repaired, %d nodes lost), %d restored disks (%d abstentions, %d conflicts), %d operations in %d histories, %d failures\n",
+	fmt.Printf("phxsim: %d schedules from seed %d in %v (%.0f/s, %.0f per second of CPU), "+
+		"%d steps, %d instances chosen, %d proposals acknowledged, %d terms, "+
+		"%d crashes, %d memberships, %d snapshots (%d refused), %d full disks, %d failed syncs, "+
+		"%d flipped bits (%d entries repaired, %d nodes lost), %d restored disks (%d abstentions, %d conflicts), "+
+		"%d operations in %d histories, %d failures\n",
 		sum.Schedules, *seed, took.Round(time.Millisecond), float64(sum.Schedules)/took.Seconds(), float64(sum.Schedules)/cpuSeconds(),
 		sum.Steps, sum.Chosen, sum.Told, sum.Terms, sum.Crashes, sum.Members, sum.Snapshots, sum.Refused, sum.Full, sum.SyncFails,
 		sum.Flips, sum.Repaired, sum.Gone, sum.Restores, sum.Abstained, sum.Conflicts, sum.Ops, sum.Histories, failures)
