@@ -23,7 +23,8 @@ type beginFileRequest struct {
 	// Through is the log position that the member's journal has reached. Any binary log file that
 	// starts after this position satisfies the request.
 	Through paxos.Instance `json:"through"`
-	// Number is the number for the new file, if the member knows that of the current file.
+	// Number is the number for the new file. It is 0 if the member does not know the current file's
+	// number.
 	Number uint64 `json:"number,omitempty"`
 }
 
@@ -40,8 +41,9 @@ const (
 // release, which did not track files, has trimmed the node's log. Some readers search each listed
 // file from its beginning.
 //
-// A file whose beginning the running node purges stays current. It would otherwise no longer be
-// listed, and readers that check the list would refuse to resume in it.
+// No new file is requested when a running node purges the beginning of the current file. The purged
+// file would then disappear from the list, and readers that check the list would refuse to resume in
+// it.
 func (b *binlogReaders) ensureFilesKnown(ctx context.Context) {
 	for range retry.Every(ctx, fileCheckInterval) {
 		req, served := beginFileRequest{Through: b.journal.Through()}, b.journal.Binlog()

@@ -15,7 +15,7 @@ func (a *Agent) listReaders(ctx context.Context) (api.ReaderList, error) {
 	if err != nil {
 		return list, err
 	}
-	children, _ := a.db.Tables.UnloggedCascades(ctx) // the list is also useful without a running mysqld
+	children, _ := a.db.Tables.UnloggedCascades(ctx) // ignore errors, so that readers are listed even if mysqld is down
 	if tables := slices.Compact(slices.Sorted(slices.Values(slices.Concat(slices.Collect(maps.Values(children))...)))); len(tables) > 0 {
 		list.Notes = append(list.Notes,
 			"foreign keys change rows of "+display.List(tables, 10)+" without logging them. Replicas repeat these changes, but other readers "+

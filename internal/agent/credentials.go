@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callCredentials asks the leader for the accounts that a user name can log in to: string ->
-// []credential.Account.
+// callCredentials asks the leader for the accounts that a user name can log in to. It takes a string
+// and returns []credential.Account.
 const callCredentials = "client_credentials"
 
 // serveCredentials registers the handler of callCredentials, and returns the implementation of

@@ -59,8 +59,8 @@ func (a *Agent) setGlobals(ctx context.Context, c proxy.GlobalChange) *wire.Erro
 	return settings.ClientError(err)
 }
 
-// mayUseSpare reports whether a user can log in although the connections are used up. It implements
-// proxy.Options.MayUseSpare.
+// mayUseSpare reports whether a user can log in after the connection limit has been reached. It
+// implements proxy.Options.MayUseSpare.
 func (a *Agent) mayUseSpare(ctx context.Context, user string) bool {
 	is, err := a.db.Accounts.IsConnectionAdmin(ctx, user)
 	if err != nil {

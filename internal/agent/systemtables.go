@@ -9,15 +9,16 @@ import (
 )
 
 const (
-	// roleChangeTimeout limits each operation of this file during a change of role, which its
-	// failure must not prevent.
+	// roleChangeTimeout limits each operation in this file that runs during a role change. A failure
+	// of such an operation must not prevent the role change.
 	roleChangeTimeout = time.Second
 	// gtidCheckTimeout limits a periodic check, which can be slow on a busy server.
 	gtidCheckTimeout = 10 * time.Second
 )
 
-// reloadGrants keeps a revoked GRANT OPTION from returning at a promotion. Any failed account
-// statement reloads the master's cache of the grant tables, but not those of its followers.
+// reloadGrants ensures that a promotion does not bring back a revoked GRANT OPTION. Any failed
+// account statement reloads the master's cache of the grant tables, but not the caches of its
+// followers.
 func (d *localServer) reloadGrants(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, roleChangeTimeout)
 	defer cancel()

@@ -231,7 +231,8 @@ var (
 	GetFollowStatus = resource[FollowStatus]("/v1/follow", AccessLook, statusTimeout,
 		Route{Summary: "The state of an import"})
 	// CheckFollow tests whether the leader can read the current end of a source server's binary log,
-	// and changes nothing. Only the field Problem of the result is set, if the leader cannot.
+	// and changes nothing. If the test fails, the result has the field Problem set. Its other fields
+	// are always empty.
 	CheckFollow = post[FollowCheck, FollowStatus]("/v1/follow/check", AccessMembers, changeTimeout,
 		Route{Summary: "Test the leader's connection to a source server", LogMessage: "import check requested"})
 	// StartFollow starts replication from a source server. It returns once the leader is reading

@@ -17,8 +17,8 @@ const (
 	// grantsRetryDelay is how long the master waits before it retries a failed conversion. The delay
 	// is long because a client's lock can make the statements fail indefinitely.
 	grantsRetryDelay = 10 * time.Second
-	// conversionTimeout limits one attempt, during which account statements of clients wait. The
-	// next attempt continues where it stopped.
+	// conversionTimeout limits one attempt. Clients' account statements are blocked during an
+	// attempt. After a timeout, the next attempt resumes the work.
 	conversionTimeout = time.Minute
 	// announcementWait is how long a new cluster waits to learn the releases of its members.
 	announcementWait = 3 * time.Second

@@ -90,7 +90,7 @@ func (c *systemCheck) event(ctx context.Context, event binlog.Event) error {
 		return nil
 	}
 	s := sqltext.Tokenize(q.Text, q.Mode)
-	if withheld := systemschema.Withheld(s, q.Schema); len(withheld) > 0 { // the node logs no such GRANT either
+	if withheld := systemschema.Withheld(s, q.Schema); len(withheld) > 0 { // the node is not exempt, because it never logs such a GRANT
 		return c.refuse(withheld[0].Refusal())
 	}
 	for _, change := range systemschema.Definitions(s, q.Schema) {
@@ -118,8 +118,8 @@ func (c *systemCheck) refuse(e *wire.Error) error {
 	return errors.New(strings.TrimPrefix(e.Message, "phxsql: ") + eventRemedy)
 }
 
-// eventRemedy ends the logged reason for a refusal. A transaction does not show whether a scheduled
-// event has made it, and such an event runs again on the next master.
+// eventRemedy is appended to the logged reason for a refusal. The binary log does not show whether a
+// transaction comes from a scheduled event, and such an event would run again on the next master.
 const eventRemedy = "; if this repeats, a scheduled event may be the cause:" +
 	" run 'phxsql config set engine.run_events false', then drop the event"
 

@@ -62,7 +62,7 @@ type Announcement struct {
 	// AnyOption is set if the sender accepts any mysqld option as a cluster setting, and not only
 	// the options that must be equal on all members.
 	AnyOption bool `json:"any_option,omitempty"`
-	// Globals is set if the sender follows the settings engine.max_connections and validate_password.
+	// Globals is set if the sender applies the settings engine.max_connections and validate_password.
 	Globals bool `json:"globals,omitempty"`
 	// Pauses is set if the sender supports pausing failover: it does not take over while failover
 	// is paused.

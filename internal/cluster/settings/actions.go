@@ -28,7 +28,7 @@ func cutActions(c proxy.GlobalChange) (rest proxy.GlobalChange, actions map[stri
 	return c, actions
 }
 
-// perform makes assignments to actionVariables on this node's server, in the order of that list.
+// perform executes the given assignments on this node's server, in the order of actionVariables.
 func (sh *Shared) perform(ctx context.Context, actions map[string]string) error {
 	for _, name := range actionVariables {
 		value, ok := actions[name]

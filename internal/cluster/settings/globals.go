@@ -25,8 +25,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// An administrator's SET GLOBAL is a change of the cluster's settings, with the rights of the role
-// operate.
+// An administrator's SET GLOBAL changes the cluster's settings. It may change the same settings as
+// the admin API role "operate".
 
 // MySQL's error codes for a refused change of a global variable.
 const (
@@ -40,8 +40,8 @@ const (
 // effectPoll is the interval at which SetGlobals checks whether a change is in effect.
 const effectPoll = 10 * time.Millisecond
 
-// variableKeys holds the keys of the variables that are not set by the mysqld option of the same
-// name.
+// variableKeys maps global variables to setting keys. It lists only the variables that are not set by
+// the mysqld option of the same name.
 var variableKeys = map[string]string{
 	"max_connections": config.MaxConnectionsKey,
 	"event_scheduler": config.RunEventsKey,
@@ -50,7 +50,8 @@ var variableKeys = map[string]string{
 
 const strictFlush = "the replicated log makes commits durable; see engine.strict_flush in each node's configuration file"
 
-// alternatives holds the variables that a command other than 'phxsql config set' replaces.
+// alternatives maps global variables to the hint that a client gets if it tries to set them. It lists
+// only the variables for which 'phxsql config set' is not the alternative.
 var alternatives = map[string]string{
 	"read_only":                      "use 'phxsql read-only'",
 	"super_read_only":                "use 'phxsql read-only'",
@@ -254,8 +255,8 @@ func serverRefusal(e *mysql.MySQLError) error {
 	return api.BadRequest("bad_setting", e.Message, "").Because(&wire.Error{Code: e.Number, State: string(e.SQLState[:]), Message: e.Message})
 }
 
-// awaitEffect waits until this node and its server use the settings of a request, which the log has
-// at the given position.
+// awaitEffect waits until the settings of a request are in effect on this node and its server. The
+// parameter at is the request's log position.
 func (sh *Shared) awaitEffect(ctx context.Context, at paxos.Instance, req api.SettingsRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()

@@ -15,16 +15,16 @@ import (
 // configuration key: no node's file can set it, and a restored cluster does not inherit it.
 const ReadOnlyKey journal.Key[bool] = "read_only"
 
-// supersededKey records that another server has taken over from this cluster. It counts only for
-// the period of read-only mode in which it was set.
+// supersededKey records that another server has taken over from this cluster. The key is ignored once
+// read-only mode has been turned off, even if the mode is turned on again.
 const supersededKey journal.Key[bool] = "read_only.superseded"
 
 func superseded(s *journal.Settings) bool {
 	return ReadOnlyKey.IsSet(s) && supersededKey.ChangedAt(s) > ReadOnlyKey.ChangedAt(s)
 }
 
-// MarkSuperseded adds to a change that another server has taken over from this cluster, which must
-// be in read-only mode. The cluster then leaves that mode only at a cut-over, or if it is forced.
+// MarkSuperseded records in c that another server has taken over from this cluster. The cluster must
+// be in read-only mode. Afterward, only a cut-over or a forced request turns that mode off.
 func MarkSuperseded(c *entry.Change, now *journal.Settings) error {
 	switch {
 	case !ReadOnlyKey.IsSet(now):

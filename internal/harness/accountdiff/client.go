@@ -175,7 +175,8 @@ func (c *client) send(ctx context.Context, f form, text string, seed uint64) out
 	return c.query(ctx, text)
 }
 
-// defineAndRun returns the outcome of run, unless one of the other two statements fails.
+// defineAndRun executes the statements define, run and drop. It returns the first failed outcome, or
+// else the outcome of run.
 func (c *client) defineAndRun(ctx context.Context, define, run, drop string) outcome {
 	if o := c.query(ctx, define); o.err != nil {
 		return o

@@ -14,14 +14,14 @@ type exception string
 const (
 	// forbiddenGrant is a GRANT of one of forbiddenPrivileges. It must fail and change nothing.
 	forbiddenGrant exception = "GRANT of a privilege that clients cannot hold"
-	// untranslatedGrant is a GRANT or REVOKE of a key of equivalents in a routine's dynamic SQL,
-	// where the proxy cannot translate it. It may fail, and must then change nothing.
+	// untranslatedGrant is a GRANT or REVOKE in a routine's dynamic SQL, where the proxy cannot
+	// translate privileges (see equivalents). It may fail, and must then change nothing.
 	untranslatedGrant exception = "ALL, RELOAD or REPLICATION SLAVE in the dynamic SQL of a routine"
 	// outdatedID is a KILL inside a routine, with an ID from before a change of master. It may fail
 	// with error 1094, or 1095 if a thread of the node has that ID. It must then end no session.
 	outdatedID exception = "KILL of an ID from an earlier master in a routine"
-	// ambiguousID is a KILL of an ID that two sessions have had, or a KILL in a routine while there is
-	// such an ID. It may be refused as such, and must then end no session.
+	// ambiguousID is a KILL of an ID that two sessions have had, or a KILL in a routine while there
+	// is such an ID. It may be refused as ambiguous, and must then end no session.
 	ambiguousID exception = "KILL of an ID that can mean several sessions"
 	// changedAccount is a session whose account or roles have changed so that it could not log in
 	// again. A change of master may close it.

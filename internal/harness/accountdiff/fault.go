@@ -37,8 +37,9 @@ func (r *runner) crossFault() error {
 	return r.compareGrants(admin)
 }
 
-// replayInterrupted executes or skips the interrupted statement on the stock server, according to
-// what the cluster's response says. It reports whether the response leaves that open.
+// replayInterrupted executes the interrupted statement on the stock server, unless the cluster's
+// response shows that it was not executed. If the response does not tell, the statement is skipped
+// and uncertain is true.
 func (r *runner) replayInterrupted(admin *session, got outcome) (uncertain bool, err error) {
 	switch {
 	case got.says(errDeadlock, "phxsql") && !r.fault.Planned, got.says(errShutdown, "nothing was done"):

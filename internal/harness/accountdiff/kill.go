@@ -52,7 +52,8 @@ func (k kill) run(r *runner) error {
 		return err
 	}
 	killer := admin
-	// Like a driver, a user sends KILL through a new connection. So does dynamic SQL; see lostValue.
+	// A user sends KILL through a new connection, as drivers do. A KILL in dynamic SQL also needs a
+	// new connection; see lostValue.
 	if k.user != "" || k.form == inDynamicRoutine {
 		if killer, err = r.openAs(k.user); killer == nil {
 			return err

@@ -59,8 +59,8 @@ func (r *runner) compare(action string, cluster, stock outcome) error {
 	return nil
 }
 
-// open logs in to both systems, each time through the next node. The session is nil if the login
-// has failed.
+// open logs in to both systems. Successive logins rotate through the cluster's nodes. The session is
+// nil if the login has failed.
 func (r *runner) open(user, password string) (*session, error) {
 	r.logins++
 	s := &session{user: user, password: password, address: r.nodes[(r.node+r.logins)%len(r.nodes)]}

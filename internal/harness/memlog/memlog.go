@@ -93,7 +93,7 @@ func (l *Log) kick() {
 	}
 }
 
-// Hold with true keeps proposed values from being chosen, until Hold is called with false.
+// Hold suspends or resumes the log. While it is suspended, no proposed value is chosen.
 func (l *Log) Hold(on bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -33,7 +33,8 @@ func expansionKey(pattern, schema string) string {
 	return fmt.Sprintf("k%x", sum[:8])
 }
 
-// noted returns the keys of patternAttribute that begin with the given letter, by decoded name.
+// noted returns the entries of patternAttribute whose keys begin with the letter kind. The result is
+// indexed by the schema or pattern that is encoded in the key.
 func (e *grantee) noted(kind string) map[string]privileges {
 	all := map[string]privileges{}
 	for key, value := range e.notes {
@@ -139,9 +140,9 @@ func (g *grantTables) completeRevokes() (statements []string) {
 	return statements
 }
 
-// liftRestrictions returns the statements that remove the cluster's own partial revokes. Repeating
-// a global grant does that, and has no other effect. With everywhere set, it also covers accounts
-// without a partial revoke on this server, because members can differ in them.
+// liftRestrictions returns the statements that remove the cluster's own partial revokes. Repeating a
+// global grant does that, and has no other effect. If everywhere is true, the statements also cover
+// accounts that have no partial revoke on this server, because they may have one on another member.
 func (g *grantTables) liftRestrictions(everywhere bool) (statements []string) {
 	for _, e := range g.grantees {
 		held := slices.DeleteFunc(e.global.names(), func(p string) bool { return !slices.Contains(rewrite.SystemWrites, p) })
@@ -181,8 +182,9 @@ func (g *grantTables) obstacles() (found []string) {
 	return found
 }
 
-// wouldGain reports whether a pattern would give privileges on a matching schema that were
-// withheld: they were revoked there, or it is a system schema, for which no pattern was expanded.
+// wouldGain reports whether a grant on a pattern would give the grantee new privileges on a matching
+// schema. That happens if the privileges were revoked on that schema, or if it is a system schema,
+// because patterns were never expanded for system schemas.
 func (e *grantee) wouldGain(pattern, schema string) bool {
 	switch held := e.grants[schema]; {
 	case e.grants[pattern]&^held&^e.global == 0:

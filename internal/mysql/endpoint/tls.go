@@ -15,7 +15,7 @@ type TLSMode string
 const (
 	TLSPreferred  TLSMode = "preferred"   // use TLS if the server has it, and do not verify the certificate
 	TLSUnverified TLSMode = "skip-verify" // require TLS, and do not verify the certificate
-	TLSVerified   TLSMode = "true"        // require a certificate for the first address that this machine trusts
+	TLSVerified   TLSMode = "true"        // require TLS, and a trusted certificate for the first address
 	TLSOff        TLSMode = "false"
 )
 

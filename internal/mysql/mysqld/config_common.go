@@ -244,9 +244,9 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 	return left, restart, err
 }
 
-// assignmentOrder returns the options that must be assigned to get from one set of options to another.
-// An assignment to the character set or to the collation changes both, so the more specific of the two
-// that is wanted comes last.
+// assignmentOrder returns the options that must be assigned to get from one set of options to
+// another. An assignment to the character set or to the collation changes both, so these two options
+// come last. If both are set, the collation follows the character set.
 func assignmentOrder(from, to map[string]string) []string {
 	const charset, collation = "character_set_server", "collation_server"
 	names := sqladmin.ChangedOptions(from, to)
@@ -271,9 +271,9 @@ const (
 // value means ON.
 var ErrEmptyValue = errors.New("the option cannot be empty")
 
-// Try returns the server's error if Apply could not set an option to a value or, if the parameter
-// set is false, to its default. It changes nothing: the server checks all assignments of a SET
-// statement in order before it makes any, and Try adds one that always fails.
+// Try checks whether Apply could set an option to a value, and returns the server's error if not. If
+// set is false, it checks the option's default instead. Try changes nothing: the server checks all
+// assignments of a SET statement in order before it makes any, and Try adds one that always fails.
 func (o *Options) Try(ctx context.Context, name, value string, set bool) error {
 	const invalid = "phxsql_invalid"
 	if set && value == "" && !textOptions[name] {

@@ -53,7 +53,8 @@ func (r *rewriter) globalGrant(s sqltext.Tokens, dumped bool) {
 		return
 	}
 	if list := s[first:on]; s.Is(0, "revoke") && list.Is(0, "all") && list.Skip(1, "privileges") == len(list) {
-		// Both forms revoke every privilege at every level, but the first requires all of them.
+		// The original and its replacement both revoke every privilege at every level, but the
+		// original requires that the revoking account has all of them.
 		r.replace(s[first:level+3], "ALL, GRANT OPTION", rulePrivileges)
 	} else {
 		r.globalPrivileges(list, dumped)

@@ -6,7 +6,7 @@ import "strings"
 // would allow reading mysqld's own binary log.
 const ReadPrivilege = "GROUP_REPLICATION_STREAM"
 
-// ShownGrantWarning is the warning of a SHOW GRANTS whose result ShownGrant has changed.
+// ShownGrantWarning is the warning that SHOW GRANTS returns if ShownGrant has changed its result.
 const ShownGrantWarning = "phxsql: the equivalents of RELOAD and REPLICATION SLAVE are shown under those names"
 
 // ShownGrant replaces the equivalents of RELOAD and REPLICATION SLAVE with those names in a row of

@@ -79,7 +79,7 @@ func (t *Table) keyableCells(m Image) (cells Image, size int) {
 // there, it returns the body unchanged, and n as the number of missing bytes.
 func pad(body []byte, n int) (padded []byte, missing int) {
 	const sizeAt, unknownType = rowsHeadEnd - binlog.HeaderSize, 0xff
-	if n == 0 { // only then can the body be one that parseRows has not accepted
+	if n == 0 { // the body may be malformed here; with n > 0, parseRows has accepted it
 		return body, 0
 	}
 	size := int(binary.LittleEndian.Uint16(body[sizeAt:]))

@@ -29,7 +29,7 @@ type expander struct {
 	innerSum uint32 // running checksum of the current inner event
 	begun    bool   // an inner event has been started, and its checksum is not yet written
 	marker   DeleteMarker
-	unmarked bool // the marker is not used
+	unmarked bool // if true, events bypass the DeleteMarker
 }
 
 func (e *expander) write(b []byte) error { return e.split.Split(b, e.head, e.body) }

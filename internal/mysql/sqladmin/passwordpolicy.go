@@ -14,10 +14,10 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// MySQL's component validate_password is enforced only while the server accepts writes. An applier
-// would also check the accounts that it creates, and stop at one without a password that the master
-// had accepted under an earlier policy. The component stays installed on a former master and in its
-// clones, with values that accept every password.
+// MySQL's component validate_password is enforced only while the server accepts writes. Otherwise an
+// applier would also check the accounts that it creates. It would stop at an account without a
+// password, even if the master had accepted that account under an earlier policy. The component stays
+// installed on a former master and in its clones, with values that accept every password.
 
 // PasswordPolicy holds the variables of validate_password, by name without the component's prefix.
 // The values are spelled as the server shows them.

@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// UnhiddenWarning is the warning of a SHOW CREATE TABLE whose result Unhidden has changed.
+// UnhiddenWarning is the warning that SHOW CREATE TABLE returns if Unhidden has changed its result.
 const UnhiddenWarning = "phxsql: an index that this node has hidden while it applies changes is shown as visible"
 
 // Unhidden removes the traces of SpatialIndexes from the output of SHOW CREATE TABLE, so that a dump
@@ -27,7 +27,7 @@ func Unhidden(create string) string {
 		}
 	}
 	if !found {
-		return create // keep the record, from which a cluster that loads the table restores the indexes
+		return create // keep the record, so that a cluster that loads this definition can restore the indexes
 	}
 	if record.Original != "" {
 		head += option + record.Original + optionEnd

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// PlanZones is like PlanEvents, for row events in the replicated log, which carries no other
-// variable than the time zone. It returns the time zone for each row. The zone is empty if the row
-// needs the server's default, or if no zone reproduces the row.
+// PlanZones is like PlanEvents, but for row events in the replicated log, where the time zone is the
+// only session variable that can be recorded. It returns the time zone for each row. The zone is
+// empty if the row needs the server's default, or if no zone reproduces the row.
 func (p *Planner) PlanZones(ctx context.Context, s Session, rows []Row) ([]string, error) {
 	zones := make([]string, len(rows))
 	if !p.table.HasStoredGenerated() {

@@ -56,9 +56,9 @@ func referenceCycles(t *testing.T, r *rig, follower *server) {
 	sameTables(t, r.master, follower, "t.ring", "t.hen", "t.egg")
 }
 
-// compressedDeletions checks that the log holds a compressed transaction without compression if it
-// needs marks. The transactions are small, large only when they are expanded, and large throughout.
-// The last one has a tagged GTID.
+// compressedDeletions checks that a compressed transaction is logged uncompressed if its deletions
+// must be marked. It covers a small transaction, one that is large only when expanded, and one that
+// is large in both forms. The last transaction has a tagged GTID.
 func compressedDeletions(t *testing.T, r *rig, follower *server) {
 	reattach := func(expands bool) {
 		r.drain()
