@@ -30,9 +30,7 @@ func paramsOf(req any) []param {
 // type, so that the mistake shows when the route is declared.
 func paramNames(req any) (names []string) {
 	for _, p := range paramsOf(req) {
-		if _, isList := p.field.(*[]string); !isList {
-			p.parse("")
-		}
+		p.parse([]string{"0"})
 		names = append(names, p.name)
 	}
 	return names
@@ -59,20 +57,25 @@ func encodeParams(req any) url.Values {
 
 func decodeParams(req any, query url.Values) error {
 	for _, p := range paramsOf(req) {
-		if list, ok := p.field.(*[]string); ok {
-			*list = query[p.name]
-		} else if text := query.Get(p.name); text != "" {
-			if expected, ok := p.parse(text); !ok {
-				return BadRequest("bad_request", fmt.Sprintf("%s is %q, not %s", p.name, text, expected), "")
-			}
+		if expected, ok := p.parse(query[p.name]); !ok {
+			return BadRequest("bad_request", fmt.Sprintf("%s is %q, not %s", p.name, query.Get(p.name), expected), "")
 		}
 	}
 	return nil
 }
 
-// parse parses text and stores the value in the parameter's field. It returns a description of the
-// valid values, and whether text was valid.
-func (p param) parse(text string) (expected string, ok bool) {
+// parse stores the values from a query in the parameter's field. A list takes all values. Any other
+// field takes the first value, and stays unchanged if that value is missing or empty. If the value
+// is invalid, parse returns false and a description of the valid values.
+func (p param) parse(values []string) (expected string, ok bool) {
+	if list, isList := p.field.(*[]string); isList {
+		*list = values
+		return "", true
+	}
+	if len(values) == 0 || values[0] == "" {
+		return "", true
+	}
+	text := values[0]
 	var err error
 	switch field := p.field.(type) {
 	case *string:
@@ -94,7 +97,7 @@ func (p param) parse(text string) (expected string, ok bool) {
 		return "a duration such as 10s", err == nil && *field >= 0
 	case **time.Duration:
 		*field = new(time.Duration)
-		return param{p.name, *field}.parse(text)
+		return param{p.name, *field}.parse(values)
 	}
 	panic(fmt.Sprintf("api: the parameter %s has the unsupported type %T", p.name, p.field))
 }
