@@ -36,7 +36,7 @@ func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand) (done fun
 	if !prepares || !server.Enabled() {
 		return nil, nil
 	}
-	written, err := server.WrittenBy(ctx, c.Connection)
+	written, err := server.Written(ctx, c.Connection)
 	if err == nil && len(changed) > 0 {
 		var schema string
 		schema, _, err = server.Activity(ctx, c.Connection)

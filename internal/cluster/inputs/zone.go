@@ -21,7 +21,7 @@ func (m *Master) admitZone(ctx context.Context, c *proxy.GuardedCommand, s scrip
 	if c.InTransaction {
 		var err error
 		if written, err = m.o.Server.Written(ctx, c.Connection); err != nil {
-			return refusal(err.Error())
+			return refusal("read definitions: " + err.Error())
 		}
 	}
 	for _, t := range written {

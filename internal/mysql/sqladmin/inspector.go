@@ -135,13 +135,10 @@ func (i *Inspector) Activity(ctx context.Context, connection uint32) (schema, st
 
 // Written returns the tables that a connection has changed, or has locked for writing, in its open
 // transaction.
-func (i *Inspector) Written(ctx context.Context, connection uint32) (tables []table.Name, err error) {
-	list, err := i.objectTexts(ctx, fmt.Sprintf(`SELECT OBJECT_SCHEMA, OBJECT_NAME, '' FROM performance_schema.metadata_locks
-		WHERE OBJECT_TYPE = 'TABLE' AND LOCK_TYPE LIKE 'SHARED_WRITE%%' AND OWNER_THREAD_ID = PS_THREAD_ID(%d)`, connection))
-	for _, o := range list {
-		tables = append(tables, table.Name{Schema: o.Schema, Name: o.Name})
-	}
-	return tables, err
+func (i *Inspector) Written(ctx context.Context, connection uint32) ([]table.Name, error) {
+	return table.Collect(ctx, i.db, fmt.Sprintf(`SELECT OBJECT_SCHEMA, OBJECT_NAME FROM performance_schema.metadata_locks
+		WHERE OBJECT_TYPE = 'TABLE' AND LOCK_TYPE LIKE 'SHARED_WRITE%%' AND OWNER_THREAD_ID = PS_THREAD_ID(%d)`, connection),
+		nil, func(n *table.Name) []any { return []any{&n.Schema, &n.Name} })
 }
 
 // Interrupt ends the current statement of a connection.

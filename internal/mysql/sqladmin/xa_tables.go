@@ -2,18 +2,9 @@ package sqladmin
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
-
-// WrittenBy lists the tables that the open transaction of a connection may have written.
-func (i *Inspector) WrittenBy(ctx context.Context, connection uint32) (list []table.Name, err error) {
-	list, err = table.Collect(ctx, i.db, fmt.Sprintf(`SELECT DISTINCT object_schema, object_name FROM performance_schema.metadata_locks
-		WHERE object_type = 'TABLE' AND lock_type LIKE 'SHARED\_WRITE%%' AND owner_thread_id = PS_THREAD_ID(%d)`, connection),
-		nil, func(n *table.Name) []any { return []any{&n.Schema, &n.Name} })
-	return list, err
-}
 
 // LacksKey reports whether a table exists and has neither a primary key nor a unique key on NOT NULL columns.
 func (i *Inspector) LacksKey(ctx context.Context, name table.Name) (lacks bool, err error) {
