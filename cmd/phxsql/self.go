@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/platform/systemd"
 )
@@ -55,7 +56,7 @@ func (s self) check(ctx context.Context) error {
 // change, so a supervisor does not notice the restart. The method returns only on failure.
 func (s self) replace(sd systemd.Socket) error {
 	err := proc.Exec(s.program, []string{s.program, "server", "--config", s.config}, sd.Environ())
-	return fmt.Errorf("restart %s: %w (hint: start the node's service; no data is lost)", s.program, err)
+	return hint.Add(fmt.Errorf("restart %s: %w", s.program, err), "start the node's service; no data is lost")
 }
 
 // reload reads the configuration that a restart would use.

@@ -199,7 +199,7 @@ func (o *Join) readToken() (string, error) {
 		return "", fmt.Errorf("read token: %w", err)
 	}
 	if len(text) > 4096 {
-		return "", errors.New("read token: the file is too large (hint: it must contain a single line)")
+		return "", hint.Add(errors.New("read token: the file is too large"), "it must contain a single line")
 	}
 	return textfile.Trim(text), nil
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // Kind is a kind of fault that a schedule can select. To add a kind, append it to Kinds in an init
@@ -73,7 +75,7 @@ func FindKinds(names []string, o Options) ([]Kind, error) {
 	}
 	for _, n := range names {
 		if !slices.ContainsFunc(Kinds, func(k Kind) bool { return k.Name == n || k.Family == n }) {
-			return nil, fmt.Errorf("choose fault %q: unknown fault (hint: the faults are %s)", n, strings.Join(kindNames(), ", "))
+			return nil, hint.Add(fmt.Errorf("choose fault %q: unknown fault", n), "the faults are "+strings.Join(kindNames(), ", "))
 		}
 	}
 	if len(out) == 0 {

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // stageSchemas are the schemas that the workloads create on a staging cluster.
@@ -87,9 +89,8 @@ func (s *Stage) checkUnused(ctx context.Context) error {
 		return fmt.Errorf("inspect target: %w", err)
 	}
 	if len(there) > 0 {
-		return fmt.Errorf("inspect target: it has schemas with names that the drill uses: %s "+
-			"(hint: an earlier drill left them; drop them if they are not needed)",
-			strings.Join(there, ", "))
+		return hint.Add(fmt.Errorf("inspect target: it has schemas with names that the drill uses: %s", strings.Join(there, ", ")),
+			"an earlier drill left them; drop them if they are not needed")
 	}
 	return nil
 }

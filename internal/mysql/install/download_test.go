@@ -93,7 +93,7 @@ func TestRepeatedFetchKeepsExistingInstallation(t *testing.T) {
 	if err != nil || after != before {
 		t.Errorf("%+v replaced %+v: %v", after, before, err)
 	}
-	if _, _, err := Update(t.Context(), o); !strings.Contains(fmt.Sprint(err), "--tarball") {
+	if _, _, err := Update(t.Context(), o); !strings.Contains(hint.Of(err), "--tarball") {
 		t.Errorf("update: %v", err)
 	}
 }

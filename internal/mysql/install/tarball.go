@@ -12,6 +12,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 const (
@@ -40,7 +42,7 @@ func OpenTarball(ctx context.Context, location, sum string) (io.ReadCloser, erro
 		return f, nil
 	}
 	if sum == "" {
-		return nil, errors.New("download tarball: no checksum is specified (hint: add --sha256 with the tarball's SHA-256 checksum)")
+		return nil, hint.Add(errors.New("download tarball: no checksum is specified"), "add --sha256 with the tarball's SHA-256 checksum")
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, location, nil)
 	if err != nil {

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // Update downloads the latest MySQL release from the source that provided the current installation.
@@ -26,7 +28,8 @@ func Update(ctx context.Context, o Options) (in Install, isNew bool, err error) 
 	root := cmp.Or(old.Root, old.Basedir)
 	switch m, _ := readManifest(root); {
 	case m.Suite == tarballSuite:
-		return old, false, fmt.Errorf("update %s: it was installed from a tarball (hint: install a newer one with 'phxsql engine fetch --tarball FILE')", old)
+		return old, false, hint.Add(fmt.Errorf("update %s: it was installed from a tarball", old),
+			"install a newer one with 'phxsql engine fetch --tarball FILE'")
 	case m.Suite == condaChannel:
 		release := Pinned(old.Version.Series())
 		if compareReleases(release, old.Version.Release()) <= 0 {
@@ -35,9 +38,8 @@ func Update(ctx context.Context, o Options) (in Install, isNew bool, err error) 
 		in, err = FetchRelease(ctx, o, release)
 		return in, err == nil, err
 	case filepath.Dir(root) != cache:
-		return old, false, fmt.Errorf("update %s: it was not installed by 'phxsql engine fetch' "+
-			"(hint: update it with the tool that installed it, such as the system's package manager, then run 'phxsql engine upgrade')",
-			old)
+		return old, false, hint.Add(fmt.Errorf("update %s: it was not installed by 'phxsql engine fetch'", old),
+			"update it with the tool that installed it, such as the system's package manager, then run 'phxsql engine upgrade'")
 	}
 	return updateDebian(ctx, o, cache, old)
 }

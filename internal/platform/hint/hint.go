@@ -2,9 +2,9 @@
 // separate line.
 //
 // Add attaches a hint, and Of returns it. An error type with fields of its own can implement
-// ErrorHint instead. Some messages reach the user only as text, such as a MySQL error or a problem
-// in the cluster status. These messages end with "(hint: ...)", and Cut separates the hint from the
-// reason.
+// ErrorHint instead. An attached hint is not part of the error's text. A message that can reach the
+// user as text alone, such as a MySQL error, a log record or a problem in the cluster status,
+// therefore ends with "(hint: ...)" instead. Cut separates that hint from the reason.
 package hint
 
 import (
