@@ -62,7 +62,8 @@ func TestDeadlockInACascadeIsReported(t *testing.T) {
 				result <- err
 			}()
 			testenv.Eventually(t, "the cascade waits", func() (waits bool) {
-				return s.DB.QueryRow("SELECT count > 0 FROM information_schema.innodb_metrics WHERE name = 'lock_row_lock_current_waits'").Scan(&waits) == nil && waits
+				return s.DB.QueryRow("SELECT count > 0 FROM information_schema.innodb_metrics WHERE name = 'lock_row_lock_current_waits'").
+					Scan(&waits) == nil && waits
 			})
 			if err := table.Exec(t.Context(), other, "DO (SELECT k FROM child WHERE id = 1 FOR UPDATE)", "ROLLBACK"); err != nil {
 				t.Fatal(err)

@@ -124,8 +124,8 @@ func (h *heldIDs) has(id uint32) bool {
 }
 
 // retired reports whether an ID belonged to a session of an earlier master, and to no session of the
-// read-write port on this one. The server may have given it to a read-only session or to a thread
-// of its own before it became the master.
+// read-write port on this one. Before the local server became the master, it may have given the same
+// ID to a read-only session or to one of its own threads.
 func (l *connectionIDs) retired(id uint32) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

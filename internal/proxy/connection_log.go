@@ -63,7 +63,8 @@ func reportEvent(s *session, k ConnectionEventKind, f wire.Error) {
 	}
 	login, now := &s.handshake.Login, time.Now()
 	listen(ConnectionEvent{
-		Kind: k, At: now, Client: s.address(s.socket), Port: s.port.name, TLS: s.handshake.Secure, User: login.User, Schema: login.Database, Plugin: login.Plugin,
+		Kind: k, At: now, Client: s.address(s.socket), Port: s.port.name, TLS: s.handshake.Secure,
+		User: login.User, Schema: login.Database, Plugin: login.Plugin,
 		Server: s.target.Addr, Connection: s.handshake.Greeting.Connection, Lasted: now.Sub(s.accepted), Code: f.Code, Reason: f.Message,
 	})
 }

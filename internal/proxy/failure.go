@@ -46,7 +46,8 @@ func outcomeUnknown(reason string) wire.Error {
 // notExecuted is the error for a session that ends without having executed the current command.
 func notExecuted(reason string) wire.Error {
 	return failure(codeShutdown, stateLost, fmt.Sprintf(
-		"the session lost its server and could not be migrated: %.*s; nothing was done by this statement, and no transaction is open: connect again", maxReason, reason))
+		"the session lost its server and could not be migrated: %.*s; "+
+			"nothing was done by this statement, and no transaction is open: connect again", maxReason, reason))
 }
 
 // refusal is the error for a client that cannot be connected.

@@ -73,7 +73,9 @@ func (d *dispatcher) admitGuarded(payload []byte, c *state.Command) (protocol.Ob
 	if text == "" {
 		return observer, nil
 	}
-	if s.target.Kind != RouteLocal { // another member executes the command; only update the Guard's session state, in case the session later migrates to this node
+	// Another member executes the command. Only update the Guard's session state, in case the session later
+	// migrates to this node.
+	if s.target.Kind != RouteLocal {
 		_, err := guard.Admit(context.Background(), &GuardedCommand{Text: text, Session: &d.guard.GuardedSession})
 		return observer, err
 	}

@@ -221,7 +221,9 @@ func (in *inbound) loginDone() { in.loginOnce.Do(func() { close(in.loginSent) })
 func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	s, h := in.s, &in.s.handshake
 	s.mu.Lock()
-	h.PassCompression = s.hopped() // do not terminate compression for a forwarded session: if the forwarding member runs an earlier release, it would pass compressed control messages on to its client
+	// Do not terminate compression for a forwarded session: if the forwarding member runs an earlier release, it
+	// would pass compressed control messages on to its client.
+	h.PassCompression = s.hopped()
 	h.Track = s.port.rw && s.port.proxy.opt.Inspector != nil && s.hop.Version < header.Notices
 	step, err := h.FromClient(packet)
 	if _, compressed := s.client.(*wire.Compressed); h.Compression != 0 && !compressed {

@@ -353,7 +353,7 @@ func (c hookedConn) Write(b []byte) (int, error) {
 
 // The master gives up its role immediately after it has refused a commit. The client must receive
 // the refusal even if the two coincide.
-func TestRefusalAtCommitReachesClientDespiteCut(t *testing.T) {
+func TestRefusalAtCommitReachesClientBeforeDisconnect(t *testing.T) {
 	const statement = "SELECT SLEEP(3), 'refused'"
 	l := startFailoverFixture(t)
 	id, done := connectionID(t, l.conn), make(chan error)

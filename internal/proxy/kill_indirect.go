@@ -32,13 +32,15 @@ func (d *dispatcher) announceIndirectKill(c *state.Command) error {
 	if i < 0 {
 		return nil
 	}
-	return new(failure(codeNoSession, stateGeneral, fmt.Sprintf("this statement can execute KILL, and connection ID %d can mean several sessions of the cluster;"+
-		" send KILL as a statement of its own, or end the read-only session with 'phxsql sessions end %d:%[1]d'", known[i].Connection, known[i].Via)))
+	return new(failure(codeNoSession, stateGeneral, fmt.Sprintf(
+		"this statement can execute KILL, and connection ID %d can mean several sessions of the cluster;"+
+			" send KILL as a statement of its own, or end the read-only session with 'phxsql sessions end %d:%[1]d'", known[i].Connection, known[i].Via)))
 }
 
-// expectIndirectKill keeps the commands that this node's read-write clients are waiting for from
-// being repeated. It returns one entry for each former ID of these clients. On the master, it also
-// returns the read-only sessions, which are the only ones that can have such an ID by now.
+// expectIndirectKill marks the current commands of this node's read-write clients, so that they are
+// not repeated on another master. It returns one entry for each former ID of these clients. On the
+// master, it also returns the read-only sessions, which are the only ones that can have such an ID by
+// now.
 func (p *Proxy) expectIndirectKill() (known []Client) {
 	for _, s := range p.rw.all() {
 		ids := p.rw.ids.of(s)

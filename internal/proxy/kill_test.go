@@ -258,7 +258,9 @@ func TestResolveKillTarget(t *testing.T) {
 
 func TestOnlyKillStatementsWithSimpleOperandAreIntercepted(t *testing.T) {
 	k := Killer{}
-	for text, want := range map[string]bool{"KILL 1": true, "  /* x */ kill query 1": true, "KILL @a": true, "KILL CONNECTION_ID()": false, "SELECT 1": false, "": false} {
+	for text, want := range map[string]bool{
+		"KILL 1": true, "  /* x */ kill query 1": true, "KILL @a": true, "KILL CONNECTION_ID()": false, "SELECT 1": false, "": false,
+	} {
 		if got := k.Takes(wire.ComQuery, []byte(text)); got != want {
 			t.Errorf("%q: %v", text, got)
 		}

@@ -71,9 +71,9 @@ func (k *killState) endsSession() bool {
 
 // endIfKilled ends a session whose server has closed the connection because of a KILL.
 //
-// A KILL in a stored program is not announced as such. It needs attention only
-// during a drain, when the session would otherwise continue on the next master. It is recognized by
-// the fact that the server is still running.
+// A KILL in a stored program is announced without its target. Such a KILL matters only during a
+// drain, when the session would otherwise continue on the next master. endIfKilled assumes such a
+// KILL if the server is still running.
 func (s *session) endIfKilled() {
 	s.mu.Lock()
 	announced := s.kill.endsSession()

@@ -222,7 +222,10 @@ func (m *migration) failure(kind endKind, err error) ending {
 func (m *migration) password() (string, error) {
 	password, ok := m.s.handshake.Password(m.s.port.proxy.opt.Passwords)
 	if !ok {
-		return "", &state.Obstacle{Reason: state.Authentication, Detail: "the proxy cannot log in to its account (see proxy.keep_passwords, and the account's plugin)"}
+		return "", &state.Obstacle{
+			Reason: state.Authentication,
+			Detail: "the proxy cannot log in to its account (see proxy.keep_passwords, and the account's plugin)",
+		}
 	}
 	return password, nil
 }

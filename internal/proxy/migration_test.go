@@ -127,7 +127,8 @@ func TestSessionStateSurvivesMigration(t *testing.T) {
 			if got := one(name, "SELECT CONCAT_WS(' ', @@character_set_client, @@time_zone, @a, DATABASE())"); got != "latin1 +01:00 it's information_schema" {
 				t.Errorf("%s: %s", name, got)
 			}
-			if got, want := one(name, "SELECT CONCAT_WS(' ', @d, @@collation_database)"), "0."+strings.Repeat("1234567890", 3)+" utf8mb3_general_ci"; got != want {
+			if got, want := one(name, "SELECT CONCAT_WS(' ', @d, @@collation_database)"),
+				"0."+strings.Repeat("1234567890", 3)+" utf8mb3_general_ci"; got != want {
 				t.Errorf("%s: %s, want %s", name, got, want)
 			}
 			var got string
@@ -394,7 +395,8 @@ func TestMigrationWithoutPerformanceSchema(t *testing.T) {
 	defer s.exec(t, "DROP FUNCTION t.hidden")
 	n := startNodes(t)
 	prepareAndLose := func(text string) string { // prepares a statement, and then makes FOUND_ROWS() too large to be restored after a migration
-		return "PREPARE p FROM '" + text + "'; SELECT n FROM JSON_TABLE(CONCAT('[0', REPEAT(',0', 20000), ']'), '$[*]' COLUMNS (n FOR ORDINALITY)) j LIMIT 20000, 1"
+		return "PREPARE p FROM '" + text + "'; " +
+			"SELECT n FROM JSON_TABLE(CONCAT('[0', REPEAT(',0', 20000), ']'), '$[*]' COLUMNS (n FOR ORDINALITY)) j LIMIT 20000, 1"
 	}
 	for _, c := range []struct{ before, after, want string }{
 		{"DO LAST_INSERT_ID(41)", "SELECT LAST_INSERT_ID()", "41"},

@@ -39,7 +39,8 @@ func (m *migration) review() bool {
 	default:
 		return true
 	}
-	if w := s.port.routeFor(false); closedByServer && w.version == version && await(w.changed, s.done, masterLossTimeout) && s.port.currentVersion() == version {
+	if w := s.port.routeFor(false); closedByServer && w.version == version &&
+		await(w.changed, s.done, masterLossTimeout) && s.port.currentVersion() == version {
 		s.finish(ending{kind: endClosed})
 		return false
 	}

@@ -68,7 +68,8 @@ func TestStatementsThatFollowersCannotApplyAreRefused(t *testing.T) {
 		{true, []string{keyless, onDelete + "INSERT INTO other VALUES (1)", "CREATE TRIGGER h AFTER INSERT ON other FOR EACH ROW DELETE FROM parent"}},
 		{true, []string{keyless, onDelete + "UPDATE parent SET n = 1", "CREATE TRIGGER h BEFORE UPDATE ON parent FOR EACH ROW SET NEW.id = 5"}},
 		{true, []string{plain, onDelete + prune, "ALTER TABLE child ADD (x INT, " + cascades + ")"}},
-		{true, []string{keyless, onDelete + "DELETE FROM other", "ALTER TABLE parent ADD CONSTRAINT k FOREIGN KEY (n) REFERENCES other (id) ON DELETE CASCADE"}},
+		{true, []string{keyless, onDelete + "DELETE FROM other",
+			"ALTER TABLE parent ADD CONSTRAINT k FOREIGN KEY (n) REFERENCES other (id) ON DELETE CASCADE"}},
 		{true, []string{"CREATE TABLE child (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES parent (id) ON DELETE SET NULL)", onDelete + prune,
 			"ALTER TABLE child DROP PRIMARY KEY"}},
 
@@ -85,7 +86,8 @@ func TestStatementsThatFollowersCannotApplyAreRefused(t *testing.T) {
 		statements := append([]string{parent, "CREATE TABLE other (id INT PRIMARY KEY)"}, c.statements...)
 		for i, q := range statements {
 			_, err := db.Exec(q)
-			if want := c.refused && i == len(statements)-1; want != (err != nil) || want && !(wire.HasCode(err, 1235) && strings.Contains(err.Error(), "followers")) {
+			if want := c.refused && i == len(statements)-1; want != (err != nil) ||
+				want && !(wire.HasCode(err, 1235) && strings.Contains(err.Error(), "followers")) {
 				t.Errorf("%q: %s: got %v, want a refusal: %v", c.statements, q, err, want)
 			}
 		}

@@ -17,7 +17,8 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 	s.Exec(t, `CREATE DATABASE review; CREATE TABLE review.t (id INT PRIMARY KEY, discard INT); CREATE TABLE review.faces (e ENUM('😀'));
 		CREATE USER creator@localhost IDENTIFIED BY 'creator'; GRANT SELECT ON t.* TO creator@localhost;
 		GRANT SELECT, UPDATE, DELETE ON mysql.* TO creator@localhost;
-		GRANT CREATE USER ON *.* TO creator@localhost; GRANT SELECT, INSERT, UPDATE, CREATE, CREATE TEMPORARY TABLES, ALTER, DROP, CREATE ROUTINE, EVENT ON review.* TO creator@localhost;
+		GRANT CREATE USER ON *.* TO creator@localhost; `+
+		`GRANT SELECT, INSERT, UPDATE, CREATE, CREATE TEMPORARY TABLES, ALTER, DROP, CREATE ROUTINE, EVENT ON review.* TO creator@localhost;
 		CREATE ROLE routines, nothing; GRANT EXECUTE, ALTER ROUTINE ON review.* TO routines; GRANT routines, nothing TO creator@localhost`)
 	defer s.Exec(t, "DROP DATABASE review; DROP USER IF EXISTS creator@localhost, routines, nothing, certified")
 	db := openDB(t, master.rw, "creator", func(c *mysql.Config) { c.MultiStatements, c.DBName = true, "review" })
@@ -65,7 +66,8 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 		{"XA START 'c', '', 2147483647; XA END 'c', '', 2147483647", "XA PREPARE 'c', '', 2147483647; XA COMMIT 'c', '', 2147483647", false},
 	} {
 		forms := []string{"text"}
-		if c.refused && !strings.Contains(c.before, "TEMPORARY") && !strings.Contains(c.before, "BACKSLASH") { // also send the setup and the statement as one command, unless the setup must run as a separate, earlier command
+		// Also send the setup and the statement as one command, unless the setup must run as a separate, earlier command.
+		if c.refused && !strings.Contains(c.before, "TEMPORARY") && !strings.Contains(c.before, "BACKSLASH") {
 			forms = append(forms, "together")
 		}
 		if c.refused && !strings.HasPrefix(c.before, "SET ROLE") && !strings.HasPrefix(c.before, "XA") && !strings.HasPrefix(c.statement, "PREPARE") &&

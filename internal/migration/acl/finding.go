@@ -34,15 +34,17 @@ const (
 // findingKinds lists the findings in the order of their importance.
 var findingKinds = []Finding{
 	{
-		Name: PasswordNeeded, Blocks: true, What: "accounts whose authentication plugin the cluster's MySQL lacks; they stay locked until they get their password",
+		Name: PasswordNeeded, Blocks: true,
+		What: "accounts whose authentication plugin the cluster's MySQL lacks; they stay locked until they get their password",
 		Do: "while the import replicates, give each the password that it has on the source: " + resetHint +
 			"; or, for mysql_native_password, use a cluster with MySQL 8.4",
 		After: resetHint,
 	},
 	{
 		Name: "unmatched_host", Blocks: true,
-		What:  "users who cannot log in to the cluster, because it matches clients by IP address and not by host name or localhost",
-		Do:    "before the cut-over, create the account on the source for the clients' addresses too, such as app@'10.1.%', with the same password and privileges",
+		What: "users who cannot log in to the cluster, because it matches clients by IP address and not by host name or localhost",
+		Do: "before the cut-over, create the account on the source for the clients' addresses too, " +
+			"such as app@'10.1.%', with the same password and privileges",
 		After: renameHint,
 	},
 	{
@@ -51,7 +53,8 @@ var findingKinds = []Finding{
 	},
 	{
 		Name: partialRevokes, Blocks: true, What: "accounts with partial revokes, which a cluster does not support; they do not get those global privileges",
-		Do: "on the source, replace them with grants on the schemas that the accounts need", After: "grant the privileges on the schemas that the accounts need",
+		Do:    "on the source, replace them with grants on the schemas that the accounts need",
+		After: "grant the privileges on the schemas that the accounts need",
 	},
 	{
 		Name: "same_name", What: "accounts that the cluster already had; they keep the cluster's password, and the source's may not work after the cut-over",
@@ -65,7 +68,8 @@ var findingKinds = []Finding{
 	},
 	{
 		Name: "dormant_grants", What: "privileges on columns or routines that do not exist, which MySQL keeps but cannot grant",
-		Do: "no action is needed; if the object is created again after the cut-over, grant them again", After: "if the object is created again, grant them again",
+		Do:    "no action is needed; if the object is created again after the cut-over, grant them again",
+		After: "if the object is created again, grant them again",
 	},
 	{
 		Name: "root", What: "root can log in to the source from other hosts, but is not imported",
@@ -167,8 +171,10 @@ func (t *target) matchesClients(host string) bool {
 func Forwarded(source []Account, members []string) []Finding {
 	f := Finding{
 		Name: "address_bound",
-		What: "accounts that are restricted to client addresses; until the cut-over, the source sees a member's address for clients of the cluster's read-write port",
-		Do:   "before such clients use the cluster's port, create the account on the source for the members' addresses too, with the same password and privileges",
+		What: "accounts that are restricted to client addresses; " +
+			"until the cut-over, the source sees a member's address for clients of the cluster's read-write port",
+		Do: "before such clients use the cluster's port, create the account on the source for the members' addresses too, " +
+			"with the same password and privileges",
 	}
 	if len(members) == 0 {
 		members = []string{"unknown"}

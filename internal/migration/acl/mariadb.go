@@ -49,7 +49,8 @@ type authMethod struct {
 // globalPriv is the column Priv of mysql.global_priv.
 type globalPriv struct {
 	authMethod
-	// Alternatives lists all methods if there are several. An empty element stands for authMethod.
+	// Alternatives lists all methods if there are several. An empty element refers to the embedded
+	// authMethod.
 	Alternatives []authMethod `json:"auth_or"`
 
 	Access      uint64 `json:"access"`
@@ -153,8 +154,9 @@ func (p *globalPriv) account(name Name) Account {
 // a role is empty.
 type mariaDBAccounts map[Name]*Account
 
-// ReadMariaDB is like Read, but for MariaDB 10.5 and later. It describes each account in the terms of
-// MySQL, and lists in Account.Lost what these cannot express. A role becomes a locked account.
+// ReadMariaDB is like Read, but for MariaDB 10.5 and later. It describes each account in MySQL's
+// terms, and lists in Account.Lost the properties that MySQL cannot express. A role becomes a locked
+// account.
 func ReadMariaDB(ctx context.Context, q Queryer) ([]Account, error) {
 	tables := map[string][]row{}
 	for _, name := range []string{"global_priv", "roles_mapping", "db", "tables_priv", "columns_priv", "procs_priv"} {

@@ -8,7 +8,8 @@ import (
 
 func TestMariaDBAccountsAreTranslated(t *testing.T) {
 	const hash = "*B69027D44F6E5EDC07F1AEAD1477967B16F28227"
-	const socketOnly = `{"access": 18446744073709551615, "plugin": "mysql_native_password", "authentication_string": "invalid", "auth_or": [{}, {"plugin": "unix_socket"}]}`
+	const socketOnly = `{"access": 18446744073709551615, "plugin": "mysql_native_password", "authentication_string": "invalid", ` +
+		`"auth_or": [{}, {"plugin": "unix_socket"}]}`
 	account := func(user, host, priv string) row { return row{"user": user, "host": host, "priv": priv} }
 	all, err := fromMariaDB(map[string][]row{
 		"global_priv": {
@@ -17,7 +18,8 @@ func TestMariaDBAccountsAreTranslated(t *testing.T) {
 				"auth_or": [{}, {"plugin": "mysql_native_password", "authentication_string": "`+hash+`"}]}`),
 			account("disabled", "%", `{"access": 8589934592, "authentication_string": "invalid"}`),
 			account("barred", "%", `{"max_user_connections": -1}`),
-			account("app", "", `{"is_role": true}`), account("admin", "", `{"is_role": true, "access": 8589934592}`), account("PUBLIC", "", `{"is_role": true}`),
+			account("app", "", `{"is_role": true}`), account("admin", "", `{"is_role": true, "access": 8589934592}`),
+			account("PUBLIC", "", `{"is_role": true}`),
 		},
 		"roles_mapping": {{"user": "app", "host": "%", "role": "app"}, {"user": "app", "host": "", "role": "admin"}},
 		"db":            {{"user": "app", "host": "%", "db": "shop", "select_priv": "Y", "delete_history_priv": "Y"}},
@@ -37,7 +39,8 @@ func TestMariaDBAccountsAreTranslated(t *testing.T) {
 	}
 	app, role := all[1], Name{"app", "role.invalid"}
 	grants := []Grant{{Level: Schema, Schema: "shop", Privilege: "SELECT"}, {Level: Role, Role: role}, {Level: DefaultRole, Role: role}}
-	if app.Hash != hash || !slices.Equal(app.Grants, grants) || strings.Join(app.Lost, "; ") != "privileges on package shop.p; the alternative login with ed25519" {
+	if app.Hash != hash || !slices.Equal(app.Grants, grants) ||
+		strings.Join(app.Lost, "; ") != "privileges on package shop.p; the alternative login with ed25519" {
 		t.Errorf("got %+v", app)
 	}
 	if exempt := ExemptFromReadOnly(all, false); !slices.Equal(exempt, []string{"app@%"}) {

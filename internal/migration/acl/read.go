@@ -123,7 +123,9 @@ func (r row) account() (Account, error) {
 	}
 	a.Credentials = Credentials{r["plugin"], r["authentication_string"], attr.Secondary}
 	if len(attr.Factors) > 0 {
-		a.Plugin += " with further factors" // this account has several authentication factors: give it an unknown plugin name, so that the first factor alone cannot allow a login
+		// This account has several authentication factors: give it an unknown plugin name, so that the first
+		// factor alone cannot allow a login.
+		a.Plugin += " with further factors"
 	}
 	a.Options, a.Attribute = r.options(attr), string(attr.Metadata)
 	a.Grants = perPrivilege(Grant{}, r.privileges())

@@ -74,8 +74,12 @@ func reconcileInto(t *testing.T, cfg mysqld.Config) {
 			source := mysqltest.Start(t,
 				mysqltest.Options{Template: mysqltest.Template{Engine: mysqltest.Series(t, series)}, Args: []string{"--loose-mysql-native-password=ON"}})
 			source.Exec(t, objects...)
-			for name, test := range map[string]func(*fixture){"random": (*fixture).random, "passwords": (*fixture).passwords, "privileges": (*fixture).privileges,
-				"own accounts": (*fixture).existingAccounts} {
+			for name, test := range map[string]func(*fixture){
+				"random":       (*fixture).random,
+				"passwords":    (*fixture).passwords,
+				"privileges":   (*fixture).privileges,
+				"own accounts": (*fixture).existingAccounts,
+			} {
 				t.Run(name, func(t *testing.T) {
 					p := &fixture{t: t, series: series, source: source, cluster: cluster, server: server}
 					p.exec(objects...)
@@ -207,17 +211,22 @@ func (p *fixture) shown(db *sql.DB) (lines []string) {
 func (p *fixture) random() {
 	rng := rand.New(rand.NewPCG(testenv.Seed(p.t, 1), 0))
 	pick := func(list string) string { all := strings.Split(list, "|"); return all[rng.IntN(len(all))] }
-	plugins, options := "sha256_password", "ACCOUNT LOCK|ACCOUNT UNLOCK|PASSWORD EXPIRE|PASSWORD EXPIRE NEVER|PASSWORD EXPIRE INTERVAL 9 DAY|REQUIRE SSL|REQUIRE NONE|"+
+	plugins, options := "sha256_password", "ACCOUNT LOCK|ACCOUNT UNLOCK|PASSWORD EXPIRE|PASSWORD EXPIRE NEVER|"+
+		"PASSWORD EXPIRE INTERVAL 9 DAY|REQUIRE SSL|REQUIRE NONE|"+
 		"REQUIRE SUBJECT '/CN=a' AND CIPHER 'x'|WITH MAX_USER_CONNECTIONS 7|WITH MAX_QUERIES_PER_HOUR 5 MAX_USER_CONNECTIONS 0"
 	templates := "CREATE USER $u $i|CREATE USER $u $i|DROP USER $u|RENAME USER $u TO $u|ALTER USER $u $i|ALTER USER $u $o|ALTER USER $u $o" +
 		strings.Repeat("|GRANT $g TO $u|GRANT $g TO $u|GRANT $g TO $u WITH GRANT OPTION|REVOKE $g FROM $u", 3) + "|REVOKE ALL, GRANT OPTION FROM $u"
-	grants := "SELECT ON *.*|INSERT, PROCESS ON *.*|UPDATE, DROP ON *.*|GRANT OPTION ON *.*|SELECT ON shop.*|ALL ON blog.*|INSERT, UPDATE ON shop.*|GRANT OPTION ON shop.*|" +
-		"SELECT, UPDATE ON shop.t|SELECT (id, Note) ON shop.t|UPDATE (note) ON blog.`a b`|ALL ON blog.`a b`|EXECUTE ON PROCEDURE shop.p|ALL ON FUNCTION shop.P|CREATE, SELECT ON shop.absent"
+	grants := "SELECT ON *.*|INSERT, PROCESS ON *.*|UPDATE, DROP ON *.*|GRANT OPTION ON *.*|" +
+		"SELECT ON shop.*|ALL ON blog.*|INSERT, UPDATE ON shop.*|GRANT OPTION ON shop.*|" +
+		"SELECT, UPDATE ON shop.t|SELECT (id, Note) ON shop.t|UPDATE (note) ON blog.`a b`|ALL ON blog.`a b`|" +
+		"EXECUTE ON PROCEDURE shop.p|ALL ON FUNCTION shop.P|CREATE, SELECT ON shop.absent"
 	if p.series != "5.7" {
 		plugins += "|caching_sha2_password|caching_sha2_password"
-		options += "|PASSWORD HISTORY 3|PASSWORD REUSE INTERVAL 4 DAY|PASSWORD REQUIRE CURRENT|PASSWORD REQUIRE CURRENT OPTIONAL|FAILED_LOGIN_ATTEMPTS 3 PASSWORD_LOCK_TIME UNBOUNDED|" +
+		options += "|PASSWORD HISTORY 3|PASSWORD REUSE INTERVAL 4 DAY|PASSWORD REQUIRE CURRENT|PASSWORD REQUIRE CURRENT OPTIONAL|" +
+			"FAILED_LOGIN_ATTEMPTS 3 PASSWORD_LOCK_TIME UNBOUNDED|" +
 			`FAILED_LOGIN_ATTEMPTS 0 PASSWORD_LOCK_TIME 0|COMMENT 'it''s é'|ATTRIBUTE '{"a": {"b": 1}}'|ATTRIBUTE '{"a": {"c": [2]}}'|DISCARD OLD PASSWORD`
-		templates += "|CREATE ROLE $u|GRANT $u TO $u|GRANT $u TO $u WITH ADMIN OPTION|REVOKE $u FROM $u|SET DEFAULT ROLE ALL TO $u|SET DEFAULT ROLE NONE TO $u|" +
+		templates += "|CREATE ROLE $u|GRANT $u TO $u|GRANT $u TO $u WITH ADMIN OPTION|REVOKE $u FROM $u|" +
+			"SET DEFAULT ROLE ALL TO $u|SET DEFAULT ROLE NONE TO $u|" +
 			"ALTER USER $u IDENTIFIED BY 'next$n' RETAIN CURRENT PASSWORD|REVOKE SELECT ON shop.* FROM $u|REVOKE INSERT ON blog.* FROM $u"
 		grants += "|XA_RECOVER_ADMIN ON *.*|SHOW_ROUTINE, XA_RECOVER_ADMIN ON *.*"
 		p.source.Exec(p.t, "SET GLOBAL partial_revokes = OFF")

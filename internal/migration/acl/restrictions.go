@@ -30,8 +30,8 @@ func (t *target) withoutRestricted(global []Grant, a *Account) []Grant {
 	})
 }
 
-// patternGrants returns the schema-level grants of a source account for a server that matches
-// patterns. If the source does not match them, the names are escaped.
+// patternGrants returns the schema-level grants of a source account, for a server that treats schema
+// names in grants as patterns. If the source reads the names literally, their wildcards are escaped.
 func patternGrants(a *Account) []Grant {
 	grants := a.grantsAt(Schema)
 	for i := range grants {

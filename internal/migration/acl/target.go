@@ -44,7 +44,9 @@ func readTarget(ctx context.Context, q Queryer) (*target, error) {
 	}
 	t.privileges = map[string]bool{}
 	for text, take := range map[string]func(row){
-		"SELECT plugin_name FROM information_schema.plugins WHERE plugin_type = 'AUTHENTICATION' AND plugin_status = 'ACTIVE'": func(r row) { t.plugins[r["plugin_name"]] = true },
+		"SELECT plugin_name FROM information_schema.plugins WHERE plugin_type = 'AUTHENTICATION' AND plugin_status = 'ACTIVE'": func(r row) {
+			t.plugins[r["plugin_name"]] = true
+		},
 
 		"SELECT schema_name FROM information_schema.schemata":        func(r row) { t.schemas = append(t.schemas, r["schema_name"]) },
 		"SELECT @@lower_case_table_names l, @@skip_networking + 0 s": func(r row) { t.lowercase, t.localhost = r["l"] != "0", r["s"] != "0" },

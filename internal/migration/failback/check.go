@@ -61,7 +61,8 @@ func (s *Server) CommittedAfter(ctx context.Context, from Position) (first strin
 	return "", nil
 }
 
-// Differences describes what the server stores differently than the cluster, without an error.
+// Differences returns a notice for each way in which the server silently stores data differently from
+// the cluster.
 func (s *Server) Differences(ctx context.Context) (notices []api.Problem, err error) {
 	if s.version.Before(8, 0, 0) {
 		notices = append(notices, api.Problem{
@@ -78,9 +79,10 @@ func (s *Server) Differences(ctx context.Context) (notices []api.Problem, err er
 	}
 	if len(columns) > 0 {
 		notices = append(notices, api.Problem{
-			Name:   "failback_generated",
-			Reason: "the source server computes these stored generated columns itself, and can round a division differently: " + display.List(columns, maxNamed),
-			Hint:   "make them ordinary columns, or compare their values before you fail back",
+			Name: "failback_generated",
+			Reason: "the source server computes these stored generated columns itself, and can round a division differently: " +
+				display.List(columns, maxNamed),
+			Hint: "make them ordinary columns, or compare their values before you fail back",
 		})
 	}
 	return notices, nil

@@ -233,7 +233,8 @@ func (s *Server) Pause(ctx context.Context) (Position, error) {
 }
 
 func (r Replica) stopped() error {
-	return hint.Add(fmt.Errorf("replication on the source server has stopped at %v: %s", r.Applied, r.Problem), "see SHOW REPLICA STATUS and the error log there")
+	return hint.Add(fmt.Errorf("replication on the source server has stopped at %v: %s", r.Applied, r.Problem),
+		"see SHOW REPLICA STATUS and the error log there")
 }
 
 // Await returns when the server has applied the log through a position. It fails as soon as the

@@ -57,8 +57,9 @@ func (f Filter) WholeSchema(name string) bool {
 	return (len(f.Include) == 0 || f.any(f.Include, matchesWholeSchema(name))) && !f.any(f.Exclude, partly)
 }
 
-// Narrow returns a filter that excludes only the given databases and tables, as far as f excludes
-// them. Each object is a database name and a table name, which is empty for the database itself.
+// Narrow returns a filter that excludes by exact name those of the given objects that f excludes.
+// Each object is a pair of a database name and a table name. An empty table name means the database
+// itself.
 func (f Filter) Narrow(objects [][]string) Filter {
 	quote := func(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
 	exact := Filter{IgnoreCase: f.IgnoreCase}

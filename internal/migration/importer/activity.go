@@ -42,7 +42,8 @@ const maxPolledTables = 1000
 
 const (
 	// observedQuery tells whether digests are collected. A stored program or init_connect can set
-	// sql_log_bin without leaving a digest, which programsQuery and observedQuery rule out.
+	// sql_log_bin without leaving a digest. Therefore observedQuery also checks init_connect, and
+	// programsQuery checks the stored programs.
 	observedQuery = `SELECT @@performance_schema AND LOWER(@@init_connect) NOT LIKE '%sql_log_bin%'
 		AND (SELECT COUNT(*) FROM performance_schema.setup_consumers WHERE name IN ('global_instrumentation', 'statements_digest') AND enabled = 'YES') = 2
 		AND (SELECT COUNT(*) FROM performance_schema.setup_instruments WHERE name = 'statement/sql/set_option' AND enabled = 'YES') = 1`
@@ -57,8 +58,8 @@ const (
 		COALESCE(table_rows, 0), COALESCE(data_length, 0) FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND table_schema NOT IN (`
 )
 
-// Activity reads the source server's activity. If an earlier reading is given, it omits what is slow
-// and not needed to compare the two.
+// Activity reads the source server's activity. If an earlier reading is given, it skips the slow
+// queries that are not needed for a comparison with that reading.
 func (o *Source) Activity(ctx context.Context, earlier *Activity) (a Activity, err error) {
 	conn, err := o.session(ctx)
 	if err != nil {

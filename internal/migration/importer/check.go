@@ -118,7 +118,10 @@ func Check(ctx context.Context, source *Source, to *Cluster, facts Facts) (Repor
 	for _, l := range list {
 		err := l.run(c, ctx)
 		if wire.HasCode(err, denied...) {
-			r.add(Finding{Name: "not_seen", Severity: Blocker, What: "the account lacks a privilege to check " + l.what + ": " + err.Error(), Do: grantPrivilegesHint})
+			r.add(Finding{
+				Name: "not_seen", Severity: Blocker,
+				What: "the account lacks a privilege to check " + l.what + ": " + err.Error(), Do: grantPrivilegesHint,
+			})
 			continue
 		}
 		if err != nil {
@@ -174,7 +177,8 @@ func (c *checker) sizes(ctx context.Context) error {
 }
 
 // grantPrivilegesHint is the remedy for missing privileges.
-const grantPrivilegesHint = "GRANT SELECT, RELOAD, PROCESS, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* to it; for 'phxsql import finish' also SUPER, or SYSTEM_VARIABLES_ADMIN and CONNECTION_ADMIN"
+const grantPrivilegesHint = "GRANT SELECT, RELOAD, PROCESS, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES, REPLICATION SLAVE, REPLICATION CLIENT " +
+	"ON *.* to it; for 'phxsql import finish' also SUPER, or SYSTEM_VARIABLES_ADMIN and CONNECTION_ADMIN"
 
 // globalPrivileges returns the global privileges of a session, including those of active roles.
 func globalPrivileges(ctx context.Context, server table.Queryer) (map[string]bool, error) {
@@ -221,7 +225,8 @@ func (c *checker) privileges(ctx context.Context) error {
 	if !c.facts.CopyOnly && !have["ALL PRIVILEGES"] && !have["SUPER"] && !(have["SYSTEM_VARIABLES_ADMIN"] && have["CONNECTION_ADMIN"]) {
 		c.report.add(Finding{
 			Name: "read_only", Severity: Note, What: "the account cannot make the source server read-only for 'phxsql import finish'",
-			Do: "GRANT SUPER (5.7), or SYSTEM_VARIABLES_ADMIN and CONNECTION_ADMIN (8.0), ON *.* to it; on a hosted service, set the read_only parameter before the cut-over",
+			Do: "GRANT SUPER (5.7), or SYSTEM_VARIABLES_ADMIN and CONNECTION_ADMIN (8.0), ON *.* to it; " +
+				"on a hosted service, set the read_only parameter before the cut-over",
 		})
 	}
 	return nil
@@ -245,7 +250,10 @@ func (c *checker) binlog(ctx context.Context) error {
 		{"binlog_row_value_options", "", "SET GLOBAL binlog_row_value_options = ''; open sessions keep the previous value until they reconnect"},
 	} {
 		if have, known := v[w.variable]; known && !strings.EqualFold(have, w.want) {
-			c.report.add(Finding{Name: w.variable, Severity: Blocker, What: fmt.Sprintf("%s is %q on the source server and must be %q", w.variable, have, w.want), Do: w.do})
+			c.report.add(Finding{
+				Name: w.variable, Severity: Blocker,
+				What: fmt.Sprintf("%s is %q on the source server and must be %q", w.variable, have, w.want), Do: w.do,
+			})
 		}
 	}
 	if v["gtid_mode"] != "ON" {

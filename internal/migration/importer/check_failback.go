@@ -36,12 +36,14 @@ func (c *checker) failback(ctx context.Context) error {
 		return err
 	}
 	if !allowed {
-		note("failback_privileges", "no failback with this account: it may not configure replication on the source; hosted services do not grant this privilege",
+		note("failback_privileges",
+			"no failback with this account: it may not configure replication on the source; hosted services do not grant this privilege",
 			"give 'phxsql failback start' an account with SUPER, RELOAD and EVENT, or use the service's procedure for an external source")
 	}
 	own, err := c.replica(ctx)
 	if own != nil {
-		note("failback_replica", "no failback while the source is a replica of another server", "run STOP REPLICA and RESET REPLICA ALL there after the cut-over")
+		note("failback_replica", "no failback while the source is a replica of another server",
+			"run STOP REPLICA and RESET REPLICA ALL there after the cut-over")
 	}
 	if wire.HasCode(err, denied...) {
 		return nil // already reported by the privileges check

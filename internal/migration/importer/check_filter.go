@@ -38,7 +38,8 @@ func (c *checker) selection(ctx context.Context) error {
 	if slices.Contains(slices.Collect(maps.Values(excluded)), true) && !c.facts.CopyOnly {
 		c.report.add(Finding{
 			Name: "filter_cutover", Severity: Warning, What: "the cut-over makes the whole source server read-only, including the tables that are not migrated",
-			Do: "if applications write to those, lock their access to the migrated ones after the cut-over, and turn off read_only on the source; that rules out a failback",
+			Do: "if applications write to those, lock their access to the migrated ones after the cut-over, " +
+				"and turn off read_only on the source; that rules out a failback",
 		})
 	}
 	var keys, code []string

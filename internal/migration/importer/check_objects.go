@@ -20,7 +20,9 @@ var unsupportedEngines = []string{"BLACKHOLE", "FEDERATED", "MRG_MYISAM", "NDB",
 func (c *checker) definitions(ctx context.Context) (err error) {
 	var unreadable []string
 	c.objects, unreadable, err = c.source.objects(ctx, c.conn)
-	c.report.addFor(unreadable, Finding{Name: "definitions_unreadable", Severity: Blocker, What: "objects whose exact definition cannot be read", Do: unreadableHint})
+	c.report.addFor(unreadable, Finding{
+		Name: "definitions_unreadable", Severity: Blocker, What: "objects whose exact definition cannot be read", Do: unreadableHint,
+	})
 	return err
 }
 
@@ -31,7 +33,8 @@ func (c *checker) tables(ctx context.Context) error {
 		return err
 	}
 	keyed, err := c.names(ctx,
-		"SELECT table_schema, table_name FROM information_schema.statistics WHERE index_name = 'PRIMARY' AND seq_in_index = 1 AND table_schema NOT IN ("+systemSchemas+")")
+		"SELECT table_schema, table_name FROM information_schema.statistics "+
+			"WHERE index_name = 'PRIMARY' AND seq_in_index = 1 AND table_schema NOT IN ("+systemSchemas+")")
 	if err != nil {
 		return err
 	}
@@ -64,15 +67,17 @@ func (c *checker) tables(ctx context.Context) error {
 		Do: "ALTER TABLE ... ENGINE = InnoDB on the source server; or stop writes to them during the copy, and --accept not_innodb",
 	})
 	c.report.addFor(keyless, Finding{
-		Name: "no_primary_key", Severity: Warning, What: "tables without a primary key: members scan the table to apply a change, and only one session copies it",
-		Do: "add a key on the source server: ALTER TABLE ... ADD id BIGINT UNSIGNED AUTO_INCREMENT PRIMARY KEY",
+		Name: "no_primary_key", Severity: Warning,
+		What: "tables without a primary key: members scan the table to apply a change, and only one session copies it",
+		Do:   "add a key on the source server: ALTER TABLE ... ADD id BIGINT UNSIGNED AUTO_INCREMENT PRIMARY KEY",
 	})
 	spatial, err := c.list(ctx, "SELECT table_schema, table_name FROM information_schema.statistics WHERE index_type = 'SPATIAL'")
 	c.report.addFor(slices.DeleteFunc(slices.Clone(keyless), func(name string) bool {
 		return !slices.ContainsFunc(spatial, func(r []string) bool { return r[0]+"."+r[1] == name })
 	}), Finding{
-		Name: "spatial_without_key", Severity: Blocker, What: "tables with a SPATIAL index and no primary key: MySQL cannot replicate an UPDATE or DELETE of them",
-		Do: "add a primary key on the source server",
+		Name: "spatial_without_key", Severity: Blocker,
+		What: "tables with a SPATIAL index and no primary key: MySQL cannot replicate an UPDATE or DELETE of them",
+		Do:   "add a primary key on the source server",
 	})
 	c.report.addFor(encrypted, Finding{Name: "encrypted", Severity: Warning, What: "encrypted tables: every member needs a keyring",
 		Do: "install one (see the page about settings), or ALTER TABLE ... ENCRYPTION = 'N' first"})
@@ -85,15 +90,17 @@ func (c *checker) jsonColumns(ctx context.Context) error {
 		return nil
 	}
 	rows, err := c.source.listSelected(ctx, c.conn,
-		"SELECT table_schema, table_name, column_name FROM information_schema.columns WHERE data_type = 'json' AND table_schema NOT IN ("+systemSchemas+") ORDER BY 1, 2, 3")
+		"SELECT table_schema, table_name, column_name FROM information_schema.columns "+
+			"WHERE data_type = 'json' AND table_schema NOT IN ("+systemSchemas+") ORDER BY 1, 2, 3")
 	var columns []string
 	for _, r := range rows {
 		columns = append(columns, strings.Join(r, "."))
 	}
 	c.report.addFor(columns, Finding{
 		Name: "json_types", Severity: Warning,
-		What: "MySQL 5.7 does not expose all types inside JSON documents: an unsigned integer can become signed, a decimal in a document above 2 KiB can become a double, and a document with more than 4,096 members or elements can stop the copy",
-		Do:   "no action is needed for smaller documents that applications wrote as text; otherwise upgrade the source server to 8.0 first",
+		What: "MySQL 5.7 does not expose all types inside JSON documents: an unsigned integer can become signed, " +
+			"a decimal in a document above 2 KiB can become a double, and a document with more than 4,096 members or elements can stop the copy",
+		Do: "no action is needed for smaller documents that applications wrote as text; otherwise upgrade the source server to 8.0 first",
 	})
 	return err
 }
@@ -188,8 +195,10 @@ func (c *checker) referenceSystems(ctx context.Context) error {
 		}
 	}
 	c.report.addFor(missing, Finding{
-		Name: "spatial_reference_systems", Severity: Blocker, What: "user-defined spatial reference systems are not copied, and coordinates in them would be misread",
-		Do: "accept this, and while the import replicates, repeat each definition on the source with CREATE OR REPLACE SPATIAL REFERENCE SYSTEM; a column with such an SRID attribute cannot be migrated",
+		Name: "spatial_reference_systems", Severity: Blocker,
+		What: "user-defined spatial reference systems are not copied, and coordinates in them would be misread",
+		Do: "accept this, and while the import replicates, repeat each definition on the source with " +
+			"CREATE OR REPLACE SPATIAL REFERENCE SYSTEM; a column with such an SRID attribute cannot be migrated",
 	})
 	return err
 }

@@ -18,7 +18,10 @@ var omissions = []struct {
 	{Finding{Name: "histograms", Severity: Warning, What: "histograms are not copied, which can change query plans",
 		Do: "after the cut-over, run ANALYZE TABLE ... UPDATE HISTOGRAM ON for these columns"},
 		"SELECT schema_name, table_name, column_name FROM information_schema.column_statistics", true},
-	{Finding{Name: "tablespaces", Severity: Note, What: "general tablespaces are not copied: each of their tables gets a file of its own", Do: "no action is needed"},
+	{Finding{
+		Name: "tablespaces", Severity: Note,
+		What: "general tablespaces are not copied: each of their tables gets a file of its own", Do: "no action is needed",
+	},
 		"SELECT DISTINCT tablespace_name FROM information_schema.files WHERE engine = 'InnoDB' AND file_type = 'TABLESPACE'" +
 			" AND tablespace_name NOT LIKE 'innodb\\_%' AND tablespace_name NOT LIKE '%/%' AND tablespace_name <> 'mysql'", false},
 	{Finding{Name: "plugins", Severity: Warning, What: "installed plugins are not carried over", Do: "make sure that applications do not depend on them"},
@@ -31,7 +34,8 @@ var omissions = []struct {
 		"SELECT DISTINCT CONCAT(user, '@', host) FROM mysql.password_history", false},
 	{Finding{Name: "password_age", Severity: Warning, What: "the lifetime of these accounts' passwords starts again in the cluster",
 		Do: "to expire one sooner, run ALTER USER ... PASSWORD EXPIRE after the cut-over"},
-		"SELECT CONCAT(user, '@', host) FROM mysql.user WHERE COALESCE(password_lifetime, @@GLOBAL.default_password_lifetime) > 0 AND account_locked = 'N'", false},
+		"SELECT CONCAT(user, '@', host) FROM mysql.user " +
+			"WHERE COALESCE(password_lifetime, @@GLOBAL.default_password_lifetime) > 0 AND account_locked = 'N'", false},
 }
 
 // omissions reports what the source server has and the cluster will not have.

@@ -97,8 +97,9 @@ func (c *checker) maxAllowedPacket() {
 	if ours := (&Source{variables: c.variables}).number("max_allowed_packet"); theirs > ours {
 		c.report.add(Finding{
 			Name: "max_allowed_packet", Severity: Warning,
-			What: fmt.Sprintf("max_allowed_packet is %s on the source server and %s in the cluster: larger rows cannot be copied", display.Size(theirs), display.Size(ours)),
-			Do:   fmt.Sprintf("phxsql config set mysqld.max_allowed_packet %d", theirs),
+			What: fmt.Sprintf("max_allowed_packet is %s on the source server and %s in the cluster: larger rows cannot be copied",
+				display.Size(theirs), display.Size(ours)),
+			Do: fmt.Sprintf("phxsql config set mysqld.max_allowed_packet %d", theirs),
 		})
 	}
 }
@@ -110,7 +111,8 @@ func (c *checker) letterCase(context.Context) error {
 	want := strings.Replace(theirs, "2", "1", 1) // Linux does not support 2
 	f := Finding{
 		Name: "lower_case_table_names", Severity: Blocker,
-		What: fmt.Sprintf("lower_case_table_names is %s on the source server and %s in the cluster: a name in another letter case breaks statements and stops replication",
+		What: fmt.Sprintf("lower_case_table_names is %s on the source server and %s in the cluster: "+
+			"a name in another letter case breaks statements and stops replication",
 			theirs, ours),
 		Do: "create the cluster with engine.options.lower_case_table_names = " + want + " in every node's configuration; it cannot be changed later",
 	}
@@ -139,10 +141,12 @@ func (c *checker) preparedTransactions(ctx context.Context) error {
 // longTransactions reports transactions that can delay the cut-over.
 func (c *checker) longTransactions(ctx context.Context) error {
 	long, err := c.list(ctx,
-		`SELECT trx_mysql_thread_id, TIMESTAMPDIFF(SECOND, trx_started, NOW()) FROM information_schema.innodb_trx WHERE trx_started < NOW() - INTERVAL 1 MINUTE`)
+		`SELECT trx_mysql_thread_id, TIMESTAMPDIFF(SECOND, trx_started, NOW()) FROM information_schema.innodb_trx `+
+			`WHERE trx_started < NOW() - INTERVAL 1 MINUTE`)
 	if wire.HasCode(err, wire.CodeCannotConvert) { // a running statement contains a 4-byte character; see table.Inspect
 		c.report.addFor([]string{"information_schema.innodb_trx"}, Finding{Name: "transactions_unchecked", Severity: Note,
-			What: "the list of transactions is unreadable while a statement with a 4-byte character runs, so long-running transactions were not checked", Do: "repeat the check"})
+			What: "the list of transactions is unreadable while a statement with a 4-byte character runs, so long-running transactions were not checked",
+			Do:   "repeat the check"})
 		return nil
 	}
 	var names []string
@@ -195,8 +199,9 @@ func (c *checker) schemaDefaults(ctx context.Context, record *Record) error {
 		}
 	}
 	c.report.addFor(differ, Finding{
-		Name: "database_collation", Severity: Blocker, What: "the cluster has databases of the same names with another default collation, which new tables would inherit",
-		Do: "run these statements in the cluster, or drop the databases there",
+		Name: "database_collation", Severity: Blocker,
+		What: "the cluster has databases of the same names with another default collation, which new tables would inherit",
+		Do:   "run these statements in the cluster, or drop the databases there",
 	})
 	return err
 }

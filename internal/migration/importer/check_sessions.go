@@ -21,7 +21,8 @@ var sessionOptions = strings.Fields(`
 // changes their defaults, until the next restart unless they are persisted.
 var sessionDefaults = strings.Fields("foreign_key_checks sql_auto_is_null sql_safe_updates sql_select_limit unique_checks")
 
-// sessions compares the state in which a new session begins, as far as no option determines it.
+// sessions compares the initial state of a new session on both servers. It covers only the state that
+// no server option controls.
 func (c *checker) sessions(ctx context.Context) error {
 	var differ []string
 	for _, name := range sessionDefaults {

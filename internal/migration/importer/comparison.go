@@ -25,8 +25,8 @@ type View struct {
 	Here  *sql.Conn
 	// Source supplies the filter that selects the tables to compare.
 	Source *Source
-	// Stopped means that writes have stopped on both servers, so that tables without snapshots can
-	// be compared too.
+	// Stopped means that writes have stopped on both servers, so that tables whose storage engine has
+	// no snapshots can be compared too.
 	Stopped bool
 }
 

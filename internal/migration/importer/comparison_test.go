@@ -56,7 +56,8 @@ func TestOnlyConfirmedDifferencesAreReported(t *testing.T) {
 		t.Errorf("after a copy: %+v", c)
 	}
 	run(t, to.db, "UPDATE shop.many SET v = v + 1 WHERE a = 10987", "DELETE FROM shop.many WHERE a = 17", "INSERT INTO shop.many VALUES (0, 'it''s', 1)",
-		"UPDATE shop.types SET j = '[1]' WHERE id = 1", "DELETE FROM shop.keyless LIMIT 1", "DROP TABLE shop.a_child", "ALTER TABLE shop.texts ADD extra INT", "ALTER TABLE shop.zero CHANGE v w INT")
+		"UPDATE shop.types SET j = '[1]' WHERE id = 1", "DELETE FROM shop.keyless LIMIT 1", "DROP TABLE shop.a_child",
+		"ALTER TABLE shop.texts ADD extra INT", "ALTER TABLE shop.zero CHANGE v w INT")
 	c = Comparison{}
 	compareAll(&c, view())
 	if len(c.Confirmed()) > 0 || !c.HasUnconfirmed() {

@@ -24,8 +24,11 @@ var edgeCaseSchema = []string{
 		dt DATETIME(6), ts TIMESTAMP(3) NULL, da DATE, ti TIME(2), y YEAR, c CHAR(5), v VARCHAR(50) CHARACTER SET utf8mb4, bn BINARY(4), vb VARBINARY(20),
 		e ENUM('1','0','drei'), s SET('a','b','c'), j JSON, bl LONGBLOB, tx MEDIUMTEXT, p POINT, ge GEOMETRY, sj VARCHAR(20) CHARACTER SET sjis)`,
 	`INSERT INTO shop.types VALUES
-		(1, -128, 18446744073709551615, 12345678901234567890.0123456789, 0.1, 1.7976931348623157e308, b'1010101010', '2020-02-29 23:59:59.999999', '2020-06-01 12:00:00.123', '0000-00-00',
-			'-838:59:59', 2155, 'äöü', '🐬\t\n\\N', x'00010a09', x'5c4e00', '0', 'a,c', '{"a": [1, 2.5, "x\\n", null], "längst": 1e100}', x'00ff5c0a0d1a', 'tab\tnew\nline\\', POINT(1, 2), ST_GeomFromText('LINESTRING(0 0, 1 1.5)'), _utf8mb4'表示ソ'),
+		(1, -128, 18446744073709551615, 12345678901234567890.0123456789, 0.1, 1.7976931348623157e308, b'1010101010', ` +
+		`'2020-02-29 23:59:59.999999', '2020-06-01 12:00:00.123', '0000-00-00',
+			'-838:59:59', 2155, 'äöü', '🐬\t\n\\N', x'00010a09', x'5c4e00', '0', 'a,c', ` +
+		`'{"a": [1, 2.5, "x\\n", null], "längst": 1e100}', x'00ff5c0a0d1a', 'tab\tnew\nline\\', ` +
+		`POINT(1, 2), ST_GeomFromText('LINESTRING(0 0, 1 1.5)'), _utf8mb4'表示ソ'),
 		(2, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL),
 		(3, 0, 0, 0, -1e-30, 5e-324, 0, '0000-00-00', '0000-00-00', '2020-00-00', 0, 0, '', '', '', '', 'nothing', '', '""', '', '', NULL, NULL, '')`,
 	"CREATE TABLE shop.zero (id INT AUTO_INCREMENT PRIMARY KEY, v INT)", "SET SESSION sql_mode = 'NO_AUTO_VALUE_ON_ZERO'",
@@ -56,7 +59,8 @@ var edgeCaseSchema = []string{
 // expectedFindings are the findings for a server with edgeCaseSchema and a cluster with default
 // settings.
 var expectedFindings = map[string]Severity{
-	"binlog_row_image": Blocker, "not_innodb": Blocker, "no_primary_key": Warning, "removed_functions": Warning, "localhost": Warning, "fewer_privileges": Warning,
+	"binlog_row_image": Blocker, "not_innodb": Blocker, "no_primary_key": Warning,
+	"removed_functions": Warning, "localhost": Warning, "fewer_privileges": Warning,
 	"options": Warning, "max_allowed_packet": Warning, "no_gtids": Note, "time_zone": Blocker, "changes_mysql_schema": Blocker,
 	"histograms": Warning, "tablespaces": Note, "password_history": Warning, "password_age": Warning,
 }

@@ -33,7 +33,9 @@ func (c *copier) readUnversioned(ctx context.Context) ([]unversioned, error) {
 	if tables = slices.DeleteFunc(tables, catalog.TableStatus.IsInnoDB); err != nil || len(tables) == 0 {
 		return nil, err
 	}
-	s, err := c.source.awaitSnapshot(ctx, 1, c.o.OnMessage) // a SELECT locks a non-InnoDB table, so start a snapshot just to get its watchdog, which disconnects a reader that blocks other sessions
+	// A SELECT locks a non-InnoDB table. The snapshot is started only for its watchdog, which disconnects a
+	// reader that blocks other sessions.
+	s, err := c.source.awaitSnapshot(ctx, 1, c.o.OnMessage)
 	if err != nil {
 		return nil, err
 	}

@@ -60,7 +60,7 @@ func (m *objectCreator) createViews(ctx context.Context, all []Object) error {
 	views, earlier := byKind(all, catalog.View), m.failed
 	failed, err := createAll(ctx, views, m.create)
 	for before := len(views) + 1; err == nil && len(failed) > 0 && len(failed) < before; {
-		if _, err = m.accounts(ctx, byKind(all, kindAccount)); err == nil { // repeated for the privileges on new views
+		if _, err = m.accounts(ctx, byKind(all, kindAccount)); err == nil { // repeat this, to grant the privileges on views that exist by now
 			before = len(failed)
 			failed, err = createAll(ctx, views, m.create)
 		}

@@ -15,9 +15,12 @@ import (
 var lossy = []string{
 	"CREATE DATABASE app CHARSET utf8mb4", "USE app",
 	`CREATE TABLE defaults (id INT AUTO_INCREMENT PRIMARY KEY, mask BINARY(4) NOT NULL DEFAULT x'ffffff00', quote VARBINARY(4) DEFAULT x'e2275c0a',
-		emoji VARCHAR(9) NOT NULL DEFAULT 'a😀''' COMMENT 'default ''?''', asks CHAR(2) DEFAULT '?', wide VARCHAR(3) CHARSET utf16 DEFAULT 'é😀', sjis CHAR(1) CHARSET cp932 DEFAULT x'8790',
-		f FLOAT NOT NULL DEFAULT 1.2345678, vote ENUM('?', '👍', '👎') COLLATE utf8mb4_bin NOT NULL DEFAULT '👎', moods SET('😀', 'a', '😁') COLLATE utf8mb4_bin DEFAULT '😀,😁',
-		twins ENUM(x'8790', 'a') CHARSET cp932 DEFAULT x'8790', latin ENUM('?', 'ä') CHARSET latin1 DEFAULT 'ä', at TIMESTAMP NULL, marked VARCHAR(20) AS (CONCAT(emoji, '😁')))`,
+		emoji VARCHAR(9) NOT NULL DEFAULT 'a😀''' COMMENT 'default ''?''', asks CHAR(2) DEFAULT '?', ` +
+		`wide VARCHAR(3) CHARSET utf16 DEFAULT 'é😀', sjis CHAR(1) CHARSET cp932 DEFAULT x'8790',
+		f FLOAT NOT NULL DEFAULT 1.2345678, vote ENUM('?', '👍', '👎') COLLATE utf8mb4_bin NOT NULL DEFAULT '👎', ` +
+		`moods SET('😀', 'a', '😁') COLLATE utf8mb4_bin DEFAULT '😀,😁',
+		twins ENUM(x'8790', 'a') CHARSET cp932 DEFAULT x'8790', latin ENUM('?', 'ä') CHARSET latin1 DEFAULT 'ä', ` +
+		`at TIMESTAMP NULL, marked VARCHAR(20) AS (CONCAT(emoji, '😁')))`,
 	"CREATE TABLE counted (id INT AUTO_INCREMENT PRIMARY KEY, `manual` INT)", "INSERT INTO counted VALUES (1, 1), (70, 2)", "DELETE FROM counted WHERE id = 70",
 	"CREATE FUNCTION total() RETURNS INT READS SQL DATA BEGIN DECLARE parallel INT; SELECT SUM(manual) INTO parallel FROM counted; RETURN parallel; END",
 	"CREATE TABLE heap (id INT PRIMARY KEY, c CHAR(4), f FLOAT) ENGINE = MEMORY", "INSERT INTO heap VALUES (1, 'a ', 1.2345678)",
@@ -171,7 +174,8 @@ func checkValues(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 		"CREATE TABLE fine LIKE zoned", "CREATE TABLE parent (a INT, b INT, PRIMARY KEY (b, a))",
 		"CREATE TABLE child (a INT, b INT, FOREIGN KEY (b, a) REFERENCES parent (b, a), CONSTRAINT part FOREIGN KEY (a) REFERENCES parent (b))",
 		"CREATE TABLE bytes (good CHAR(2) CHARSET ascii, bad TEXT CHARSET ascii, doc JSON)", "INSERT IGNORE INTO bytes VALUES ('a?', x'41e9', '1')",
-		"INSERT INTO fine (id, at) VALUES (1, '2026-01-02 12:00')", "SET time_zone = '+13:00'", "INSERT INTO zoned (id, at) VALUES (1, '2026-01-02 00:01')", "SET time_zone = DEFAULT")
+		"INSERT INTO fine (id, at) VALUES (1, '2026-01-02 12:00')", "SET time_zone = '+13:00'",
+		"INSERT INTO zoned (id, at) VALUES (1, '2026-01-02 00:01')", "SET time_zone = DEFAULT")
 	defer run(t, old.db, "DROP DATABASE v")
 	want := map[string]string{"generated_values": "v.zoned", "invalid_ascii": "", "failback_json": "", "loose_foreign_keys": "v.child: part"}
 	if from.Version.Before(8, 0, 0) {

@@ -31,11 +31,15 @@ func (c *checker) events(ctx context.Context) error {
 	f := Finding{Name: AcceptEvents, Severity: Note, What: "enabled events: they run on the source until the cut-over, and then in the cluster", Do: "nothing"}
 	switch running := c.source.on("event_scheduler"); {
 	case !running && c.facts.CopyOnly:
-		f = Finding{Name: "scheduler_off", Severity: Warning, What: "the source's event scheduler is off, so its events are disabled in the cluster", Do: enable}
+		f = Finding{
+			Name: "scheduler_off", Severity: Warning,
+			What: "the source's event scheduler is off, so its events are disabled in the cluster", Do: enable,
+		}
 	case !running:
 		f = Finding{
-			Name: "scheduler_off", Severity: Warning, What: "the source's event scheduler is off; if it is at the cut-over, these events do not run in the cluster either",
-			Do: "to start the scheduler after the cut-over: phxsql config set " + config.RunEventsKey + " true",
+			Name: "scheduler_off", Severity: Warning,
+			What: "the source's event scheduler is off; if it is at the cut-over, these events do not run in the cluster either",
+			Do:   "to start the scheduler after the cut-over: phxsql config set " + config.RunEventsKey + " true",
 		}
 	case c.facts.CopyOnly:
 		f.Severity, f.What = Warning, "enabled events: the source goes on running them, so they stay disabled in the cluster unless you accept this finding"

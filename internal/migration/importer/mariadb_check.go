@@ -70,8 +70,9 @@ func (c *checker) mariaDBPrivileges(ctx context.Context) error {
 // would never reach the cluster.
 func (c *checker) mariaDBWriters(ctx context.Context) error {
 	if !c.source.readOnlyMariaDB() {
-		c.report.add(Finding{Name: "source_writable", Severity: Blocker, What: "the source server accepts writes, and those after the start of the copy never reach the cluster",
-			Do: "SET GLOBAL read_only = ON there, and add read_only = ON to its option file; accept this only for a trial copy"})
+		c.report.add(Finding{Name: "source_writable", Severity: Blocker,
+			What: "the source server accepts writes, and those after the start of the copy never reach the cluster",
+			Do:   "SET GLOBAL read_only = ON there, and add read_only = ON to its option file; accept this only for a trial copy"})
 	}
 	accounts, _, err := readAccounts(ctx, c.conn)
 	if err != nil {
@@ -99,7 +100,8 @@ func (c *checker) mariaDBWriters(ctx context.Context) error {
 	}
 	c.report.addFor(writers, Finding{Name: "read_only_exempt", Severity: Blocker,
 		What: "writers that read_only may not stop; what they write after the copy never reaches the cluster",
-		Do:   "lock the accounts and end their sessions, turn off the event scheduler, and stop writes on other servers; or accept this if none of them writes"})
+		Do: "lock the accounts and end their sessions, turn off the event scheduler, and stop writes on other servers; " +
+			"or accept this if none of them writes"})
 	return err
 }
 
@@ -107,8 +109,9 @@ func (c *checker) mariaDBWriters(ctx context.Context) error {
 var changeFindings = []Finding{
 	mariadb.DataType: {Name: "data_types", What: "columns whose values are copied exactly, but are validated, sorted or computed with differently",
 		Do: "check the queries that use them; UUID, INET4 and INET6 become text, which is neither validated nor normalized"},
-	mariadb.JSONText: {Name: "json_text", What: "JSON columns are copied as the text that they are in MariaDB; MySQL's JSON functions and drivers take them for strings",
-		Do: "if applications need the type JSON, run ALTER TABLE ... MODIFY in the cluster after the copy, which normalizes the documents"},
+	mariadb.JSONText: {Name: "json_text",
+		What: "JSON columns are copied as the text that they are in MariaDB; MySQL's JSON functions and drivers take them for strings",
+		Do:   "if applications need the type JSON, run ALTER TABLE ... MODIFY in the cluster after the copy, which normalizes the documents"},
 	mariadb.Collation: {Name: "collations", What: "collations that MySQL lacks: the order and equality of strings change, also for trailing spaces",
 		Do: "to choose another collation, convert the objects on the source server; the copy fails if a unique key would have duplicates"},
 	mariadb.Versioning: {Name: "system_versioning", What: "system-versioned tables: only the current rows are copied, and the cluster keeps no history",
@@ -155,7 +158,8 @@ func (c *checker) mariaDBObjects(ctx context.Context) error {
 		Finding
 		query string // returns a schema, a table name or '', and the text to show
 	}{
-		{Finding{Name: "sequences", What: "sequences are not copied, because MySQL has none", Do: "replace them with AUTO_INCREMENT columns or a table of counters"},
+		{Finding{Name: "sequences", What: "sequences are not copied, because MySQL has none",
+			Do: "replace them with AUTO_INCREMENT columns or a table of counters"},
 			"SELECT table_schema, table_name, CONCAT(table_schema, '.', table_name) FROM information_schema.tables WHERE table_type = 'SEQUENCE'"},
 		{Finding{Name: "packages", What: "packages are not copied, because MySQL has none", Do: "rewrite them as stored procedures and functions"},
 			"SELECT routine_schema, '', CONCAT(routine_schema, '.', routine_name) FROM information_schema.routines WHERE routine_type = 'PACKAGE'"},

@@ -48,13 +48,14 @@ func (c *copier) confirm(ctx context.Context, copied []Object) error {
 		return hint.Add(errors.New("the source server is no longer read-only, so the copy may lack writes"),
 			"SET GLOBAL read_only = ON there, and add read_only = ON to its option file; then run the same command again")
 	}
-	c.o.OnMessage("the copy has all rows, objects and accounts of the source server. Nothing that is written there from now on reaches the cluster: shut it down, " +
+	c.o.OnMessage("the copy has all rows, objects and accounts of the source server. " +
+		"Nothing that is written there from now on reaches the cluster: shut it down, " +
 		"because read_only does not stop administrators, and a restart turns it off unless it is in the option file")
 	return nil
 }
 
-// changedSince returns the objects, accounts and tables that the source server now has in another
-// state than the cluster.
+// changedSince returns the objects, accounts and tables that now differ between the source server and
+// the cluster.
 func (c *copier) changedSince(ctx context.Context, copied []Object) (changed []string, err error) {
 	s, err := c.source.snapshot(ctx, c.o.Workers+1)
 	if err != nil {

@@ -47,7 +47,8 @@ type Recopier struct {
 type Recopied struct {
 	// Equal is false if the replica computes stored generated columns differently.
 	Equal bool
-	// Keyed is true if the table has a primary key, so that later changes find rows that differ.
+	// Keyed is true if the table has a primary key, so that later row events can find a row even if
+	// its other values differ.
 	Keyed bool
 }
 
@@ -167,7 +168,7 @@ func (c *tableRecopy) redefine(ctx context.Context) error {
 	return c.Apply(ctx, Change{Statement: "ALTER TABLE " + c.source.quoted() + " " + strings.Join(clauses, ", ")})
 }
 
-// encodingOf describes a table as a table map would.
+// encodingOf returns the description of a table that is needed to encode its row events.
 func encodingOf(ctx context.Context, s table.Session, d table.Definition) (*rowevent.Table, error) {
 	columns, err := d.Storage(ctx, s)
 	t := &rowevent.Table{Schema: d.Name.Schema, Name: d.Name.Name, Columns: make([]rowevent.Column, len(columns))}

@@ -21,7 +21,8 @@ import (
 // openAs opens the source server with a new account that has only some global privileges.
 func openAs(t *testing.T, old *sourceServer, user, privileges string) *Source {
 	t.Helper()
-	run(t, old.db, "CREATE USER "+user, "GRANT SELECT, PROCESS, SHOW VIEW, TRIGGER, EVENT, REPLICATION SLAVE, REPLICATION CLIENT, "+privileges+" ON *.* TO "+user)
+	run(t, old.db, "CREATE USER "+user,
+		"GRANT SELECT, PROCESS, SHOW VIEW, TRIGGER, EVENT, REPLICATION SLAVE, REPLICATION CLIENT, "+privileges+" ON *.* TO "+user)
 	config := old.Clone()
 	config.User = user
 	o, err := OpenSource(testContext(t), config)
@@ -247,7 +248,8 @@ func TestSnapshotToleratesEmojiInConcurrentStatement(t *testing.T) {
 	report.Go(func() { _, _ = old.db.ExecContext(testContext(t), "SELECT SLEEP(300), '😀'") })
 	var sleeping [][]string
 	testenv.EventuallyNil(t, "the statement", func() (err error) {
-		if sleeping, err = table.Strings(t.Context(), old.db, "SELECT id FROM information_schema.processlist WHERE state = ?", "User sleep"); len(sleeping) == 0 {
+		if sleeping, err = table.Strings(t.Context(), old.db,
+			"SELECT id FROM information_schema.processlist WHERE state = ?", "User sleep"); len(sleeping) == 0 {
 			return fmt.Errorf("it is not listed: %w", err)
 		}
 		return nil

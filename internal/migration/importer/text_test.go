@@ -30,7 +30,8 @@ func TestDefinitionChecksumIgnoresAutoIncrement(t *testing.T) {
 	table := func(text string) string {
 		return checksum(Object{ID: catalog.ID{Kind: catalog.Table, Name: "t"}, Text: text})
 	}
-	if table("(\n `a` int\n) ENGINE=InnoDB AUTO_INCREMENT=7 DEFAULT CHARSET=latin1") != table("(\n `a` int\n) ENGINE=InnoDB AUTO_INCREMENT=9 DEFAULT CHARSET=latin1") {
+	if table("(\n `a` int\n) ENGINE=InnoDB AUTO_INCREMENT=7 DEFAULT CHARSET=latin1") !=
+		table("(\n `a` int\n) ENGINE=InnoDB AUTO_INCREMENT=9 DEFAULT CHARSET=latin1") {
 		t.Error("the AUTO_INCREMENT value changes the checksum")
 	}
 	if table("(\n `a` int\n)") == table("(\n `a` bigint\n)") {
@@ -43,12 +44,14 @@ func TestDefinitionChecksumIgnoresAutoIncrement(t *testing.T) {
 func TestOnlyDeferrableIndexesAreSplitFromDefinition(t *testing.T) {
 	const head, tail = "CREATE TABLE `t` (\n  `a` int NOT NULL AUTO_INCREMENT,\n  `b` int DEFAULT NULL COMMENT 'KEY',\n", "\n) ENGINE=InnoDB"
 	for keys, want := range map[string]string{
-		"  PRIMARY KEY (`a`),\n  UNIQUE KEY `u` (`b`),\n  KEY `x` (`b`,`a`),\n  KEY `y` (`b`) COMMENT 'b, c'": "  PRIMARY KEY (`a`),\n  UNIQUE KEY `u` (`b`)|KEY `x` (`b`,`a`)|KEY `y` (`b`) COMMENT 'b, c'",
-		"  PRIMARY KEY (`a`),\n  KEY `x` (`b`),\n  FULLTEXT KEY `f` (`c`)":                                    "  PRIMARY KEY (`a`),\n  FULLTEXT KEY `f` (`c`)|KEY `x` (`b`)",
-		"  PRIMARY KEY (`b`,`a`),\n  KEY `x` (`a`)":                                                           "  PRIMARY KEY (`b`,`a`),\n  KEY `x` (`a`)",
-		"  PRIMARY KEY (`a`),\n  KEY `x\n)` (`b`) /*!80000 INVISIBLE */":                                      "  PRIMARY KEY (`a`)|KEY `x\n)` (`b`) /*!80000 INVISIBLE */",
+		"  PRIMARY KEY (`a`),\n  UNIQUE KEY `u` (`b`),\n  KEY `x` (`b`,`a`),\n  KEY `y` (`b`) COMMENT 'b, c'": "" +
+			"  PRIMARY KEY (`a`),\n  UNIQUE KEY `u` (`b`)|KEY `x` (`b`,`a`)|KEY `y` (`b`) COMMENT 'b, c'",
+		"  PRIMARY KEY (`a`),\n  KEY `x` (`b`),\n  FULLTEXT KEY `f` (`c`)": "  PRIMARY KEY (`a`),\n  FULLTEXT KEY `f` (`c`)|KEY `x` (`b`)",
+		"  PRIMARY KEY (`b`,`a`),\n  KEY `x` (`a`)":                        "  PRIMARY KEY (`b`,`a`),\n  KEY `x` (`a`)",
+		"  PRIMARY KEY (`a`),\n  KEY `x\n)` (`b`) /*!80000 INVISIBLE */":   "  PRIMARY KEY (`a`)|KEY `x\n)` (`b`) /*!80000 INVISIBLE */",
 		"  KEY `x` (`a`)": "  KEY `x` (`a`)",
-		"  PRIMARY KEY (`a`),\n  KEY `x` (`b`),\n  CONSTRAINT `c` FOREIGN KEY (`b`) REFERENCES `p` (`a`)": "  PRIMARY KEY (`a`),\n  KEY `x` (`b`),\n  CONSTRAINT `c` FOREIGN KEY (`b`) REFERENCES `p` (`a`)",
+		"  PRIMARY KEY (`a`),\n  KEY `x` (`b`),\n  CONSTRAINT `c` FOREIGN KEY (`b`) REFERENCES `p` (`a`)": "" +
+			"  PRIMARY KEY (`a`),\n  KEY `x` (`b`),\n  CONSTRAINT `c` FOREIGN KEY (`b`) REFERENCES `p` (`a`)",
 	} {
 		rest, later := splitIndexes(head + keys + tail)
 		kept, indexes, _ := strings.Cut(want, "|")

@@ -142,7 +142,9 @@ func dropScratch(ctx context.Context, to *reconnect.Session) error {
 // import finds the same errors early, because it creates all definitions before it copies any row.
 func (c *checker) tryDefinitions(ctx context.Context) error {
 	if !c.facts.Try || c.target == nil || c.variables["server_uuid"] == c.source.variables["server_uuid"] {
-		return nil // skip the trial run. The server UUIDs are equal while the cluster replicates from the source server, because the read-write port then forwards connections to that server
+		// Skip the trial run. The server UUIDs are equal while the cluster replicates from the source server,
+		// because the read-write port then forwards connections to that server.
+		return nil
 	}
 	var recomputed []string
 	tables, others, err := c.target.try(ctx, c.objects, func(t *trial) (err error) {
@@ -163,8 +165,9 @@ func (c *checker) tryDefinitions(ctx context.Context) error {
 		Do: rejectedObjectsHint + series})
 	c.report.addFor(recomputed, Finding{
 		Name: "generated_values", Severity: Blocker,
-		What: "tables whose stored generated columns the cluster computes differently, because they depend on the release or on session settings; rows that are written during replication would differ",
-		Do:   ComputedColumnHint + "; if they depend only on the time zone, --accept generated_values, and the import corrects the rows that differ",
+		What: "tables whose stored generated columns the cluster computes differently, " +
+			"because they depend on the release or on session settings; rows that are written during replication would differ",
+		Do: ComputedColumnHint + "; if they depend only on the time zone, --accept generated_values, and the import corrects the rows that differ",
 	})
 	return nil
 }

@@ -105,8 +105,9 @@ func checkUnchanged(ctx context.Context, s *failback.Server, cutover api.FollowR
 		}
 	case cutover.SourceFile == "":
 		return []api.Problem{{
-			Name: "failback_unverified", Reason: "the cut-over has not recorded the end of the source's binary log, so later writes on the source were not detected",
-			Hint: "make sure that it has been read-only since the cut-over",
+			Name:   "failback_unverified",
+			Reason: "the cut-over has not recorded the end of the source's binary log, so later writes on the source were not detected",
+			Hint:   "make sure that it has been read-only since the cut-over",
 		}}, nil
 	default:
 		if found, err = s.CommittedAfter(ctx, failback.Position{File: cutover.SourceFile, Offset: cutover.SourcePosition}); err != nil {
@@ -180,7 +181,8 @@ func FinishFailback(ctx context.Context, c *api.Client, s *failback.Server, limi
 		defer cancel()
 		err = s.Await(wait, failback.Position{File: end.File, Offset: end.Position})
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute) // ignore cancellation from here on, so that Ctrl-C cannot leave both sides read-only
+	// Ignore cancellation from here on, so that Ctrl-C cannot leave both sides read-only.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
 	if err == nil {
 		err = s.MakeWritable(ctx)

@@ -201,7 +201,8 @@ func (i *Import) checkMembers(ctx context.Context, c *api.Client) error {
 		return err
 	}
 	i.OnMessage("checking the stored generated columns on all members")
-	res, err := api.RunAudit.Call(ctx, c, api.AuditRequest{AcceptMaster: []string{api.AllTables}}) // the master's rows are correct, because they come from the source
+	// The master's rows are correct, because they come from the source.
+	res, err := api.RunAudit.Call(ctx, c, api.AuditRequest{AcceptMaster: []string{api.AllTables}})
 	for _, d := range res.Diverged {
 		if d.Failed != "" || d.Undecided {
 			err = errors.Join(err, fmt.Errorf("node %d differs from the master in %s; %s", d.Node, strings.Join(d.Tables, ", "), d.Outcome()))

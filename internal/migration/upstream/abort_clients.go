@@ -28,8 +28,8 @@ type Clients struct {
 }
 
 // onClients reports whether sessions stay open on the read-write port, or clients send something to
-// it. The second condition finds applications that connect for each request. A health check that
-// only connects meets neither.
+// it. The second condition finds applications that connect for each request. A health check that only
+// connects meets neither condition.
 func (f *Replicator) onClients(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (bool, error) {
 	before := f.o.Clients()
 	err := retry.Sleep(ctx, observeFor)

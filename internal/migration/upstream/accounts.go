@@ -76,7 +76,8 @@ func (m *mirror) onReset(ctx context.Context, _ paxos.NodeID, req api.ResetReque
 	})
 	switch {
 	case errors.Is(err, acl.ErrNoAccount):
-		return res, api.NotFound("no_such_account", "the source server has no account "+req.Account, "while an import replicates, create accounts on the source")
+		return res, api.NotFound("no_such_account", "the source server has no account "+req.Account,
+			"while an import replicates, create accounts on the source")
 	case errors.Is(err, acl.ErrWrongPassword):
 		return res, api.Refused("wrong_password", "that is not the password of "+req.Account+" on the source server",
 			"give the password that applications use; to change it, do so on the source first")

@@ -99,9 +99,10 @@ func (f *Replicator) verifyAnchor(ctx context.Context, st State, src *source) er
 	return nil
 }
 
-// verifyIfStalled calls verifyAnchor if the stream is idle although the source's binary log ends
-// elsewhere. After a reset, the source can keep sending heartbeats from the deleted file. The last
-// argument remembers the end that was verified, so that an idle source is asked only once.
+// verifyIfStalled calls verifyAnchor if the stream is idle although it is not at the end of the
+// source's binary log. After a reset, the source can keep sending heartbeats from the deleted file.
+// The parameter verified stores the last end position that was verified, so that an idle source is
+// asked only once.
 func (f *Replicator) verifyIfStalled(ctx context.Context, st State, r *stream, src *source, end binlogEnd, verified *binlogPos) error {
 	at := binlogPos{file: end.file, position: end.position}
 	if _, idle := r.age(); !idle || at == f.anchor.get(st).pos() || at == *verified {

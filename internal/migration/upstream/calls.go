@@ -104,7 +104,8 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 	}
 	return f.change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if before, ok := Followed(now); ok {
-			return entry.Change{}, api.Refused("follows_already", "the cluster already replicates from "+before.Addr(), "stop that first with 'phxsql import abort'")
+			return entry.Change{}, api.Refused("follows_already", "the cluster already replicates from "+before.Addr(),
+				"stop that first with 'phxsql import abort'")
 		}
 		if err := f.o.Able(!st.Filter.Empty()); err != nil {
 			return entry.Change{}, err

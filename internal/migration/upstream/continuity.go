@@ -114,7 +114,8 @@ func (t *transaction) matches(g gtid.GTID, committed time.Time) error {
 	case t.tx.GTID != g:
 		return fmt.Errorf("verify the source's history: it sent %v instead of %v", t.tx.GTID, g)
 	case !t.at.Equal(committed):
-		return fmt.Errorf("%w: its transaction %v was committed at %s, but this cluster's at %s", errDiverged, g, t.at.UTC().Format(form), committed.UTC().Format(form))
+		return fmt.Errorf("%w: its transaction %v was committed at %s, but this cluster's at %s",
+			errDiverged, g, t.at.UTC().Format(form), committed.UTC().Format(form))
 	}
 	return nil
 }

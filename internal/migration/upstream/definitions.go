@@ -15,8 +15,8 @@ import (
 
 // The definitions on the source and in the cluster can differ even though replication reported no
 // error. This happens after DDL with sql_log_bin = 0, or after a statement was skipped or replaced.
-// The text of a definition differs between MySQL releases, so the names of objects are compared, and
-// the attributes that the type content holds.
+// The text of a definition differs between MySQL releases, so only the names of objects and some of
+// their attributes are compared; see the content type.
 
 // definition names an object, or a part of a table.
 type definition struct {
@@ -74,8 +74,8 @@ func readDefinitions(ctx context.Context, s table.Session, selected filter.Filte
 	return all, nil
 }
 
-// omitExpired removes the events that can never run again and that a server drops. The source keeps
-// such an event while it is disabled, but no server can create it.
+// omitExpired removes from all the expired events that have ON COMPLETION NOT PRESERVE. The source
+// keeps such an event while it is disabled, but no server can create it.
 func omitExpired(ctx context.Context, s table.Session, all map[definition]bool) error {
 	expired, err := table.Strings(ctx, s, `SELECT event_schema, event_name FROM information_schema.events
 		WHERE on_completion = 'NOT PRESERVE' AND CONVERT_TZ(COALESCE(execute_at, ends), time_zone, '+00:00') <= UTC_TIMESTAMP()`)
@@ -119,7 +119,8 @@ const (
 	definitionRounds = 3
 	// catchUpTimeout limits how long a round waits for the source's latest transactions.
 	catchUpTimeout = 2 * time.Second
-	// definitionsUnread is the name of the refusal if definitions cannot be read, and accepts that.
+	// definitionsUnread is the name of the refusal for definitions that cannot be read. The operator
+	// overrides the refusal by accepting this name.
 	definitionsUnread = "definitions_unread"
 )
 

@@ -89,8 +89,9 @@ func columnContent(dataType, columnType, nullable, collation, extra, value strin
 	return content{attributes: a}
 }
 
-// differingContents describes the attributes that both sides report, with different values. A
-// program that the cluster has defined later than the source is the import's own adaptation of it.
+// differingContents lists the attributes that both sides report and whose values differ. It ignores a
+// program that was defined later in the cluster than on the source, because the import itself has
+// adapted such a program.
 func differingContents(source, cluster map[definition]content) (differ []mismatch) {
 	for d, theirs := range source {
 		ours := cluster[d]

@@ -47,7 +47,8 @@ func startDump(c *client.Conn, at dumpStart, uuid gtid.UUID) error {
 	}
 	for _, sql := range []string{
 		fmt.Sprintf("SET @master_heartbeat_period = %d, @source_heartbeat_period = %[1]d", heartbeatPeriod.Nanoseconds()),
-		"SET @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE'", // tells the source that this client supports checksums, but does not require them; see readRotate
+		// This tells the source that the client supports checksums, but does not require them; see readRotate.
+		"SET @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE'",
 		fmt.Sprintf("SET @slave_uuid = '%s', @replica_uuid = '%[1]s'", uuid),
 	} {
 		if err := c.Exec(sql); err != nil {

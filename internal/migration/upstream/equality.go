@@ -18,7 +18,7 @@ const recopyHint = "run 'phxsql import abort', then the same 'phxsql import' aga
 
 // mismatch is an object that is not known to equal the source's.
 type mismatch struct {
-	object string // the name that accepts it
+	object string // the name with which the operator accepts the mismatch
 	text   string
 }
 

@@ -142,7 +142,9 @@ func (m *mirror) alterEvent(ctx context.Context, own *sql.Conn, e sqladmin.Event
 		err = m.refused[text]
 	}
 	if err == nil {
-		err = m.executeMirrored(ctx, Statement{Schema: e.Schema, Text: text, SQLMode: e.SQLMode, TimeZone: e.TimeZone, Client: e.ClientID, Collation: e.CollationID})
+		err = m.executeMirrored(ctx, Statement{
+			Schema: e.Schema, Text: text, SQLMode: e.SQLMode, TimeZone: e.TimeZone, Client: e.ClientID, Collation: e.CollationID,
+		})
 	}
 	if wire.IsServerError(err) {
 		m.refused[text] = err

@@ -223,9 +223,9 @@ type refusal struct {
 	Error string `json:"error"`
 }
 
-// void voids a failed transaction and all later transactions. The same change of the settings records
-// why. Otherwise, the operator could resume the import before the transaction is voided, and the next
-// leader would pause it again.
+// void voids a failed transaction and all later transactions. It records the reason in the same
+// change of the settings. Otherwise, the operator could resume the import before the transaction is
+// voided, and the next leader would pause it again.
 func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFailure, first journal.Missing) error {
 	voiding := func(c *entry.Change) error {
 		if now, leads := a.o.Leads(); !leads || now != epoch {
@@ -251,9 +251,9 @@ func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFai
 	return err
 }
 
-// pauseUnlessComputed voids a transaction and pauses the import, unless the transaction has failed at a
-// row that the cluster has computed differently. That table becomes stale instead of the import
-// pausing, and the transaction is read again.
+// pauseUnlessComputed voids a transaction and pauses the import, unless the transaction has failed at
+// a row that the cluster has computed differently. In that case, the row's table becomes stale, the
+// import continues, and the transaction is read again.
 func (a *applier) pauseUnlessComputed(ctx context.Context, p api.FollowPause, voiding func(*entry.Change) error) error {
 	if p.RowsDiffer {
 		if marked, err := a.markStale(ctx, tablesInError(string(p.Reason))); err != nil {

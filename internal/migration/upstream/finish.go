@@ -150,7 +150,9 @@ func (c *cutover) awaitLastTransaction(ctx context.Context, st State, r *stream,
 	if st.Force && (st.ReadOnly || err != nil) { // in a forced cut-over, rely on the operator to have stopped the applications
 		begun := time.Now()
 		err := await(ctx, idleTimeout, func() bool { return r.idleSince(begun) })
-		_, _ = c.progress.pollSource(ctx, src) // record the source's GTID set; if the source still accepts writes, the set shows which transactions the cluster lacks
+		// Record the source's GTID set. If the source still accepts writes, the set shows which transactions the
+		// cluster lacks.
+		_, _ = c.progress.pollSource(ctx, src)
 		a, queryErr := src.info(ctx)
 		return queryErr == nil && a.readOnly, wrapWaitError(err)
 	}

@@ -30,10 +30,11 @@ const (
 	fewRows        = 100_000
 	repeatedWithin = 15 * time.Second
 	// attemptsWithin is the longest gap between two requests that belong to the same series of
-	// attempts. An operator who corrects the cause of a refusal does not wait for all rows again.
+	// attempts. Within a series, an operator who corrects the cause of a refusal need not wait for
+	// another comparison of all rows.
 	attemptsWithin = 10 * time.Minute
-	// acceptEarlierComparison is the name with which the operator lets a comparison count although it
-	// began before the first attempt.
+	// acceptEarlierComparison is the name that the operator accepts to let the cut-over rely on a
+	// comparison that began before the first attempt.
 	acceptEarlierComparison = "earlier_comparison"
 )
 
@@ -47,7 +48,8 @@ func (f *Replicator) FinishFollow(ctx context.Context, req api.FollowFinish) (ap
 		return api.FollowResult{}, err
 	}
 	if active {
-		_ = await(ctx, readyTimeout, func() bool { st, _ := f.state(); return !st.Release }) // wait until the source is writable again; if it stays read-only, the status reports the problem
+		// Wait until the source is writable again. If it stays read-only, the status reports the problem.
+		_ = await(ctx, readyTimeout, func() bool { st, _ := f.state(); return !st.Release })
 		if st.Refused == errRecopying.Error() {
 			return api.FollowResult{}, errRecopying
 		}
@@ -81,7 +83,7 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 			return 0, err
 		}
 	} else {
-		notices, _ = rowsDiffer.judge(staleRows(st), namesOf(st.Stale)) // cannot refuse what is accepted
+		notices, _ = rowsDiffer.judge(staleRows(st), namesOf(st.Stale)) // cannot fail, because all stale tables are passed as accepted
 	}
 	readOnly, hadReadOnly, err := c.fencing(ctx, st, req.Force)
 	if err != nil && !req.Force {
@@ -92,7 +94,8 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 		if !ok || cur.Aborting {
 			return entry.Change{}, errNotReplicating
 		}
-		if fenced := cur.Release || cur.Finishing && !cur.ReadOnly; !fenced { // record the source's read-only state, unless the cluster itself has made the source read-only
+		// Record the source's read-only state, unless the cluster itself has made the source read-only.
+		if fenced := cur.Release || cur.Finishing && !cur.ReadOnly; !fenced {
 			cur.ReadOnly, cur.HadReadOnly = readOnly || err != nil, hadReadOnly
 		}
 		cur.Finishing, cur.Force, cur.Accept, cur.Since = true, req.Force, req.Accept, time.Now().UTC()

@@ -27,7 +27,8 @@ type remainder struct {
 	Migrated filter.Filter `json:"migrated,omitzero"`
 }
 
-// remainder describes the source, as far as it answers.
+// remainder reads the state of the source. If a query fails, the corresponding fields keep their
+// fallback values.
 func (s *source) remainder(ctx context.Context, f filter.Filter) remainder {
 	r := remainder{Migrated: f}
 	if end, err := s.end(ctx); err == nil {
@@ -67,8 +68,9 @@ func (s *source) supersede(ctx context.Context) []api.Problem {
 // forcedNotices returns the warnings about a cut-over that has not stopped the source's writes.
 func (c *cutover) forcedNotices(st State) []api.Problem {
 	notices := []api.Problem{{
-		Name: "source_writable", Reason: "the source was not made read-only; while it runs, and when it returns, it accepts writes that never reach the cluster",
-		Hint: "keep applications away from it; then run 'phxsql read-only on' there if it is a cluster, or else SET GLOBAL super_read_only = ON",
+		Name:   "source_writable",
+		Reason: "the source was not made read-only; while it runs, and when it returns, it accepts writes that never reach the cluster",
+		Hint:   "keep applications away from it; then run 'phxsql read-only on' there if it is a cluster, or else SET GLOBAL super_read_only = ON",
 	}}
 	if st.byPosition() {
 		return notices // the loss is described as the rest of the source's binary log, which is complete

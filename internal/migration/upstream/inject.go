@@ -99,7 +99,8 @@ func (a *applier) inject(ctx context.Context, s Statement) (gtid.GTID, error) {
 func (a *applier) outcome(ctx context.Context, g gtid.GTID) error {
 	for {
 		have, err := a.o.Server.Executed(ctx)
-		if journal.Voided(a.o.Journal).Contains(g) { // check for voiding after reading the executed set, because the executed set also includes voided transactions
+		// Check for voiding after reading the executed set, because the executed set also includes voided transactions.
+		if journal.Voided(a.o.Journal).Contains(g) {
 			s, _ := a.o.Journal.Settings()
 			r := refusalKey.Get(s)
 			if r.GTID != g.String() {

@@ -97,8 +97,8 @@ func firstStatement(events []byte) query {
 	return query{}
 }
 
-// pause stops replication until the operator decides what to do with the failed transaction. The
-// function with adds to the same change of the settings, and may be nil.
+// pause stops replication until the operator decides what to do with the failed transaction. If the
+// callback is not nil, it adds further settings to the change that records the pause.
 func (n *node) pause(ctx context.Context, p api.FollowPause, with func(*entry.Change) error) error {
 	if p.Since = time.Now().UTC(); p.Committed.IsZero() {
 		p.Committed = p.Since

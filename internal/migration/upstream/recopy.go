@@ -31,8 +31,8 @@ import (
 // other table has no known cause, and is only reported.
 
 const (
-	// maxComputed and maxStale limit the lists in State. The oldest names leave State.Computed; further
-	// tables do not become stale.
+	// maxComputed and maxStale limit the lists in State. When State.Computed is full, its oldest name
+	// is dropped. When State.Stale is full, no table is added.
 	maxComputed, maxStale = 50, 20
 	// maxRecopies limits how often a table is copied without DDL in between. A table that keeps
 	// diverging is reported.
@@ -126,8 +126,8 @@ func (n *node) recordComputed(ctx context.Context, d ddl.Statement) error {
 	return n.update(ctx, edit)
 }
 
-// markStale adds those tables to State.Stale whose differences computed values can explain. It
-// reports whether it has added any.
+// markStale adds to State.Stale those of the given tables in which the cluster has computed values
+// itself, which can explain a difference. It reports whether it has added any.
 func (n *node) markStale(ctx context.Context, tables []table.Name) (marked bool, err error) {
 	if len(tables) == 0 {
 		return false, nil
@@ -171,7 +171,8 @@ func (c *cutover) markDiffering(ctx context.Context, differences []importer.Diff
 	return c.markStale(ctx, tables)
 }
 
-// tablesInError returns the table that an applier's message about a row event names; see tablesNamed.
+// tablesInError returns the table that is named in an applier's error message about a row event; see
+// tablesNamed.
 func tablesInError(message string) []table.Name {
 	_, rest, _ := strings.Cut(message, " event on table ")
 	name, _, _ := strings.Cut(rest, "; ")
@@ -188,8 +189,8 @@ func tablesNamed(name string) (candidates []table.Name) {
 	return candidates
 }
 
-// recopy copies stale tables. If a table stops being stale, it returns only when the stream has
-// ended, because the transaction that waits at the barrier lacks that table's row events.
+// recopy copies stale tables. If any table stops being stale, recopy returns only after the stream
+// has ended, because the transaction that waits at the barrier lacks that table's row events.
 func (c *comparer) recopy(ctx context.Context, tables []table.Name) error {
 	defer c.r.barrier.set(false, binlogPos{})
 	v, end, err := c.alignSnapshots(ctx)

@@ -48,8 +48,8 @@ func addPause(c *entry.Change, p api.FollowPause) error {
 	}
 }
 
-// store makes the change of the settings that the function build fills in. It fails if the import has
-// ended.
+// store calls build to fill in a change of the settings, and commits that change. It fails if the
+// import has ended.
 func store(ctx context.Context, change journal.ChangeFunc, build func(*entry.Change) error) error {
 	_, err := change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if !stateKey.IsSet(now) {

@@ -155,7 +155,8 @@ func (s *source) replicates(ctx context.Context) (running bool, err error) {
 func (s *source) checkIdle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	const long = "SELECT id, time, LEFT(info, 1000) FROM information_schema.processlist WHERE command IN ('Query', 'Execute') AND time >= 3 AND info IS NOT NULL"
+	const long = "SELECT id, time, LEFT(info, 1000) FROM information_schema.processlist " +
+		"WHERE command IN ('Query', 'Execute') AND time >= 3 AND info IS NOT NULL"
 	return table.Inspect(ctx, s.db, long, nil, func(rows *sql.Rows) error {
 		var id, seconds, text string
 		if err := rows.Scan(&id, &seconds, &text); err != nil {
@@ -164,7 +165,8 @@ func (s *source) checkIdle(ctx context.Context) error {
 		if verb := sqltext.Head(text, sqltext.Mode{}, 1); !isDefinition(verb) && !verb.Is(0, "insert", "update", "delete", "replace", "load") {
 			return nil
 		}
-		return hint.Add(fmt.Errorf("session %s on the source has been writing for %s s", id, seconds), "wait until it ends, or run KILL QUERY "+id+" on the source")
+		return hint.Add(fmt.Errorf("session %s on the source has been writing for %s s", id, seconds),
+			"wait until it ends, or run KILL QUERY "+id+" on the source")
 	})
 }
 
@@ -184,7 +186,8 @@ func (s *source) release(ctx context.Context, st State) error {
 	if st.HadReadOnly {
 		statement = "SET GLOBAL super_read_only = OFF"
 	}
-	if _, err := s.db.ExecContext(ctx, statement); err != nil && !wire.HasCode(err, wire.CodePrivilegeNeeded) { // ignore a missing privilege: in that case, quiesce has failed too, so there is nothing to undo
+	// Ignore a missing privilege: in that case, quiesce has failed too, so there is nothing to undo.
+	if _, err := s.db.ExecContext(ctx, statement); err != nil && !wire.HasCode(err, wire.CodePrivilegeNeeded) {
 		return hint.Add(fmt.Errorf("make the source writable again: %w", err), "this is retried; or run '"+statement+"' on the source")
 	}
 	return nil

@@ -193,7 +193,9 @@ func (r *eventReader) definition(q query) []byte {
 	} else {
 		queryevent.RepairCharset(event)
 	}
-	if q.ddl.Is(ddl.Create, ddl.Table) { // allow zero dates: for CREATE TABLE ... SELECT, MySQL 5.7 logs zero dates as column defaults, even if the logged sql_mode forbids them
+	// Allow zero dates: for CREATE TABLE ... SELECT, MySQL 5.7 logs zero dates as column defaults, even if the
+	// logged sql_mode forbids them.
+	if q.ddl.Is(ddl.Create, ddl.Table) {
 		event = queryevent.AllowingZeroDates(event)
 	}
 	return event

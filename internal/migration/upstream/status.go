@@ -64,9 +64,10 @@ func (f *Replicator) Status() *api.FollowStatus {
 	return &s
 }
 
-// withPause returns a status that agrees with the pause that the log records, which is nil if the
-// import is not paused. A status that another member has announced can be older than the log, and
-// never holds the pause itself, because its details are too large for announcements.
+// withPause updates a status with p, the pause that is recorded in the log. If the import is not
+// paused, p is nil. The update is needed because a status that another member has announced can be
+// older than the log. Such a status also never includes the pause, whose details are too large for
+// announcements.
 func withPause(s api.FollowStatus, p *api.FollowPause) api.FollowStatus {
 	if s.Paused = p; p != nil {
 		s.Connected, s.Lag, s.Problem = false, pausedLag(p), pausedProblem(p)

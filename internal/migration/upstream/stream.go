@@ -129,7 +129,8 @@ func (r *stream) event(h binlog.Header, head []byte, inside bool) (bool, error) 
 		_, err := r.events.readWhole(h, head)
 		return false, err
 	}
-	return false, fmt.Errorf("%w: %v at %s:%d belongs to no transaction; servers before 5.7 and MariaDB are not supported", ErrUnusableBinlog, h.Type, r.file, h.LogPos)
+	return false, fmt.Errorf("%w: %v at %s:%d belongs to no transaction; servers before 5.7 and MariaDB are not supported",
+		ErrUnusableBinlog, h.Type, r.file, h.LogPos)
 }
 
 // readFormatDescription processes a format description event. This event always has a checksum

@@ -221,7 +221,8 @@ func TestCompressedTransactionsAreExpanded(t *testing.T) {
 		inner.rows("shop", size)
 		var events []byte
 		for packets := inner.out.Bytes(); len(packets) > 0; {
-			end := wire.HeaderSize + int(binary.LittleEndian.Uint32(packets)) // the four header bytes equal the payload length, because the sequence number is 0
+			// The four header bytes equal the payload length, because the sequence number is 0.
+			end := wire.HeaderSize + int(binary.LittleEndian.Uint32(packets))
 			events, packets = append(events, packets[wire.HeaderSize+1:end]...), packets[end:]
 		}
 		o.gtid(binlog.GTID, uint64(i+1))

@@ -18,7 +18,8 @@ import (
 // compares the tables that may have unlogged changes, or refuses the cut-over if they are too large.
 
 const (
-	// unloggedWrites is the name of that refusal, and accepts it.
+	// unloggedWrites is the name of the refusal for possible unlogged changes. The operator overrides
+	// the refusal by accepting this name.
 	unloggedWrites = "unlogged_writes"
 	// Tables with logged changes are compared again even without a sign of unlogged ones, smallest
 	// first, within these limits.

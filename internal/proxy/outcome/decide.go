@@ -99,7 +99,8 @@ func (s Statement) rowsResult(t sqltext.Tokens, d Done) (r protocol.Result, ok b
 		rest = rest[1:]
 	}
 	schema, table, next := rest.QualifiedName(0)
-	if !d.Rows || rest.Is(0, "ignore", "delayed") || table != d.Table || cmp.Or(schema, s.Schema) != d.Schema || s.Analysis.Effects&statement.SetsInsertID != 0 {
+	if !d.Rows || rest.Is(0, "ignore", "delayed") || table != d.Table || cmp.Or(schema, s.Schema) != d.Schema ||
+		s.Analysis.Effects&statement.SetsInsertID != 0 {
 		return r, false
 	}
 	rest, r.AffectedRows = rest[next:], d.Inserted+d.Updated+d.Deleted

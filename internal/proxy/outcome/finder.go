@@ -194,7 +194,8 @@ func (f *Finder) countRows(ctx context.Context, g gtid.GTID, d *Done) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
-	if f.await(ctx, one.String()) != nil { // wait until the server has applied the transaction, because the server's table definition might be outdated until then
+	// Wait until the server has applied the transaction, because the server's table definition might be outdated until then.
+	if f.await(ctx, one.String()) != nil {
 		return
 	}
 	d.Schema, d.Table = table.Schema, table.Table

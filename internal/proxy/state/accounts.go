@@ -39,7 +39,8 @@ var hostName = regexp.MustCompile(`^[^:]*[a-z][^:]*$`)
 func (r *review) warnOfHostName(t sqltext.Tokens) error {
 	var hosts []string
 	for i := range t {
-		if host := t.At(i + 1).Lower(); t.Is(i, "@") && hostName.MatchString(host) && (t.Match(0, "create", "user") || t.Match(0, "rename", "user") && t.Is(i-2, "to")) {
+		if host := t.At(i + 1).Lower(); t.Is(i, "@") && hostName.MatchString(host) &&
+			(t.Match(0, "create", "user") || t.Match(0, "rename", "user") && t.Is(i-2, "to")) {
 			hosts = append(hosts, host)
 		}
 	}

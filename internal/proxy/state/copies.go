@@ -22,7 +22,8 @@ func (r *review) tableOfQuery(t sqltext.Tokens, d ddl.Statement) error {
 	if t.Is(at, "(") && t.Is(at+1, "select", "table", "with", "(") {
 		options = t.From(at)
 	}
-	if !slices.ContainsFunc(options, func(one sqltext.Token) bool { return one.Is("select", "table", "row") }) { // the keyword ROW identifies a VALUES ROW(...) query
+	// The keyword ROW identifies a VALUES ROW(...) query.
+	if !slices.ContainsFunc(options, func(one sqltext.Token) bool { return one.Is("select", "table", "row") }) {
 		return nil
 	}
 	if err := r.checkColumns(t.From(at)[:len(t.From(at))-len(options)], options); err != nil {
@@ -87,7 +88,8 @@ const floatDigits = 6
 func inexactPart(c sqltext.Tokens, mode sqltext.Mode) string {
 	for i, t := range c {
 		switch {
-		case t.Kind == sqltext.String && c.Is(1, "enum", "set") && i < c.SkipParentheses(2) && strings.ContainsFunc(t.Text, func(r rune) bool { return r > 0xffff }):
+		case t.Kind == sqltext.String && c.Is(1, "enum", "set") && i < c.SkipParentheses(2) &&
+			strings.ContainsFunc(t.Text, func(r rune) bool { return r > 0xffff }):
 			return "ENUM and SET members with 4-byte characters"
 		case t.Kind == sqltext.String && mode.NoBackslashEscapes && strings.Contains(t.Text, `\`) && hasExpression(c):
 			return "an expression with a backslash in the SQL mode NO_BACKSLASH_ESCAPES"

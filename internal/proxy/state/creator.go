@@ -72,7 +72,8 @@ func (r *review) holds(grants *protocol.Response, schema string, privilege ...st
 	for _, row := range grants.Rows {
 		t := sqltext.Tokenize(string(slices.Concat(protocol.Fields(row)...)), r.c.Mode)
 		on := t.Find(1, "on")
-		if on < 0 || !t.Match(on+2, ".", "*") || !slices.ContainsFunc(t[1:on].Split(","), func(p sqltext.Tokens) bool { return p.Is(0, "all") || p.Match(0, privilege...) }) {
+		if on < 0 || !t.Match(on+2, ".", "*") ||
+			!slices.ContainsFunc(t[1:on].Split(","), func(p sqltext.Tokens) bool { return p.Is(0, "all") || p.Match(0, privilege...) }) {
 			continue
 		}
 		switch {

@@ -207,7 +207,8 @@ func (c *Command) recordNext(result outcome) {
 }
 
 // hidden is the set of statement effects that leave the session in an unknown state.
-const hidden = statement.SetsUserVariables | statement.SetsSystemVariables | statement.TakesLocks | statement.CreatesTemporaryTables | statement.PreparesStatements
+const hidden = statement.SetsUserVariables | statement.SetsSystemVariables | statement.TakesLocks |
+	statement.CreatesTemporaryTables | statement.PreparesStatements
 
 // record updates the session state for one executed statement. The last argument holds the settings
 // under which the statement ran, and is nil if they are unknown.
@@ -244,7 +245,8 @@ func (c *Command) record(st *statement.Statement, result outcome, in *settings) 
 // recordUntracked updates the session state for a statement whose changes the server may not have
 // reported, because the client had overridden the session trackers.
 func (s *Session) recordUntracked(st *statement.Statement) {
-	if s.trackers.stale[trackSchema] && (st.Kind == statement.Show || st.Kind == statement.Compound) { // the statement may be USE, which changes the default schema
+	// The statement may be USE, which changes the default schema.
+	if s.trackers.stale[trackSchema] && (st.Kind == statement.Show || st.Kind == statement.Compound) {
 		s.trackers.staleSchema = true
 	}
 	switch st.Kind {

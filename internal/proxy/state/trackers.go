@@ -84,7 +84,9 @@ type trackers struct {
 // expected reports whether the client expects to be told of a state change that command c has
 // caused.
 func (t *trackers) expected(change protocol.Change, c *Command) bool {
-	unfiltered := func(variable string) bool { return t.stale[variable] || c.hasAssigned(variable) } // true if the client has set the tracker variable itself; the server's reports then need no filtering
+	// unfiltered reports whether the client has set the tracker variable itself. The server's reports then need
+	// no filtering.
+	unfiltered := func(variable string) bool { return t.stale[variable] || c.hasAssigned(variable) }
 	switch change.Tracker {
 	case protocol.TrackVariable:
 		list := t.client.variables
@@ -195,7 +197,8 @@ func (s *Session) variableChanged(name, value string, transient bool) {
 			s.settings = s.settings.with(name, value)
 			delete(s.trackers.stale, name)
 		}
-		if transient || name == "character_set_connection" { // the reported value is temporary or incomplete, so read the variable later; see Statement.Collation
+		// The reported value is temporary or incomplete, so read the variable later; see Statement.Collation.
+		if transient || name == "character_set_connection" {
 			s.trackers.markStale(name)
 		}
 	}
@@ -336,7 +339,8 @@ func (t *trackers) addDeferred(r *protocol.Result, c *Command) {
 	if t.deferred == nil || r.EOF {
 		return
 	}
-	if c.Code() != wire.ComReset && !t.overridden && !c.assignsTracker() { // drop the reports after a reset or an assignment to a tracker variable, as the server itself would
+	// Drop the reports after a reset or an assignment to a tracker variable, as the server itself would.
+	if c.Code() != wire.ComReset && !t.overridden && !c.assignsTracker() {
 		r.AddChanges(t.deferred)
 	}
 	t.deferred = nil

@@ -162,7 +162,9 @@ func (t *transaction) rejects(c *Command) bool {
 	case !t.aborted, !protocol.HasResponse(code), code == wire.ComReset, code == wire.ComChangeUser:
 		return false
 	case code == wire.ComQuery, code == wire.ComStmtExecute:
-		return c.Analysis.Kind() != statement.Rollback || t.redefined // allow only ROLLBACK; reject even that if the default characteristics have changed, because a chained transaction would need the former characteristics
+		// Allow only ROLLBACK. Reject even that if the default characteristics have changed, because a chained
+		// transaction would need the former characteristics.
+		return c.Analysis.Kind() != statement.Rollback || t.redefined
 	}
 	return t.mayHaveBegun || t.inexact || t.redefined // reject other commands only if the status flags of their response could be wrong
 }

@@ -177,7 +177,8 @@ func checkCertificate(t sqltext.Tokens, mode sqltext.Mode) error {
 func checkSchedule(t sqltext.Tokens) error {
 	for i := t.Find(0, "schedule"); i >= 0 && i < len(t) && !t.Is(i, "do"); i++ {
 		if t.Is(i, "sysdate", "connection_id", "uuid", "uuid_short", "random_bytes") && t.Is(i+1, "(") {
-			return unreplicable("the schedule of an event cannot use "+strings.ToUpper(t[i].Text)+"(), which has another value on followers", "use NOW() or a constant")
+			return unreplicable("the schedule of an event cannot use "+strings.ToUpper(t[i].Text)+"(), which has another value on followers",
+				"use NOW() or a constant")
 		}
 	}
 	return nil

@@ -75,7 +75,8 @@ func (u *userVariables) assign(a statement.Assignment, in, current *settings) {
 			v.sql, v.collation = old.sql, old.collation
 		}
 	case sqltext.String: // the value is known only if the server did not convert it to another character set
-		if in != nil && in.client != "" && in.client == in.connection && (charset.IsASCII(a.Value) || in.mode.Encoding == sqltext.UTF8 && utf8.ValidString(a.Value)) {
+		if in != nil && in.client != "" && in.client == in.connection &&
+			(charset.IsASCII(a.Value) || in.mode.Encoding == sqltext.UTF8 && utf8.ValidString(a.Value)) {
 			v.sql = stringLiteral([]byte(a.Value), in.connection, in.collation)
 		}
 	}

@@ -64,7 +64,8 @@ func assumeAll(text string, names []Name) (Effects, []Name) {
 	var prepares, drops bool
 	for word := range strings.FieldsFuncSeq(text, separates) {
 		names = appendName(names, NameOf(word))
-		switch word = strings.ToLower(strings.TrimLeft(word, "0123456789")); word { // strip leading digits, because a keyword can directly follow the number in a version comment
+		// Strip leading digits, because a keyword can directly follow the number in a version comment.
+		switch word = strings.ToLower(strings.TrimLeft(word, "0123456789")); word {
 		case "row_count":
 			effects |= ReadsRowCount
 		case "found_rows":

@@ -44,8 +44,8 @@ const (
 	// WaitsForGTIDs marks a call of WAIT_FOR_EXECUTED_GTID_SET.
 	WaitsForGTIDs
 	// MayWrite marks a text that may do something that a read-only server refuses. EnablesWrites
-	// marks one that may make transactions writable. Both are reported only for Writes, and for
-	// the programs that its Names reach.
+	// marks one that may make transactions writable. Both appear only in Writes.Effects, and in the
+	// effects of the programs that Writes.Names refers to.
 	MayWrite
 	EnablesWrites
 	// Kills marks a stored program that contains a KILL statement. QuotesKill marks one that has a

@@ -16,7 +16,7 @@ type Writes struct {
 	// Effects can hold MayWrite and EnablesWrites.
 	Effects Effects
 	// Tables lists the tables that the text changes, except the temporary tables that it creates
-	// itself. The text writes unless all of them are temporary before it begins.
+	// itself. The text counts as a write unless all of them are existing temporary tables.
 	Tables []Table
 	// Names are the text's identifiers and calls, by which it can reach stored programs. Calls is
 	// set if the text has a CALL statement.
@@ -230,7 +230,8 @@ func (w *writeScanner) delete(s sqltext.Tokens) {
 func firstAlias(s sqltext.Tokens) string {
 	_, name, next := s.QualifiedName(0)
 	next = s.Skip(next, "as")
-	if s.At(next).IsName() && !s.Is(next, "join", "straight_join", "inner", "cross", "left", "right", "natural", "use", "force", "ignore", "partition", "where") {
+	if s.At(next).IsName() &&
+		!s.Is(next, "join", "straight_join", "inner", "cross", "left", "right", "natural", "use", "force", "ignore", "partition", "where") {
 		return s[next].Value()
 	}
 	return name

@@ -29,7 +29,9 @@ func (s *Server) statement(ctx context.Context, x Session, text string) error {
 		return writeResultSet(x, []column{{st.column, true}}, [][]string{{strconv.Itoa(int(x.Port()))}})
 	case statementGTIDMode:
 		return s.showGTIDMode(x, st.column)
-	case statementSnapshot: // return no rows, as MySQL does; Percona Server would return a position in its local binary log, which is not valid in the cluster's binary log
+	case statementSnapshot:
+		// Return no rows, as MySQL does; Percona Server would return a position in its local binary log, which is
+		// not valid in the cluster's binary log.
 		return writeResultSet(x, []column{{"Variable_name", false}, {"Value", false}}, nil)
 	case statementSupersede:
 		return s.supersede(ctx, x)

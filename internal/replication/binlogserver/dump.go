@@ -119,7 +119,8 @@ func (s *Server) dump(ctx context.Context, x Session, r request) error {
 	}
 	if !r.ends() {
 		x.Stream()
-		if _, _, err := x.Query("SET SESSION wait_timeout = 31536000"); err != nil { // the session's connection to mysqld stays idle during the dump, and must not time out
+		// The session's connection to mysqld stays idle during the dump, and must not time out.
+		if _, _, err := x.Query("SET SESSION wait_timeout = 31536000"); err != nil {
 			return err
 		}
 	}
@@ -415,7 +416,9 @@ func withoutChecksum(event []byte) []byte {
 // File implements journal.Visitor.
 func (d *dump) File(f journal.Files) error {
 	want := d.r.from
-	if !d.begun && want.File == d.file.Number { // the requested file has ended before the dump began, so the requested position is valid only if it is the end of that file
+	// The requested file has ended before the dump began, so the requested position is valid only if it is the
+	// end of that file.
+	if !d.begun && want.File == d.file.Number {
 		if end := d.last.get().Pos; want.Pos != end && want.Pos != end+closingSize(f.Number) {
 			return fatal("Client requested source to start replication from position > file size")
 		}

@@ -264,7 +264,8 @@ func TestDumpIsNotAheadOfLocalServer(t *testing.T) {
 			_ = s.Answer(ctx, &session{grants: reads, checksum: "CRC32"}, command[0], command[1:])
 		}()
 		for g := range s.o.Journal.Executed().All() {
-			if got, err := received(t, s, dumpCommand("", 4, 0, 0)); refusedWith(err) != codeRetry || strings.Contains(strings.Join(got, "\n")+"\n", g.String()+"\n") {
+			if got, err := received(t, s, dumpCommand("", 4, 0, 0)); refusedWith(err) != codeRetry ||
+				strings.Contains(strings.Join(got, "\n")+"\n", g.String()+"\n") {
 				t.Fatalf("before %v, a non-blocking dump gives %q, %v", g, got, err)
 			}
 			set := applied.Load().Clone()
@@ -305,7 +306,8 @@ func TestFilesBeginAndEndWithTimedEvents(t *testing.T) {
 	if logs, _ := answerOf(t, s, 0, "\x03SHOW BINARY LOGS"); logs[0] != fmt.Sprintf("binlog.000001|%d|No", ends[0]) {
 		t.Errorf("the first file ends at %d, but the files are %q", ends[0], logs)
 	}
-	if events, _ := answerOf(t, s, 0, "\x03SHOW BINLOG EVENTS"); !strings.HasSuffix(events[len(events)-1], fmt.Sprintf("|Rotate|4242|%d|binlog.000002;pos=4", ends[0])) {
+	if events, _ := answerOf(t, s, 0, "\x03SHOW BINLOG EVENTS"); !strings.HasSuffix(events[len(events)-1],
+		fmt.Sprintf("|Rotate|4242|%d|binlog.000002;pos=4", ends[0])) {
 		t.Errorf("the last event is %q", events[len(events)-1])
 	}
 	want, _ := received(t, s, dumpCommand("binlog.000002", 4, 0, 0))

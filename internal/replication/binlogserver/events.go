@@ -32,7 +32,7 @@ type listing struct {
 	number   uint64 // the file to list; 0 means the file of the first transaction
 	next     uint64 // the following file, once it is known
 	pos      uint64
-	correct  *rowevent.Corrector // makes the listed events those of a dump
+	correct  *rowevent.Corrector // applies the same corrections as a dump does
 	split    binlog.Splitter
 	head     binlog.Header
 	at       uint64 // position of the current event

@@ -48,8 +48,8 @@ func (s *Server) findExecutedPosition(ctx context.Context, x Session) (executedP
 	return r, nil
 }
 
-// File implements journal.Visitor. If a transaction begins the file, the position moves there only
-// with that transaction.
+// File implements journal.Visitor. If the new file begins with a transaction, the position moves to
+// that file only when the transaction is visited.
 func (r *executedPosition) File(f journal.Files) error {
 	if f.End == f.Start() {
 		r.at = journal.Position{File: f.Number, Pos: f.End}

@@ -18,7 +18,7 @@ func (l *chosen) Master() { l.master() }
 // into chunks of that size.
 func (l *chosen) Commit(t entry.Txn, events []byte, chunk int) { l.put(t, events, chunk) }
 
-// TrimAll lets the whole log count as trimmed.
+// TrimAll marks the whole log as trimmed.
 func (l *chosen) TrimAll() { l.trimmed.Store(uint64(l.Chosen())) }
 
 // BeginFile starts an empty binary log file, as a cloned member requests.

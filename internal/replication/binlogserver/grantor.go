@@ -29,9 +29,10 @@ func withoutGrantor(b []byte, agent string) []byte {
 var newPrivileges = []string{"ALLOW_NONEXISTENT_DEFINER", "FLUSH_PRIVILEGES", "SET_ANY_DEFINER"}
 
 // withNewPrivilegesInComment moves the newPrivileges of a global GRANT into an executable comment.
-// MySQL logs GRANT ALL with that keyword, but the cluster logs a list, and Debezium before 3.3 stops
-// at a name that it does not know. It skips the comment, whereas a replica executes it. The spaces
-// of the list make room for the comment. For b, see withoutGrantor.
+// MySQL logs GRANT ALL with the keyword ALL, but the cluster logs a list of privileges, and Debezium
+// before 3.3 stops at a privilege that it does not know. Debezium skips the comment, whereas a
+// replica executes it. The spaces in the list are removed to make room for the comment. For the
+// parameter b, see withoutGrantor.
 func withNewPrivilegesInComment(b []byte) []byte {
 	return editGrant(b, func(text string) string {
 		list, rest, global := strings.Cut(strings.TrimPrefix(text, "GRANT "), " ON *.* TO ")

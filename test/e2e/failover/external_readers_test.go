@@ -237,7 +237,8 @@ func readByMysqlbinlog(t *testing.T, ctx context.Context, c *drill.Cluster) (all
 		}
 		if first == nil {
 			first = content
-			text := fixture.RunWithInput(t, fixture.Engine.Command(ctx, "mysqlbinlog", append([]string{"--verify-binlog-checksum", "--base64-output=DECODE-ROWS"}, files...)...), "")
+			text := fixture.RunWithInput(t, fixture.Engine.Command(ctx, "mysqlbinlog",
+				append([]string{"--verify-binlog-checksum", "--base64-output=DECODE-ROWS"}, files...)...), "")
 			for _, m := range gtids.FindAllStringSubmatch(text, -1) {
 				all = append(all, m[1])
 			}

@@ -64,7 +64,8 @@ func (r *logReader) read(ctx context.Context, addr string) {
 		panic(err)
 	}
 	r.openGTID = ""
-	cmd := fixture.Engine.Command(ctx, "mysqlbinlog", "--no-defaults", "--host="+host, "--port="+port, "--protocol=tcp", "--user=outside", "--password=secret-1",
+	cmd := fixture.Engine.Command(ctx, "mysqlbinlog", "--no-defaults",
+		"--host="+host, "--port="+port, "--protocol=tcp", "--user=outside", "--password=secret-1",
 		"--read-from-remote-server", "--stop-never", "--base64-output=DECODE-ROWS", "--start-position="+r.position, r.file)
 	out, err := cmd.StdoutPipe()
 	if err == nil {

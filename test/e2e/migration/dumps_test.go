@@ -84,7 +84,8 @@ func dumpEverything(t *testing.T, ctx context.Context, c *drill.Cluster) {
 		if tls == tlsModes[1] { // grant an extra privilege, which must disappear when the dump runs DROP USER
 			fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, "CREATE USER mover; GRANT INSERT ON *.* TO mover;")
 		}
-		if got := fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, accounts+"\nSHOW GRANTS FOR mover;", tls); !strings.Contains(got, "GRANT SELECT, PROCESS ON *.*") {
+		if got := fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW,
+			accounts+"\nSHOW GRANTS FOR mover;", tls); !strings.Contains(got, "GRANT SELECT, PROCESS ON *.*") {
 			t.Errorf("%s: %q", tls, got)
 		}
 	}
@@ -120,7 +121,8 @@ func oldDumps(t *testing.T, ctx context.Context, c *drill.Cluster) {
 func toolAccounts(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	for _, tls := range tlsModes {
 		fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, "CREATE DATABASE my_app; CREATE TABLE my_app.t (a INT PRIMARY KEY); INSERT INTO my_app.t VALUES (5);"+`
-			CREATE USER cdc IDENTIFIED BY 'secret-1', app1 IDENTIFIED BY 'secret-1', app2 IDENTIFIED BY 'secret-1', dba IDENTIFIED BY 'secret-1', backup IDENTIFIED BY 'secret-1';
+			CREATE USER cdc IDENTIFIED BY 'secret-1', app1 IDENTIFIED BY 'secret-1', app2 IDENTIFIED BY 'secret-1', `+
+			`dba IDENTIFIED BY 'secret-1', backup IDENTIFIED BY 'secret-1';
 			GRANT SELECT, RELOAD, SHOW DATABASES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO cdc;
 			GRANT SELECT, PROCESS, RELOAD, BACKUP_ADMIN, LOCK TABLES ON *.* TO backup;
 			GRANT EXECUTE ON PROCEDURE mysql.phxsql_lock_instance TO backup;

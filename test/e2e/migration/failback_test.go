@@ -221,7 +221,8 @@ func (r *failbackRun) replicateManually() {
 		r.t.Fatal(err)
 	}
 	host, port, _ := net.SplitHostPort(r.cluster.Nodes[0].RW)
-	change := fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST = '%s', SOURCE_PORT = %s, SOURCE_USER = 'mover', SOURCE_PASSWORD = 'secret-1', GET_SOURCE_PUBLIC_KEY = 1", host, port)
+	change := fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST = '%s', SOURCE_PORT = %s, "+
+		"SOURCE_USER = 'mover', SOURCE_PASSWORD = 'secret-1', GET_SOURCE_PUBLIC_KEY = 1", host, port)
 	r.source.Exec(r.t, change, "START REPLICA")
 	r.awaitError("replicate from the position of the cut-over")
 	if r.gtids {

@@ -169,7 +169,8 @@ func (m *partitionedImport) checkImportRemoved() {
 	defer db.Close()
 	var schemas, accounts int
 	err = db.QueryRowContext(m.ctx,
-		"SELECT (SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name IN ('shop', 'phxsql_import')), (SELECT COUNT(*) FROM mysql.user WHERE user IN ('mover', 'cluster-import'))").
+		"SELECT (SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name IN ('shop', 'phxsql_import')), "+
+			"(SELECT COUNT(*) FROM mysql.user WHERE user IN ('mover', 'cluster-import'))").
 		Scan(&schemas, &accounts)
 	if err != nil || schemas+accounts > 0 {
 		m.t.Errorf("%d schemas and %d accounts of the import are left: %v", schemas, accounts, err)

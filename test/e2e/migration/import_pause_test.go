@@ -230,7 +230,8 @@ func TestImportFromMySQL57(t *testing.T) {
 	}
 	source.exec("USE shop", "CREATE TABLE a (id INT PRIMARY KEY)", "CREATE TABLE b (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES a (id))",
 		"CREATE TABLE c (id INT PRIMARY KEY, up INT, FOREIGN KEY (id) REFERENCES b (id), FOREIGN KEY (up) REFERENCES c (id))")
-	for _, statement := range []string{"DROP TABLE IF EXISTS shop.a", "DROP TABLE shop.a, shop.c, shop.missing, shop.b"} { // both statements must fail to drop the table shop.a, because a foreign key references it
+	// Both statements must fail to drop the table shop.a, because a foreign key references it.
+	for _, statement := range []string{"DROP TABLE IF EXISTS shop.a", "DROP TABLE shop.a, shop.c, shop.missing, shop.b"} {
 		if _, err := source.DB.Exec(statement); err == nil {
 			t.Fatal("a referenced table was dropped")
 		}

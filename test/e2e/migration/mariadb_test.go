@@ -135,7 +135,8 @@ func TestImportFromMariaDB(t *testing.T) {
 		newMariaDBImport(t, release.start(t, "--event-scheduler=ON"), "").importObjects(false)
 	})
 	t.Run("unstable", func(t *testing.T) {
-		newMariaDBImport(t, unstableMariaDB(t).start(t, "--event-scheduler=ON", "--log-bin=source", "--log-bin-trust-function-creators"), "8.4").importObjects(true)
+		newMariaDBImport(t, unstableMariaDB(t).start(t, "--event-scheduler=ON", "--log-bin=source", "--log-bin-trust-function-creators"), "8.4").
+			importObjects(true)
 	})
 }
 
@@ -189,7 +190,8 @@ func (m *mariaDBImport) importObjects(nativePasswords bool) {
 			"INSERT INTO shop.parts VALUES (2, 10)", "INSERT INTO shop.`Odd 表` (`k?`, g, d, day) VALUES ('a', POINT(1, 1), 3, NULL)")
 	}
 	m.requireSameResults(
-		"SELECT id, ti, z, de, CAST(f AS DOUBLE) + 0e0, CAST(fn AS DOUBLE) + 0e0, f2, db, HEX(b), y, d, tm, dt, ts, vc, l1, gbk, HEX(vb), e, s, tx, tp, te, tl, HEX(bl) FROM shop.plain",
+		"SELECT id, ti, z, de, CAST(f AS DOUBLE) + 0e0, CAST(fn AS DOUBLE) + 0e0, f2, db, HEX(b), "+
+			"y, d, tm, dt, ts, vc, l1, gbk, HEX(vb), e, s, tx, tp, te, tl, HEX(bl) FROM shop.plain",
 		"SELECT u, i6, i4, j, HEX(p), n, c, hidden, packed, short, twice, next FROM shop.special",
 		"SELECT * FROM shop.words", "SELECT * FROM shop.numbers", "SELECT * FROM shop.aria", "SELECT * FROM shop.parts", "SELECT * FROM shop.versioned",
 		"SELECT `k?`, `default`, HEX(g), d, tiny, day, zero, bin, third FROM shop.`Odd 表`", "SELECT * FROM shop.heap",
@@ -214,7 +216,9 @@ func (m *mariaDBImport) copy(onMessage func(string)) error {
 	fixture.NoError(m.t, err)
 	defer source.Close()
 	source.Filter.Exclude = []string{"shop.periods"}
-	_, err = importer.Copy(m.t.Context(), source, to, importer.Options{Workers: 2, LeaveOut: true, OnProgress: func(importer.Progress) {}, OnMessage: onMessage})
+	_, err = importer.Copy(m.t.Context(), source, to, importer.Options{
+		Workers: 2, LeaveOut: true, OnProgress: func(importer.Progress) {}, OnMessage: onMessage,
+	})
 	return err
 }
 

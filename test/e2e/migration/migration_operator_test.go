@@ -253,8 +253,8 @@ func (m *migration) resetPasswords() {
 }
 
 // cutOver finishes the import without --force. After a failed attempt, either the source server or
-// the cluster must accept writes without intervention. It reports false if the cut-over is refused
-// as a destructive action requires.
+// the cluster must accept writes without intervention. It returns false if the cut-over is refused as
+// expected after a destructive action.
 func (m *migration) cutOver() (done bool) {
 	if m.from.cluster != nil {
 		m.mustRun(m.from.cluster.Run(m.ctx, "read-only", "on"))

@@ -51,7 +51,8 @@ func startMigrationSource(t *testing.T, plan migrationPlan) *migrationSource {
 	accounts := []string{
 		fmt.Sprintf("CREATE USER %s IDENTIFIED BY '%s', %s IDENTIFIED BY '%[2]s'", moverUser, sourcePassword, authorUser),
 		"GRANT ALL ON *.* TO " + authorUser + " WITH GRANT OPTION",
-		"GRANT SELECT, RELOAD, PROCESS, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES, CREATE TEMPORARY TABLES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO " + moverUser,
+		"GRANT SELECT, RELOAD, PROCESS, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES, CREATE TEMPORARY TABLES, " +
+			"REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO " + moverUser,
 	}
 	if series == clusterSource {
 		s.cluster = startMigrationTarget(t, "", 1)

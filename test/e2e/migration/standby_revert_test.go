@@ -40,7 +40,8 @@ func TestStandbyStopsReplicatingFromRevertedPrimary(t *testing.T) {
 	}
 	replicated := func() (rows string) {
 		db := fixture.OpenAs(t, standby.Nodes[0].RO, "mover", "secret-1")
-		_ = db.QueryRowContext(ctx, "SELECT GROUP_CONCAT(n ORDER BY n) FROM shop.orders").Scan(&rows) // ignore errors, because callers poll until they get the expected value
+		// Ignore errors, because callers poll until they get the expected value.
+		_ = db.QueryRowContext(ctx, "SELECT GROUP_CONCAT(n ORDER BY n) FROM shop.orders").Scan(&rows)
 		_ = db.Close()
 		return rows
 	}

@@ -90,7 +90,8 @@ func (o *sourceServer) follow(port string, from api.FollowResult) bool {
 		o.t.Fatal(err)
 	}
 	o.exec("SET GLOBAL gtid_mode = OFF_PERMISSIVE",
-		fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_PORT=%s, SOURCE_USER='mover', SOURCE_PASSWORD='secret-1', GET_SOURCE_PUBLIC_KEY=1, SOURCE_LOG_FILE='%s', SOURCE_LOG_POS=%d",
+		fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_PORT=%s, SOURCE_USER='mover', SOURCE_PASSWORD='secret-1', "+
+			"GET_SOURCE_PUBLIC_KEY=1, SOURCE_LOG_FILE='%s', SOURCE_LOG_POS=%d",
 			host, number, from.File, from.Position), "START REPLICA")
 	return true
 }
