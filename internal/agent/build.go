@@ -25,6 +25,7 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/migration/upstream"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
@@ -230,7 +231,8 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.NativeHash = a.failback.NativeHash
 	a.readers = newBinlogReaders(a)
 	reloader := proxy.Reloader{Execute: func(ctx context.Context, text string) error { return a.db.Exec(ctx, "reload the grant tables", text) }}
-	po.Interceptor, po.Binder = proxy.Interceptors{a.readers, proxy.Killer{}, reloader, showCreate{master: a.gateOpen}}, a.readers
+	po.Interceptor, po.Binder = proxy.Interceptors{a.readers, proxy.Killer{}, reloader}, a.readers
+	po.ShownTables = proxy.RowEditor{Edit: sqladmin.Unhidden, Warning: sqladmin.UnhiddenWarning}
 	po.Members, po.Evicting = sessions.Members{Peers: a.peers}, a.db.evicting.Load
 	a.frontend.configureProxy(&po)
 	po.Fresh, po.SettleGTIDs = freshness.New(a.group, a.journal, a.db).Wait, a.db.Batches.Settle

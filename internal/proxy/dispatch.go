@@ -150,7 +150,10 @@ func (d *dispatcher) dispatch(draining bool) error {
 		}
 		d.state.Describe(c, payload)
 	}
-	observer, err := d.admitGuarded(payload, c)
+	var observer protocol.Observer
+	if err = d.substitutePrepare(c); err == nil {
+		observer, err = d.admitGuarded(payload, c)
+	}
 	if refusal, ok := errors.AsType[*wire.Error](err); ok {
 		return d.refuse(refusal, d.packet[3]+1)
 	}
@@ -163,8 +166,8 @@ func (d *dispatcher) dispatch(draining bool) error {
 	if rows := c.Conditions(); len(rows) > 0 {
 		return d.showWarnings(payload, rows)
 	}
-	if c.ExecutesShowGrants() {
-		return d.executeShowGrants(payload)
+	if editor := d.rowEditorOf(c); editor.Edit != nil {
+		return d.executeEdited(payload, editor)
 	}
 	return d.send(payload, c, observer)
 }
@@ -289,6 +292,7 @@ func (d *dispatcher) Do(payload []byte) (*protocol.Response, error) {
 	if substitute, record := d.bindable(payload); substitute != nil {
 		return d.roundTrip(substitute, &prepareObserver{record: record})
 	}
+	d.followNamed(payload)
 	return d.roundTrip(d.restorable(payload), nil)
 }
 

@@ -17,9 +17,8 @@ import (
 
 // Interceptor responds to selected client commands in place of the server.
 type Interceptor interface {
-	// Takes reports whether the interceptor handles a command, given the command byte and a prefix
-	// of its argument. InterceptPrefix bytes must be enough to decide. It is called for every
-	// command, and must be cheap.
+	// Takes reports whether the interceptor handles a command, given the command byte and its
+	// argument. It is called for every command, and must be cheap, also for a long argument.
 	Takes(command byte, argument []byte) bool
 	// Answer responds to a command. When it is called, all earlier responses are complete, and
 	// later commands wait until it returns. An error ends the session.
@@ -46,12 +45,8 @@ func (a Interceptors) find(command byte, argument []byte) Interceptor {
 
 // Answer implements Interceptor.
 func (a Interceptors) Answer(ctx context.Context, x *Exchange) error {
-	return a.find(x.Command, argumentPrefix(x.Argument)).Answer(ctx, x)
+	return a.find(x.Command, x.Argument).Answer(ctx, x)
 }
-
-// InterceptPrefix is the number of argument bytes from which an Interceptor decides whether it
-// handles a command.
-const InterceptPrefix = 256 // some tools begin a statement with a long comment
 
 // Exchange holds an intercepted command and its session until the command is answered. Only the
 // goroutine that answers the command may call the methods of an Exchange.
@@ -63,15 +58,13 @@ type Exchange struct {
 	forward  []byte // the payload for the server; see Forward
 }
 
-func argumentPrefix(argument []byte) []byte { return argument[:min(len(argument), InterceptPrefix)] }
-
 // exchange returns an Exchange if the local Interceptor handles the command, and nil otherwise.
 func (d *dispatcher) exchange(payload []byte) *Exchange {
 	s, interceptor := d.s, d.s.port.proxy.opt.Interceptor
 	if interceptor == nil || s.target.Kind != RouteLocal || len(payload) == 0 || len(payload) == wire.MaxPayload {
 		return nil
 	}
-	if at, ok := protocol.ArgumentOffset(payload, s.handshake.Caps); ok && interceptor.Takes(payload[0], argumentPrefix(payload[at:])) {
+	if at, ok := protocol.ArgumentOffset(payload, s.handshake.Caps); ok && interceptor.Takes(payload[0], payload[at:]) {
 		return &Exchange{Command: payload[0], Argument: payload[at:], s: s, head: payload[:at:at]}
 	}
 	return nil

@@ -92,8 +92,7 @@ func (p *Proxy) AnnounceKill(ctx context.Context, k Kill) []Client {
 // that the client intends. If that session is not certain, the statement is refused.
 type Killer struct{}
 
-// maxKillLength is the longest statement that is parsed as KILL. It is less than InterceptPrefix,
-// so Takes sees the whole text.
+// maxKillLength is the longest statement that is parsed as KILL.
 const maxKillLength = 200
 
 // Takes implements Interceptor.

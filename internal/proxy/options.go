@@ -96,6 +96,8 @@ type Options struct {
 	Interceptor Interceptor
 	// Binder, if set, supplies values to some prepared statements of the local server.
 	Binder Binder
+	// ShownTables, if its function is set, edits the result of SHOW CREATE TABLE on the read-only port.
+	ShownTables RowEditor
 	// SetGlobals, if set, handles an administrator's SET GLOBAL in place of the local server.
 	SetGlobals SetGlobals
 	// ProofFor and ProofsOf supply the keys that authenticate forwarded connections. ProofFor

@@ -20,8 +20,8 @@ type Reloader struct {
 
 // parseFlushPrivileges returns the words between FLUSH and PRIVILEGES, if a text is that statement.
 func parseFlushPrivileges(text []byte) (modifier string, ok bool) {
-	const shortest = len("FLUSH PRIVILEGES")
-	if len(text) < shortest || len(text) >= InterceptPrefix || !strings.ContainsRune("fF/-# \t\r\n", rune(text[0])) {
+	const shortest, longest = len("FLUSH PRIVILEGES"), 255
+	if len(text) < shortest || len(text) > longest || !strings.ContainsRune("fF/-# \t\r\n", rune(text[0])) {
 		return "", false
 	}
 	t := sqltext.Head(string(text), sqltext.Mode{}, 5)

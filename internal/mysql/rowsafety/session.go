@@ -19,6 +19,8 @@ type Session struct {
 	Warn func(text string)
 	// Dynamic is set if the text calls a routine with dynamic SQL, which may execute its arguments.
 	Dynamic bool
+	// Prepares, if set, receives the value of the user variable that the first statement prepares.
+	Prepares func(text string)
 }
 
 // name identifies a table, a trigger or a routine.

@@ -57,7 +57,11 @@ func (f *systemFinder) variable(name sqltext.Token) {
 	if name.IsName() || name.Kind == sqltext.String {
 		mode := f.session.Mode
 		mode.Encoding = sqltext.UTF8
-		f.statement(sqltext.Tokenize(f.value("@"+name.Text), mode), f.session.Schema)
+		text := f.value("@" + name.Text)
+		if f.session.Prepares != nil {
+			f.session.Prepares(text)
+		}
+		f.statement(sqltext.Tokenize(text, mode), f.session.Schema)
 	}
 }
 

@@ -33,6 +33,9 @@ type Command struct {
 	recorded int      // number of statements that have been recorded in the session so far
 	late     bool     // the statement that is being recorded may not be the last statement that the server has executed
 	warnings uint16   // warning count of the last result
+	// preparedVariable is the value, in UTF-8, of the user variable that the first statement prepares.
+	// Admit reads it.
+	preparedVariable string
 	// rolledBack is set after a silent rollback: the server has rolled back the transaction during
 	// a statement, but has reported no error.
 	rolledBack bool
@@ -76,6 +79,11 @@ func (c *Command) describeQuery() {
 	if text != c.Text && at+len(text) < wire.MaxPayload {
 		c.Text, c.notices, c.payload = text, notices, append(c.payload[:at:at], text...)
 	}
+	c.analyzeQuery()
+}
+
+func (c *Command) analyzeQuery() {
+	s := c.session
 	c.Analysis = c.analyze(&c.own, c.Text, s.multi)
 	if kind := c.Analysis.Kind(); kind == statement.Execute || kind == statement.Deallocate {
 		c.prepared = s.prepared.byName[c.own.Statements[0].Name]

@@ -307,7 +307,7 @@ func (c *Command) recordPrepare(st *statement.Statement, result outcome, in *set
 	case result == succeeded && st.Kind == statement.Deallocate:
 		s.prepared.define(st.Name, nil)
 	case result == succeeded:
-		p := &prepared{settings: in}
+		p := &prepared{settings: in, show: c.preparedShow(st)}
 		// Record the text of the prepared statement only if PREPARE gives it as a literal. If
 		// PREPARE takes the text from a user variable, a stored program may have changed that
 		// variable. In that case, the text must be read from the server later.

@@ -37,7 +37,7 @@ func (c *Command) protectSystemSchema(server server, programs Programs) error {
 		}
 	}
 	in := inspection{session: c.session, server: server}
-	checked := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.query, Dynamic: calls}
+	checked := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.query, Dynamic: calls, Prepares: func(text string) { c.preparedVariable = text }}
 	refusal, err := checked.CheckSystemSchema(text)
 	if refusal != nil && calls && !c.callsDynamicSQL(programs) { // the arguments are only data
 		checked.Dynamic = false

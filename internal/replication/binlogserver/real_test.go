@@ -110,7 +110,7 @@ func front(t *testing.T, s *server, l *binlogserver.Chosen, beats *atomic.Int64)
 		CaughtUp:   func() (paxos.Instance, bool) { return l.Chosen(), true },
 	})
 	master = startNode(t, proxy.Local(), proxy.Options{Node: 1, Socket: s.Socket, Key: s.key, Interceptor: aside{readers, beats}, Binder: readers})
-	return master, startNode(t, proxy.Remote(master), proxy.Options{Socket: s.Socket, Node: 2})
+	return master, startNode(t, proxy.Remote(master), proxy.Options{Socket: s.Socket, Node: 2, Binder: readers})
 }
 
 // startNode serves a client port with the given route.
@@ -217,7 +217,7 @@ func resultAfter(t *testing.T, db *sql.DB, before, query string, prepared bool) 
 
 // openSession returns a pool with one session.
 func openSession(t *testing.T, user, addr string) *sql.DB {
-	db, err := sql.Open("mysql", user+":secret-1@tcp("+addr+")/")
+	db, err := sql.Open("mysql", user+":secret-1@tcp("+addr+")/?multiStatements=true")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -243,6 +243,8 @@ func logVariables(t *testing.T, source *server, addr string) {
 		"select @@server_id", "SELECT @@GLOBAL.SERVER_ID, @@global.`server_uuid`, @@gtid_purged, @@log_replica_updates, @@log_slave_updates;",
 		"SELECT SQL_NO_CACHE @@server_id AS id, @@server_uuid 'u', CONCAT(@@gtid_purged, @@server_uuid), @@server_id IS NULL FROM DUAL ORDER BY @@server_id LIMIT 1",
 		"/* a tool */ SELECT @@server_id + 0, " + strings.Repeat("@@version_comment, ", 20) + "@@server_uuid u, '\\'@@server_id'",
+		"SELECT /* " + strings.Repeat("long ", 100) + `*/ @@server_id a, 'it\'s ä\'s', "\"", @@server_uuid`,
+		"WITH c AS (SELECT @@server_id) SELECT * FROM c, (SELECT @@server_uuid) d", "(SELECT @@server_id)",
 		`SHOW VARIABLES LIKE 'server\_%'`, "show /* a tool */ global variables", "SHOW SESSION VARIABLES WHERE Variable_name IN ('gtid_purged', 'server_id', 'autocommit')",
 	} {
 		for _, prepared := range []bool{false, true} {
@@ -261,6 +263,46 @@ func logVariables(t *testing.T, source *server, addr string) {
 		if got := resultOf(t, plain, "SELECT @@server_id id, @@gtid_purged p", prepared); got != "id|p\n1||\n" {
 			t.Errorf("prepared %v: an account that may not read the log gets %q", prepared, got)
 		}
+	}
+}
+
+// otherStatements checks that statements other than SELECT and SHOW read the cluster's values.
+func otherStatements(t *testing.T, addr string) {
+	db, want := openSession(t, "reader", addr), "4242"+clusterUUID.String()
+	const identity = "CONCAT(@@server_id, @@GLOBAL.gtid_purged, @@server_uuid)"
+	for _, statements := range [][]string{
+		{"SET @x = " + identity},
+		{"DO @x := " + identity},
+		{"SET @y = 1; SELECT " + identity + " INTO @x"},
+		{"INSERT INTO d.scratch VALUES (@@server_id + 0 * LENGTH(@x := " + identity + "))"},
+		{"PREPARE p FROM 'SET @x = " + identity + "'", "EXECUTE P"},
+		{"PREPARE p FROM 'SET @x = " + identity + "'; EXECUTE p; DEALLOCATE PREPARE p"},
+		{"SET @q = CONCAT('SELECT ', '" + identity + "', ' INTO @x')", "PREPARE p FROM @q", "EXECUTE p"},
+	} {
+		for _, q := range append([]string{"SET @x = NULL, @phxsql_server_id = NULL"}, statements...) {
+			if _, err := db.ExecContext(t.Context(), q); err != nil {
+				t.Fatalf("%s: %v", q, err)
+			}
+		}
+		if got := resultOf(t, db, "SELECT @x", false); got != "@x\n"+want+"|\n" {
+			t.Errorf("%q gives %q", statements, got)
+		}
+	}
+	if _, err := db.ExecContext(t.Context(), "SET @x = CONCAT(?, @@server_id)", "id "); err != nil || resultOf(t, db, "SELECT @x", false) != "@x\nid 4242|\n" {
+		t.Errorf("a prepared SET has another server ID, or fails: %v", err)
+	}
+	if got := resultAfter(t, db, "PREPARE p FROM 'SHOW VARIABLES LIKE ''server_id'''", "EXECUTE p", false); !strings.HasSuffix(got, "|4242|\n") {
+		t.Errorf("a prepared SHOW VARIABLES gives %q", got)
+	}
+	resultOf(t, db, "SELECT 1 UNION SELECT 2", false)
+	if got := resultAfter(t, db, "SET @x = @@server_id", "SELECT FOUND_ROWS() n", false); got != "n\n2|\n" {
+		t.Errorf("after SET, FOUND_ROWS() gives %q", got)
+	}
+	if _, err := db.ExecContext(t.Context(), "SET @@GLOBAL.server_id = @@server_id"); !wire.HasCode(err, 1227) {
+		t.Errorf("an assignment to the variable gives %v", err)
+	}
+	if _, err := db.ExecContext(t.Context(), "DO "+strings.Repeat("0,", 1<<17)+"@@server_id"); !wire.HasCode(err, 1235) {
+		t.Errorf("a very long statement gives %v", err)
 	}
 }
 
@@ -416,6 +458,7 @@ func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
 		for _, at := range []string{master, addr} {
 			logVariables(t, source, at)
 			earlierResults(t, at)
+			otherStatements(t, at)
 		}
 	})
 	t.Run("mysqlbinlog", func(t *testing.T) {

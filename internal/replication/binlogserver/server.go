@@ -95,12 +95,13 @@ func refusal(code uint16, state, format string, args ...any) *wire.Error {
 
 // MySQL error codes.
 const (
-	codeFatal      = 1236 // ER_SOURCE_FATAL_ERROR_READING_BINLOG: replicas stop
-	codeRetry      = 1105 // ER_UNKNOWN_ERROR: replicas try again
-	codeDenied     = 1227 // ER_SPECIFIC_ACCESS_DENIED_ERROR
-	codeSyntax     = 1064 // ER_PARSE_ERROR
-	codeShow       = 1220 // ER_ERROR_WHEN_EXECUTING_COMMAND
-	codeNoPrepared = 1295 // ER_UNSUPPORTED_PS: clients fall back to the text protocol
+	codeFatal        = 1236 // ER_SOURCE_FATAL_ERROR_READING_BINLOG: replicas stop
+	codeRetry        = 1105 // ER_UNKNOWN_ERROR: replicas try again
+	codeDenied       = 1227 // ER_SPECIFIC_ACCESS_DENIED_ERROR
+	codeSyntax       = 1064 // ER_PARSE_ERROR
+	codeShow         = 1220 // ER_ERROR_WHEN_EXECUTING_COMMAND
+	codeNotSupported = 1235 // ER_NOT_SUPPORTED_YET
+	codeNoPrepared   = 1295 // ER_UNSUPPORTED_PS: clients fall back to the text protocol
 
 	stateGeneral = "HY000"
 	stateDenied  = "42000"
@@ -111,18 +112,19 @@ func fatal(format string, args ...any) *wire.Error {
 	return refusal(codeFatal, stateGeneral, format, args...)
 }
 
-// Takes reports whether this package handles a command, given its command byte and a prefix of its
-// argument.
+// Takes reports whether this package handles a command, given its command byte and its argument.
 func (s *Server) Takes(command byte, argument []byte) bool {
 	switch command {
 	case wire.ComBinlogDump, wire.ComBinlogDumpGTID, wire.ComRegisterReplica:
 		return true
 	case wire.ComQuery, wire.ComStmtPrepare:
-		if !mayBeStatement(argument) {
-			return false
+		if mayBeStatement(argument) && s.takesStatement(parseStatement(string(argument)), command) {
+			return true
 		}
-		text := string(argument)
-		return s.takesStatement(parseStatement(text), command) || command == wire.ComQuery && mayQueryVariables(text)
+		if mayUseVariables(argument) {
+			q := parseVariableQuery(string(argument))
+			return q.tooLong || command == wire.ComQuery && len(q.names) > 0
+		}
 	}
 	return false
 }

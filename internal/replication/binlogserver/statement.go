@@ -56,19 +56,28 @@ var statementPrefixes = []struct {
 // mayBeStatement is a fast check for whether this package may handle a statement. It returns false
 // for nearly everything that applications send, without copying the text.
 func mayBeStatement(text []byte) bool {
-	const peek = 32
-	if bytes.Contains(text, []byte("@@")) {
-		return true
-	}
+	return bytes.Contains(text[:min(len(text), maxHead)], []byte("@@")) || beginsWithShow(text)
+}
+
+// maxHead is the number of bytes in which a statement's first words are expected. Some tools begin
+// a statement with a long comment.
+const maxHead = 4096
+
+// beginsWithShow reports whether the first word of a text is SHOW.
+func beginsWithShow(text []byte) bool {
+	const peek = 32 // enough for nearly all texts, and small enough to be copied to the stack
 	l := sqltext.NewLexer(string(text[:min(len(text), peek)]), sqltext.Mode{})
-	t := l.Next()
-	return t.Is("show") || t.To() == peek // also return true if the token reaches the end of the examined prefix, because the prefix is then too short to decide
+	if t := l.Next(); t.To() < peek {
+		return t.Is("show")
+	}
+	longer := sqltext.NewLexer(string(text[:min(len(text), maxHead)]), sqltext.Mode{})
+	return longer.Next().Is("show")
 }
 
 // maxTokens is greater than the number of tokens in any statement that this package handles.
 const maxTokens = 1024
 
-// parseStatement classifies a statement, or its beginning.
+// parseStatement classifies a statement.
 func parseStatement(text string) statement {
 	if l := sqltext.NewLexer(text, sqltext.Mode{}); !l.Next().Is("show") && !l.Next().Is("@@") {
 		return statement{}

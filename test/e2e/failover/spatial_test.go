@@ -96,8 +96,21 @@ func followerShowsHiddenIndex(t *testing.T, c *drill.Cluster) {
 	var name, create string
 	show := func() error { return db.QueryRowContext(ctx, "SHOW CREATE TABLE gis.hidden").Scan(&name, &create) }
 	testenv.EventuallyNil(t, "the table on a follower", show)
-	if !strings.Contains(create, "SPATIAL KEY `g` (`g`)\n") || strings.Contains(create, "phxsql") {
-		t.Errorf("a dump from a follower has %s", create)
+	check := func(spelling string, err error) {
+		if err != nil || !strings.Contains(create, "SPATIAL KEY `g` (`g`)\n") || strings.Contains(create, "phxsql") {
+			t.Errorf("%s on a follower gives %s, %v", spelling, create, err)
+		}
+	}
+	check("SHOW CREATE TABLE", nil)
+	prepared, err := db.PrepareContext(ctx, "SHOW CREATE TABLE gis.hidden")
+	fixture.NoError(t, err)
+	defer prepared.Close()
+	check("a prepared statement", prepared.QueryRowContext(ctx).Scan(&name, &create))
+	for _, text := range []string{
+		"SET @q = CONCAT('SHOW CREATE TABLE ', 'gis.hidden'); PREPARE s FROM @q; EXECUTE s", "DELIMITER //\nUSE gis//\nSELECT 1; SHOW CREATE TABLE hidden; DO 1//",
+	} {
+		create = strings.ReplaceAll(fixture.MySQLClient(t, ctx, c, follower.RO, text), `\n`, "\n")
+		check(text, nil)
 	}
 	if err := c.Exec(ctx, "DROP TABLE gis.hidden"); err != nil {
 		t.Fatal(err)

@@ -1,0 +1,57 @@
+package proxy
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/state"
+)
+
+// RowEditor edits the result of a SHOW statement that has at most six columns, all of them strings.
+type RowEditor struct {
+	Edit    func(value string) string
+	Warning string // the statement gets this warning if a value changes
+}
+
+// rowEditorOf returns the editor for the result of a command, or the zero value. The Interceptor
+// answers a SHOW GRANTS that is not prepared.
+func (d *dispatcher) rowEditorOf(c *state.Command) RowEditor {
+	switch port := d.s.port; {
+	case c.ExecutesShowGrants():
+		return RowEditor{rewrite.ShownGrant, rewrite.ShownGrantWarning}
+	case !port.rw && c.ShowsCreateTable():
+		return port.proxy.opt.ShownTables
+	}
+	return RowEditor{}
+}
+
+// executeEdited executes the current command, and sends the edited response to the client.
+func (d *dispatcher) executeEdited(payload []byte, editor RowEditor) error {
+	r, err := d.roundTrip(payload, &d.command)
+	if err != nil {
+		return err
+	}
+	head := 0
+	if payload[0] == wire.ComStmtExecute {
+		head = 2 // a binary row begins with a zero byte and one byte of NULL flags
+	}
+	rows, end := r.Rows, len(r.Payloads)-1
+	warns := false
+	for i, p := range r.Payloads {
+		if len(rows) == 0 || !bytes.Equal(p, rows[0]) {
+			continue
+		}
+		if rows = rows[1:]; len(p) > head {
+			r.Payloads[i] = slices.Concat(p[:head], protocol.EditFields(p[head:], editor.Edit))
+			warns = warns || !bytes.Equal(r.Payloads[i], p)
+		}
+	}
+	if warns && r.Err == nil && len(d.command.Analysis.Statements) == 1 {
+		r.Payloads[end] = protocol.WithWarnings(r.Payloads[end], 1)
+		d.command.Warn(editor.Warning)
+	}
+	return d.respond(r.Packets())
+}

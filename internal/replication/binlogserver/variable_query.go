@@ -1,0 +1,306 @@
+package binlogserver
+
+import (
+	"bytes"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/charset"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
+// mayUseVariables is a fast check for whether a text may read any of clusterVariables. It does not
+// copy the text.
+func mayUseVariables(text []byte) bool {
+	begins := func(text []byte, word string) bool {
+		return len(text) >= len(word) && bytes.EqualFold(text[:len(word)], []byte(word))
+	}
+	const space = " \t\r\n"
+	for _, rest, found := bytes.Cut(text, []byte("@@")); found; _, rest, found = bytes.Cut(rest, []byte("@@")) {
+		if begins(rest, "global") {
+			rest = rest[len("global"):]
+		}
+		rest = bytes.TrimLeft(rest, space+".`")
+		if slices.ContainsFunc(clusterVariables, func(name string) bool { return begins(rest, name) }) {
+			return true
+		}
+	}
+	for _, rest, found := bytes.Cut(text, []byte(";")); found; _, rest, found = bytes.Cut(rest, []byte(";")) {
+		if begins(bytes.TrimLeft(rest, space), "show") {
+			return true
+		}
+	}
+	return beginsWithShow(text)
+}
+
+// variableQuery holds the statements of a text in which clusterVariables are replaced.
+type variableQuery struct {
+	text       string
+	statements []sqltext.Tokens
+	names      []string    // those of clusterVariables that the statements may read
+	earlier    []reference // the references of the first statement to earlierResults
+	tooLong    bool        // there is a reference beyond maxQueryTokens
+}
+
+// maxQueryTokens limits the memory for a query. A query with a reference beyond the limit is refused.
+const maxQueryTokens = 1 << 18
+
+// incomplete follows the known tokens of a statement that has more.
+var incomplete = sqltext.Token{Kind: sqltext.End}
+
+// evaluatingVerbs begin the statements that evaluate their expressions at once, and whose text is
+// not logged.
+var evaluatingVerbs = []string{"select", "with", "(", "values", "do", "set", "call", "insert", "replace", "update", "delete"}
+
+func parseVariableQuery(text string) variableQuery {
+	q := variableQuery{text: text}
+	mode, certain := syntaxOf(text)
+	l := sqltext.NewLexer(text[:certain], mode)
+	tokens := l.Take(maxQueryTokens)
+	if len(tokens) == maxQueryTokens || certain < len(text) {
+		tokens = append(tokens, incomplete)
+	}
+	if tokens.Is(0, "get") || tokens.Is(0, "show") && tokens.Is(1, "warnings", "errors", "count") { // the node's own statements would clear the warnings
+		return q
+	}
+	for i, s := range tokens.Split(";") {
+		if s.DefinesProgram() { // the statements that follow can be its body
+			return q
+		}
+		if _, filter, ok := cutShowVariables(s); ok {
+			q.statements, q.names = append(q.statements, s), append(q.names, listedBy(filter)...)
+		} else if s.Is(0, evaluatingVerbs...) {
+			if q.statements = append(q.statements, s); i == 0 {
+				q.earlier = earlierReferences(s)
+			}
+			for _, r := range references(s) {
+				q.names = append(q.names, r.name)
+			}
+		}
+	}
+	for t := l.Next(); t.Kind != sqltext.End && !q.tooLong; t = l.Next() {
+		if ahead := l; t.Is("@@") {
+			q.tooLong = len(references(append(sqltext.Tokens{t}, ahead.Take(4)...))) > 0
+		}
+	}
+	return q
+}
+
+// syntaxOf returns a mode in which to tokenize a text, and the length of the text that all possible
+// modes tokenize alike. The session's sql_mode and character set are unknown here. They determine
+// where a token with a backslash or a multibyte character ends, but most texts are valid only in modes
+// that agree.
+func syntaxOf(text string) (mode sqltext.Mode, certain int) {
+	modes := []sqltext.Mode{{}}
+	if strings.Contains(text, `\`) {
+		modes = append(modes, sqltext.Mode{NoBackslashEscapes: true}, sqltext.Mode{ANSIQuotes: true})
+	}
+	if strings.ContainsAny(text, "\\`") && !charset.IsASCII(text) {
+		for _, m := range slices.Clone(modes) {
+			for _, m.Encoding = range []sqltext.Encoding{sqltext.GBK, sqltext.Big5, sqltext.ShiftJIS} {
+				modes = append(modes, m)
+			}
+		}
+	}
+	if modes = slices.DeleteFunc(modes, func(m sqltext.Mode) bool { return !mayBeValid(text, m) }); len(modes) == 0 {
+		return mode, 0
+	}
+	certain = len(text)
+	for _, other := range modes[1:] {
+		a, b := sqltext.NewLexer(text, modes[0]), sqltext.NewLexer(text, other)
+		for t, u := a.Next(), b.Next(); min(t.From, u.From) < certain; t, u = a.Next(), b.Next() {
+			if t.From != u.From || t.To() != u.To() {
+				certain = min(t.From, u.From)
+			}
+		}
+	}
+	return modes[0], certain
+}
+
+// mayBeValid reports whether a text has, in a mode, neither an open quotation nor a backslash outside one.
+func mayBeValid(text string, mode sqltext.Mode) bool {
+	l := sqltext.NewLexer(text, mode)
+	for t := l.Next(); t.Kind != sqltext.End; t = l.Next() {
+		if t.Is(`\`) {
+			return false
+		}
+	}
+	return !l.Unterminated()
+}
+
+// with returns the text of a query that has the same columns, but takes its values from a source.
+func (q variableQuery) with(from source) string {
+	e := sqltext.Editor{Text: q.text}
+	earlier := q.earlier
+	for _, s := range q.statements {
+		if head, filter, ok := cutShowVariables(s); ok {
+			editShow(&e, head, filter, from)
+		} else {
+			editReferences(&e, s, append(references(s), earlier...), from)
+		}
+		earlier = nil
+	}
+	return e.String()
+}
+
+// cutShowVariables splits SHOW [GLOBAL | SESSION | LOCAL] VARIABLES from its LIKE or WHERE clause.
+func cutShowVariables(s sqltext.Tokens) (head, filter sqltext.Tokens, ok bool) {
+	n := 1
+	if s.Is(n, "global", "session", "local") {
+		n++
+	}
+	if !s.Is(0, "show") || !s.Is(n, "variables") {
+		return nil, nil, false
+	}
+	head, filter = s[:n+1], s[n+1:]
+	return head, filter, len(filter) == 0 || filter.Is(0, "like", "where")
+}
+
+// likeToGlob converts a LIKE pattern to a pattern for path.Match that matches at least as much.
+var likeToGlob = strings.NewReplacer(`\`, "", "%", "*", "_", "?")
+
+// listedBy returns those of clusterVariables that may pass the filter of SHOW VARIABLES.
+func listedBy(filter sqltext.Tokens) []string {
+	return slices.DeleteFunc(slices.Clone(clusterVariables), func(name string) bool {
+		return len(filter) > 0 && !slices.ContainsFunc(filter, func(t sqltext.Token) bool {
+			if t.Kind != sqltext.String {
+				return !t.Is("like", "where", "variable_name", "=", "in", "or", "(", ",", ")")
+			}
+			matches, err := path.Match(likeToGlob.Replace(t.Lower()), name)
+			return matches || err != nil
+		})
+	})
+}
+
+// editShow replaces SHOW VARIABLES with a query of the Performance Schema table from which mysqld
+// answers that statement.
+func editShow(e *sqltext.Editor, head, filter sqltext.Tokens, from source) {
+	cases := ""
+	for _, name := range listedBy(filter) {
+		if shown := from.shown(name); shown != "" {
+			cases += " WHEN '" + name + "' THEN " + shown
+		}
+	}
+	if cases == "" {
+		return
+	}
+	table := "session_variables"
+	if head.Is(1, "global") {
+		table = "global_variables"
+	}
+	query := "SELECT * FROM (SELECT VARIABLE_NAME AS Variable_name, CASE VARIABLE_NAME" + cases +
+		" ELSE VARIABLE_VALUE END AS Value FROM performance_schema." + table + ") " + table
+	if filter.Is(0, "like") {
+		query += " WHERE Variable_name"
+	}
+	e.Replace(head, query)
+}
+
+// reference is an expression that reads one of clusterVariables or earlierResults.
+type reference struct {
+	tokens sqltext.Tokens
+	name   string
+}
+
+// references returns each @@name and @@GLOBAL.name for one of clusterVariables. A connection ID is used
+// together with the identity of the mysqld that has assigned it, for example to guard a KILL. So
+// beside CONNECTION_ID(), server_id and server_uuid do not count.
+func references(s sqltext.Tokens) (list []reference) {
+	local := slices.ContainsFunc(s, func(t sqltext.Token) bool { return t.Is("connection_id") })
+	for i := range s {
+		if !s.Is(i, "@@") {
+			continue
+		}
+		at := max(i+1, s.Skip(i, "@@", "global", "."))
+		name := s.At(at).Lower()
+		if s.At(at).IsName() && slices.Contains(clusterVariables, name) && !s.Is(at+1, ".") && !(local && isIdentity(name)) {
+			list = append(list, reference{s[i : at+1], name})
+		}
+	}
+	if s.Is(0, "set") { // the target of an assignment is not read
+		for _, assignment := range s[1:].Split(",") {
+			list = slices.DeleteFunc(list, func(r reference) bool { return r.tokens[0].From == assignment.At(0).From })
+		}
+	}
+	return list
+}
+
+// earlierReferences returns the references to earlierResults.
+func earlierReferences(s sqltext.Tokens) (list []reference) {
+	for i := range s {
+		name, end := s[i].Lower()+"()", i+3
+		switch {
+		case s.Is(i, "@@"):
+			at := max(i+1, s.Skip(i, "@@", "session", "."), s.Skip(i, "@@", "local", "."))
+			name, end = "@@"+s.At(at).Lower(), at+1
+		case s[i].Kind != sqltext.Word || !s.Match(i+1, "(", ")") || s.Is(i-1, "."):
+			continue
+		}
+		if slices.Contains(earlierResults, name) {
+			list = append(list, reference{s[i:end], name})
+		}
+	}
+	return list
+}
+
+// These are the lengths of the longest alias that mysqld accepts in a result, and in a derived table.
+const maxAlias, maxInnerAlias = 255, 64
+
+// editReferences replaces the references in a statement. A column without an alias is named after
+// its expression, so each edited column gets its original name as an alias.
+func editReferences(e *sqltext.Editor, s sqltext.Tokens, list []reference, from source) {
+	var edited []int
+	for _, r := range list {
+		if expression := from.typed(r.name); expression != "" {
+			e.Replace(r.tokens, expression)
+			edited = append(edited, r.tokens[0].From)
+		}
+	}
+	slices.Sort(edited)
+	for i := range s {
+		if !s.Match(i, "select") {
+			continue
+		}
+		limit := maxAlias
+		if s.Is(i-1, "(") {
+			limit = maxInnerAlias
+		}
+		for _, item := range selectItems(s[i:]) {
+			if !lacksAlias(item) {
+				continue
+			}
+			last := item[len(item)-1]
+			begin, end := item[0].From, last.To()
+			if at, _ := slices.BinarySearch(edited, begin); end-begin <= limit && at < len(edited) && edited[at] < end {
+				e.InsertAfter(last, "AS "+sqltext.Name(e.Text[begin:end]))
+			}
+		}
+	}
+}
+
+// selectItems returns the expressions of the select list with which s begins, each with its alias.
+func selectItems(s sqltext.Tokens) []sqltext.Tokens {
+	if end := s.Find(1, "from", "into", "where", "group", "having", "window", "order", "limit", "union", "except", "intersect", "for", "lock", "on", ")"); end >= 0 {
+		s = s[:end]
+	}
+	for s = s[1:]; s.Is(0, "all", "distinct", "high_priority", "straight_join") || s.At(0).Kind == sqltext.Word && strings.HasPrefix(s[0].Lower(), "sql_"); {
+		s = s[1:]
+	}
+	return s.Split(",")
+}
+
+// lacksAlias reports whether an item of a select list certainly has no alias.
+func lacksAlias(item sqltext.Tokens) bool {
+	if len(item) < 2 {
+		return false
+	}
+	switch last, before := item[len(item)-1], item[len(item)-2]; last.Kind {
+	case sqltext.End:
+		return false
+	case sqltext.Symbol, sqltext.Number:
+		return true
+	default:
+		return last.Is("null", "true", "false") || before.Kind == sqltext.Symbol && !before.Is(")", "?", "}")
+	}
+}
