@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"flag"
@@ -12,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -20,7 +20,11 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-var readerFaults = flag.Int("reader-faults", 0, "run TestReadersResume with this many faults")
+var (
+	readerFaults    = flag.Int("reader-faults", 0, "run TestReadersResume with this many faults")
+	readerClasspath = flag.String("reader-classpath", "", "add mysql-binlog-connector-java to TestReadersResume: a class path with it and zstd-jni")
+	readerPython    = flag.String("reader-python", "", "add python-mysql-replication to TestReadersResume: an interpreter that can import it")
+)
 
 // readerDrill is a cluster with external readers of its binary log.
 type readerDrill struct {
@@ -65,7 +69,7 @@ func TestReadersResume(t *testing.T) {
 		o.verify(t)
 	}
 	for _, m := range d.mirrors {
-		m.verify(t, ctx, d.c, mysqltest.Engine(t).Version.AtLeast(9, 6))
+		m.verify(t, ctx, d.c)
 	}
 }
 
@@ -77,16 +81,18 @@ func (d *readerDrill) start(t *testing.T, ctx context.Context, compress bool) {
 	fixture.NoError(t, d.c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.parent (id INT PRIMARY KEY, n INT, note MEDIUMTEXT)",
 		"CREATE TABLE shop.child (id INT PRIMARY KEY, parent INT, note MEDIUMTEXT,"+
 			" FOREIGN KEY (parent) REFERENCES shop.parent (id) ON UPDATE CASCADE ON DELETE CASCADE)",
+		"CREATE TABLE shop.ring (id INT PRIMARY KEY, next INT, note MEDIUMTEXT, FOREIGN KEY (next) REFERENCES shop.ring (id) ON DELETE CASCADE)",
+		"CREATE TRIGGER shop.moved BEFORE UPDATE ON shop.parent FOR EACH ROW UPDATE shop.child SET note = NEW.id WHERE parent = OLD.id AND NEW.id <> OLD.id",
 		"GRANT SELECT ON shop.* TO outside", fmt.Sprint("SET GLOBAL binlog_transaction_compression = ", compress)))
 	fixture.NoError(t, d.c.WaitHealthy(ctx))
 	status := strings.Split(strings.TrimSpace(fixture.MySQLClient(t, ctx, d.c, d.c.Nodes[0].RW, "SHOW BINARY LOG STATUS")), "\t")
-	positions := []string{strings.ReplaceAll(status[4], `\n`, "")}
-	if !compress { // canal has no position for a compressed transaction
-		positions = append(positions, status[0]+"@"+status[1])
-	}
-	program := buildCanal(t, ctx)
-	for _, at := range positions {
-		d.mirrors = append(d.mirrors, startMirror(t, ctx, program, at, ports(d.c), d.rand.Uint64()))
+	for _, l := range libraries(t, ctx) {
+		if !compress || l.compressedByGTID {
+			d.mirrors = append(d.mirrors, startMirror(t, ctx, l, strings.ReplaceAll(status[4], `\n`, ""), ports(d.c), d.rand.Uint64()))
+		}
+		if !compress || l.compressedByOffset {
+			d.mirrors = append(d.mirrors, startMirror(t, ctx, l, status[0]+"@"+status[1], ports(d.c), d.rand.Uint64()))
+		}
 	}
 }
 
@@ -148,31 +154,31 @@ func (d *readerDrill) killFollower() drill.Fault {
 // must return the same server ID and UUID afterward, on every node.
 func watchIdentity(t *testing.T, ctx context.Context, c *drill.Cluster) func(switchover func()) {
 	var first string
-	check := func(s *sql.Stmt) {
-		var identity string
-		fixture.NoError(t, s.QueryRowContext(ctx).Scan(&identity))
-		if first == "" {
-			first = identity
-		}
-		if identity != first {
-			t.Errorf("the server is %s, and was %s", identity, first)
+	check := func(statements []func() *sql.Row) {
+		for _, execute := range statements {
+			var identity string
+			fixture.NoError(t, execute().Scan(&identity))
+			if first = cmp.Or(first, identity); identity != first {
+				t.Errorf("the server is %s, and was %s", identity, first)
+			}
 		}
 	}
 	return func(switchover func()) {
-		var statements []*sql.Stmt
+		var statements []func() *sql.Row
 		for _, n := range c.Nodes {
 			conn, err := fixture.OpenAs(t, n.RW, "outside", "secret-1").Conn(ctx)
 			fixture.NoError(t, err)
 			t.Cleanup(func() { _ = conn.Close() })
-			s, err := conn.PrepareContext(ctx, "SELECT CONCAT_WS(' ', @@server_id, @@server_uuid)") //nolint:sqlclosecheck // closed with its connection
+			const query = "SELECT CONCAT(@@server_id, @@server_uuid)"
+			s, err := conn.PrepareContext(ctx, query) //nolint:sqlclosecheck // closed with its connection
 			fixture.NoError(t, err)
-			check(s)
-			statements = append(statements, s)
+			_, err = conn.ExecContext(ctx, "PREPARE named FROM '"+query+"'")
+			fixture.NoError(t, err)
+			statements = append(statements, func() *sql.Row { return s.QueryRowContext(ctx) }, func() *sql.Row { return conn.QueryRowContext(ctx, "EXECUTE named") })
 		}
+		check(statements)
 		switchover()
-		for _, s := range statements {
-			check(s)
-		}
+		check(statements)
 	}
 }
 
@@ -218,7 +224,13 @@ func rowChange(r *rand.Rand, writer int) string {
 	if r.IntN(100) == 0 {
 		note = "REPEAT(" + note + ", 150000)" // the transaction is split into chunks
 	}
-	switch r.IntN(10) {
+	switch r.IntN(16) {
+	case 10, 11:
+		return fmt.Sprintf("INSERT IGNORE INTO ring VALUES (%d, %[1]d, %s)", key(4), note)
+	case 12, 13, 14: // the rows come to refer to each other in cycles
+		return fmt.Sprintf("UPDATE ring SET next = %d WHERE id = %d", key(4), key(4))
+	case 15:
+		return fmt.Sprintf("DELETE FROM ring WHERE id = %d", key(4))
 	case 0, 1, 2:
 		return fmt.Sprintf("REPLACE INTO parent VALUES (%d, 0, %s)", key(20), note)
 	case 3, 4, 5:

@@ -10,11 +10,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -22,9 +24,12 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// mirror keeps a copy of the database shop from the changes that go-mysql's canal receives. When the
+// mirror keeps a copy of the database shop from the changes that a library receives. When its
 // program ends, the mirror starts it at a random port, from the last commit.
 type mirror struct {
+	library
+	logsCascades bool // otherwise the log has all changes only for the table parent
+
 	mu       sync.Mutex
 	position string
 	rows     map[string]bool // each row as "TABLE VALUES"
@@ -34,22 +39,45 @@ type mirror struct {
 	runs     int // the runs that have received a commit
 }
 
-func buildCanal(t *testing.T, ctx context.Context) (program string) {
-	program = filepath.Join(t.TempDir(), "canal")
-	if out, err := exec.CommandContext(ctx, "go", "-C", "../../canal", "build", "-o", program, ".").CombinedOutput(); err != nil {
-		t.Fatalf("build canal: %v: %s", err, out)
-	}
-	return program
+// library is a program that follows a database with a third-party library; see test/canal.
+type library struct {
+	name    string
+	command []string
+	// These fields tell whether it can resume after compressed transactions by GTID, and by position.
+	compressedByGTID, compressedByOffset bool
 }
 
-func startMirror(t *testing.T, ctx context.Context, program, position string, ports []string, seed uint64) *mirror {
-	m := &mirror{position: position, rows: map[string]bool{}, kill: func() {}}
+// libraries returns canal, and the libraries that the flags provide.
+func libraries(t *testing.T, ctx context.Context) []library {
+	run := func(command ...string) {
+		if out, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v: %s", command, err, out)
+		}
+	}
+	dir := t.TempDir()
+	canal := filepath.Join(dir, "canal")
+	run("go", "-C", "../../canal", "build", "-o", canal, ".")
+	list := []library{{"canal", []string{canal}, true, false}}
+	if *readerClasspath != "" {
+		run("javac", "-cp", *readerClasspath, "-d", dir, "testdata/Follow.java")
+		java := []string{"java", "-XX:TieredStopAtLevel=1", "-Xmx256m", "-cp", dir + ":" + *readerClasspath, "Follow"}
+		list = append(list, library{"mysql-binlog-connector-java", java, true, true})
+	}
+	if *readerPython != "" {
+		run(*readerPython, "-c", "import pymysqlreplication")
+		list = append(list, library{"python-mysql-replication", []string{*readerPython, "testdata/follow.py"}, false, false})
+	}
+	return list
+}
+
+func startMirror(t *testing.T, ctx context.Context, l library, position string, ports []string, seed uint64) *mirror {
+	m := &mirror{library: l, position: position, rows: map[string]bool{}, kill: func() {}, logsCascades: mysqltest.Engine(t).Version.AtLeast(9, 6)}
 	ctx, cancel := context.WithCancel(ctx)
 	var done sync.WaitGroup
 	done.Go(func() {
 		r := rand.New(rand.NewPCG(seed, 0))
 		for range retry.Every(ctx, 200*time.Millisecond) {
-			m.run(ctx, program, ports[r.IntN(len(ports))])
+			m.run(ctx, ports[r.IntN(len(ports))])
 		}
 	})
 	t.Cleanup(func() { cancel(); done.Wait() })
@@ -64,11 +92,11 @@ func (m *mirror) interrupt() {
 }
 
 // run applies the transactions that one run of the program receives completely.
-func (m *mirror) run(ctx context.Context, program, port string) {
+func (m *mirror) run(ctx context.Context, port string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	m.mu.Lock()
-	cmd, before := exec.CommandContext(ctx, program, "shop", m.position), m.commits
+	cmd, before := exec.CommandContext(ctx, m.command[0], slices.Concat(m.command[1:], []string{"shop", m.position})...), m.commits
 	m.kill = cancel
 	m.mu.Unlock()
 	var message strings.Builder
@@ -83,7 +111,7 @@ func (m *mirror) run(ctx context.Context, program, port string) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if strings.Contains(message.String(), "ERROR 1236") {
+	if strings.Contains(message.String(), "ERROR 1236") || strings.Contains(message.String(), "cannot decode") {
 		err = fmt.Errorf("at %s from %s: %s", port, m.position, &message)
 	}
 	if m.wrong == nil {
@@ -116,7 +144,7 @@ func (m *mirror) commit(changes []string, position string) {
 	defer m.mu.Unlock()
 	for _, change := range changes {
 		adds, row := change[0] == '+', change[2:]
-		if m.rows[row] == adds && m.wrong == nil && strings.HasPrefix(row, "parent") { // MySQL before 9.6 does not log all changes of child
+		if m.rows[row] == adds && m.wrong == nil && m.compares(row) {
 			m.wrong = fmt.Errorf("%.100q after %s does not fit the rows", change, m.position)
 		}
 		if delete(m.rows, row); adds {
@@ -127,10 +155,11 @@ func (m *mirror) commit(changes []string, position string) {
 	m.commits++
 }
 
-// verify waits for the last row, and compares the mirror with the tables. The table child is
-// compared only if the server logs cascades.
-func (m *mirror) verify(t *testing.T, ctx context.Context, c *drill.Cluster, logsCascades bool) {
-	testenv.Eventually(t, "canal has the last row", func() bool {
+func (m *mirror) compares(row string) bool { return m.logsCascades || strings.HasPrefix(row, "parent") }
+
+// verify waits for the last row, and compares the mirror with the tables.
+func (m *mirror) verify(t *testing.T, ctx context.Context, c *drill.Cluster) {
+	testenv.Eventually(t, m.name+" has the last row", func() bool {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		return m.wrong != nil || m.rows["parent -1 0 last"]
@@ -139,7 +168,8 @@ func (m *mirror) verify(t *testing.T, ctx context.Context, c *drill.Cluster, log
 	fixture.NoError(t, err)
 	defer db.Close()
 	rows, err := table.Values[string](ctx, db,
-		"SELECT CONCAT_WS(' ', 'parent', id, n, note) FROM parent UNION ALL SELECT CONCAT_WS(' ', 'child', id, parent, note) FROM child")
+		"SELECT CONCAT_WS(' ', 'parent', id, n, note) FROM parent UNION ALL SELECT CONCAT_WS(' ', 'child', id, parent, note) FROM child"+
+			" UNION ALL SELECT CONCAT_WS(' ', 'ring', id, next, note) FROM ring")
 	fixture.NoError(t, err)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -150,11 +180,11 @@ func (m *mirror) verify(t *testing.T, ctx context.Context, c *drill.Cluster, log
 		}
 	}
 	for row, extra := range differences {
-		if logsCascades || strings.HasPrefix(row, "parent") {
+		if m.compares(row) {
 			m.wrong = errors.Join(m.wrong, fmt.Errorf("%.100q: in the mirror: %v, in the table: %v", row, extra, !extra))
 		}
 	}
-	if t.Logf("canal has received %d transactions in %d runs, and has %d rows", m.commits, m.runs, len(m.rows)); m.wrong != nil {
-		t.Errorf("canal: %v", m.wrong)
+	if t.Logf("%s has received %d transactions in %d runs, and has %d rows", m.name, m.commits, m.runs, len(m.rows)); m.wrong != nil {
+		t.Errorf("%s: %v", m.name, m.wrong)
 	}
 }
