@@ -40,6 +40,10 @@ BATCH_FAULTS ?= 1000
 
 READER_FAULTS ?= 21
 READER_SEEDS  ?= 1 2 3 4
+# Optional readers: a class path with mysql-binlog-connector-java 0.30.3 and zstd-jni, and a Python
+# interpreter that can import mysql-replication 1.0.15.
+READER_CLASSPATH ?=
+READER_PYTHON    ?=
 
 FAILOVERS        ?= 500
 FOLLOWER_SEED    ?= 1
@@ -207,9 +211,10 @@ follower-drill: ## FAILOVERS failovers under generated workloads from seed FOLLO
 	PHXSQL_TEST_SEED=$(FOLLOWER_SEED) $(GO_ENV) $(GO) test ./test/e2e/replication -count=1 -v -timeout 6h -run TestFollowersMatchMaster \
 	  -follower-failovers $(FAILOVERS) -engine-series '$(FOLLOWER_SERIES)' -follower-program '$(abspath $(FOLLOWER_PROGRAM))' $(FOLLOWER_FLAGS)
 
-reader-drill: ## replicas and canal resume across READER_FAULTS faults for each of READER_SEEDS; compares their rows
+reader-drill: ## replicas and binlog libraries resume across READER_FAULTS faults for each of READER_SEEDS; compares their rows
 	for seed in $(READER_SEEDS); do \
-	  PHXSQL_TEST_SEED=$$seed $(GO_ENV) $(GO) test ./test/e2e/failover -count=1 -v -timeout 6h -run TestReadersResume -reader-faults $(READER_FAULTS); \
+	  PHXSQL_TEST_SEED=$$seed $(GO_ENV) $(GO) test ./test/e2e/failover -count=1 -v -timeout 6h -run TestReadersResume -reader-faults $(READER_FAULTS) \
+	    -reader-classpath '$(READER_CLASSPATH)' -reader-python '$(READER_PYTHON)'; \
 	done
 
 batch-drill: ## BATCH_FAULTS faults of a follower that applies batches; checks its rows and GTIDs after each
