@@ -21,9 +21,9 @@ type Binder interface {
 	// must have the same parameters and columns. It is called for every statement that a client
 	// prepares, and must be cheap.
 	Substitute(text []byte) string
-	// Bind sets the user variables before each execution. It receives those that the substitute
-	// reads, and a function that runs a statement in the session. A *wire.Error is the response to the
-	// client.
+	// Bind sets the user variables before each execution. It receives the names of the variables that
+	// the substitute reads, and a function that runs a statement in the session. A *wire.Error is the
+	// response to the client.
 	Bind(variables []string, query func(sql string) (rows [][][]byte, err error)) error
 }
 
@@ -48,8 +48,8 @@ type boundStatements struct {
 	byName map[string][]string // includes statements whose PREPARE has failed; see maxBoundNames
 }
 
-// maxBoundNames limits boundStatements.byName to four times the statements that a server allows by
-// default. Further statements read the server's own values.
+// maxBoundNames limits boundStatements.byName to four times the default of max_prepared_stmt_count.
+// Statements beyond the limit read the server's own values.
 const maxBoundNames = 1 << 16
 
 // boundHere returns the substitutes of the current server.
@@ -60,7 +60,8 @@ func (d *dispatcher) boundHere() boundStatements {
 	return d.bound
 }
 
-// substitutePrepare lets the PREPARE statements of a command prepare the Binder's substitutes.
+// substitutePrepare replaces the texts of a command's PREPARE statements with the Binder's
+// substitutes.
 func (d *dispatcher) substitutePrepare(c *state.Command) error {
 	if binder := d.s.port.proxy.opt.Binder; binder != nil {
 		return c.SubstitutePrepare(binder.Substitute)
@@ -69,7 +70,7 @@ func (d *dispatcher) substitutePrepare(c *state.Command) error {
 }
 
 // followNamed records the substitutes that a query to the local server prepares with PREPARE. It
-// returns the user variables of those that the query executes.
+// returns the user variables of the substitutes that the query executes.
 func (d *dispatcher) followNamed(payload []byte) (variables []string) {
 	if d.s.port.proxy.opt.Binder == nil || payload[0] != wire.ComQuery || d.s.target.Kind != RouteLocal || len(payload) == wire.MaxPayload ||
 		len(d.bound.byName) == 0 && !bytes.Contains(payload, []byte(boundPrefix)) {

@@ -70,9 +70,9 @@ func (d *dispatcher) exchange(payload []byte) *Exchange {
 	return nil
 }
 
-// preparedAsText returns the COM_QUERY payload that replaces the execution of a prepared KILL or FLUSH
-// PRIVILEGES, so that the master's Interceptor sees it. Both commands have the same response. For
-// any other command, it returns nil.
+// preparedAsText returns the COM_QUERY payload that replaces the execution of a prepared KILL or
+// FLUSH PRIVILEGES, so that the master's Interceptor sees it. The text statement has the same
+// response as the prepared one. For any other command, it returns nil.
 func (d *dispatcher) preparedAsText(c *state.Command) []byte {
 	text := []byte(c.PreparedText(statement.Kill, statement.Other))
 	if !(Killer{}).Takes(wire.ComQuery, text) && !(Reloader{}).Takes(wire.ComQuery, text) {
@@ -110,9 +110,9 @@ func (x *Exchange) run() (forward []byte, err error) {
 	return nil, d.respond(nil)
 }
 
-// Forward leaves the response to the server, which receives the command with the given argument
-// after Answer has returned. The Interceptor must not write to the client. An argument that does
-// not fit into one packet is ignored in favor of the original.
+// Forward leaves the response to the server, which receives the command with the given argument after
+// Answer has returned. The Interceptor must not write to the client. If the new argument does not fit
+// into one packet, the original command is sent instead.
 func (x *Exchange) Forward(argument string) {
 	if x.forward = append(x.head, argument...); len(x.forward) >= wire.MaxPayload {
 		x.forward = append(x.head, x.Argument...)

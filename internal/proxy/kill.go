@@ -38,9 +38,9 @@ type Kill struct {
 // ExpectKill announces a KILL that is about to be executed. If the target is a client of this node,
 // its current statement is no longer repeated after a change of master.
 //
-// ExpectKill returns the sessions that clients know by k.ID although they have another ID on their
-// server. It also returns the session that has this ID on the local server, if the sender of the
-// KILL can be on another server and may mean it.
+// ExpectKill returns the sessions that had the ID k.ID earlier, and now have another ID on their
+// server. It also returns the session that has this ID on the local server, if the KILL may be meant
+// for that session although it was sent to another server.
 func (p *Proxy) ExpectKill(k Kill) []Client {
 	if k.Indirect {
 		return p.expectKill(k)

@@ -119,7 +119,8 @@ func (c *cutover) compareRemaining(ctx context.Context, st State) error {
 		if marked, _ := c.markDiffering(ctx, rows.Differ); marked { // if marking fails, the difference is reported below
 			return errRecopying
 		}
-		c.altered.record([]ddl.Name{{Schema: rows.Differ[0].Table.Schema, Name: rows.Differ[0].Table.Name}}) // mark it as altered, which invalidates the last comparison
+		// Mark the table as altered, which invalidates the last comparison.
+		c.altered.record([]ddl.Name{{Schema: rows.Differ[0].Table.Schema, Name: rows.Differ[0].Table.Name}})
 		_, err = c.judgeRows(differingRows([]api.RowDifference{rows.Differ[0].Report()}), nil)
 	case rows.About > maxFinalCompareRows, err != nil && limited.Err() != nil:
 		err = api.Refused(api.NotCompared,

@@ -81,7 +81,7 @@ func (f *systemFinder) text(tokens sqltext.Tokens, schema string) {
 		return
 	}
 	// Any string can become the beginning of a prepared statement. Its names may be incomplete, so
-	// only qualified names count.
+	// only names that are qualified with a schema count.
 	for _, t := range tokens {
 		if t.Kind == sqltext.String {
 			f.statement(sqltext.Tokenize(t.Value(), f.session.Mode), "")

@@ -12,8 +12,8 @@ import (
 )
 
 // SubstitutePrepare changes the PREPARE statements of an admitted command, so that they prepare
-// substitutes. The function returns "" for a text that needs none. The session records the
-// substitute, and a migration prepares it again.
+// substitutes. The callback returns the substitute for a text, or "" if the text needs none. The
+// session records the substitute, and a migration prepares it again.
 func (c *Command) SubstitutePrepare(substitute func(text []byte) string) error {
 	if c.Code() != wire.ComQuery || !c.Analysis.Has(statement.Prepare) {
 		return nil
@@ -28,8 +28,10 @@ func (c *Command) SubstitutePrepare(substitute func(text []byte) string) error {
 			}
 		case i == 0 && len(source) == 2:
 			text := substitute([]byte(c.preparedVariable))
-			if !charset.IsASCII(text) && (c.settings == nil || !strings.HasPrefix(c.settings.client, "utf8")) { // the literal must be in the client's character set
-				return unreplicable("this text reads a variable of the cluster and is not ASCII, so it cannot be prepared from a user variable", "use a literal")
+			// The literal must be in the client's character set.
+			if !charset.IsASCII(text) && (c.settings == nil || !strings.HasPrefix(c.settings.client, "utf8")) {
+				return unreplicable("this text reads a variable of the cluster and is not ASCII, so it cannot be prepared from a user variable",
+					"use a literal")
 			}
 			if text != "" {
 				e.Replace(source, c.Mode.Text(text))

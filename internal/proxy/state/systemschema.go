@@ -117,7 +117,8 @@ func (c *Command) mayChangeSystemSchema() bool {
 	return strings.EqualFold(c.Schema, systemschema.Name) || slices.Contains(c.Analysis.Names, systemSchema)
 }
 
-// mentionsSystemChange reports whether a text contains a word that a refused statement needs.
+// mentionsSystemChange reports whether a text contains a word that can indicate a change to the mysql
+// schema.
 func mentionsSystemChange(text string) bool {
 	lower := strings.ToLower(text)
 	return slices.ContainsFunc([]string{systemschema.Name, "install", "soname", "grant"}, func(word string) bool { return strings.Contains(lower, word) })

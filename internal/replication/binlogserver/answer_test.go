@@ -104,7 +104,8 @@ func TestBinlogStatementsAreAnsweredFromClusterLog(t *testing.T) {
 	for _, other := range []string{
 		"\x03SELECT 1", "\x03SHOW BINLOG", "\x03SHOW TABLES", "\x03", "\x0e", "\x03SELECT @@global.gtid_executed", "\x03sh",
 		"\x16SHOW GRANTS", "\x03SHOW GRANTS; SELECT 1", "\x03SHOW VARIABLES LIKE 'sql_mode'", "\x03SELECT '@@server_id'",
-		"\x03SELECT CONNECTION_ID(), @@GLOBAL.server_uuid", "\x03KILL IF(@@GLOBAL.server_uuid = 'a', 1, 0)", "\x03" + `SELECT '\', '@@server_id', ', @@server_id'`,
+		"\x03SELECT CONNECTION_ID(), @@GLOBAL.server_uuid", "\x03KILL IF(@@GLOBAL.server_uuid = 'a', 1, 0)",
+		"\x03" + `SELECT '\', '@@server_id', ', @@server_id'`,
 		"\x03SET @@GLOBAL.gtid_purged = ''", "\x03CREATE PROCEDURE p() BEGIN DO 1; SELECT @@server_id; END", "\x03" + `DO 'a\', @@server_id, \'b'`,
 		"\x03" + `DO 'a\', @@server_id -- '`,
 	} {

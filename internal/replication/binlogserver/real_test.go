@@ -241,11 +241,13 @@ func logVariables(t *testing.T, source *server, addr string) {
 		"gtid_purged|"+purged, "gtid_purged|", "server_id|1|", "server_id|4242|", "\n1|", "\n4242|")
 	for _, query := range []string{
 		"select @@server_id", "SELECT @@GLOBAL.SERVER_ID, @@global.`server_uuid`, @@gtid_purged, @@log_replica_updates, @@log_slave_updates;",
-		"SELECT SQL_NO_CACHE @@server_id AS id, @@server_uuid 'u', CONCAT(@@gtid_purged, @@server_uuid), @@server_id IS NULL FROM DUAL ORDER BY @@server_id LIMIT 1",
+		"SELECT SQL_NO_CACHE @@server_id AS id, @@server_uuid 'u', CONCAT(@@gtid_purged, @@server_uuid), " +
+			"@@server_id IS NULL FROM DUAL ORDER BY @@server_id LIMIT 1",
 		"/* a tool */ SELECT @@server_id + 0, " + strings.Repeat("@@version_comment, ", 20) + "@@server_uuid u, '\\'@@server_id'",
 		"SELECT /* " + strings.Repeat("long ", 100) + `*/ @@server_id a, 'it\'s ä\'s', "\"", @@server_uuid`,
 		"WITH c AS (SELECT @@server_id) SELECT * FROM c, (SELECT @@server_uuid) d", "(SELECT @@server_id)",
-		`SHOW VARIABLES LIKE 'server\_%'`, "show /* a tool */ global variables", "SHOW SESSION VARIABLES WHERE Variable_name IN ('gtid_purged', 'server_id', 'autocommit')",
+		`SHOW VARIABLES LIKE 'server\_%'`, "show /* a tool */ global variables",
+		"SHOW SESSION VARIABLES WHERE Variable_name IN ('gtid_purged', 'server_id', 'autocommit')",
 	} {
 		for _, prepared := range []bool{false, true} {
 			got, want := resultOf(t, reader, query, prepared), inCluster.Replace(resultOf(t, source.DB, query, prepared))
@@ -315,7 +317,8 @@ func earlierResults(t *testing.T, addr string) {
 			for _, prepared := range []bool{false, true} {
 				var got [2]string
 				for i, first := range []string{variable, "@@version"} {
-					got[i] = resultAfter(t, db, before, "SELECT "+first+" IS NULL v, ROW_COUNT(), found_rows( ), @@SESSION.warning_count, @@error_count", prepared)
+					got[i] = resultAfter(t, db, before,
+						"SELECT "+first+" IS NULL v, ROW_COUNT(), found_rows( ), @@SESSION.warning_count, @@error_count", prepared)
 				}
 				if got[0] != got[1] {
 					t.Errorf("%s after %s, prepared %v:\n%swant\n%s", variable, before, prepared, got[0], got[1])
@@ -371,7 +374,8 @@ func logCascades(t *testing.T, source *server) {
 		"CREATE TABLE d.early"+columns+"d.owner (id) ON UPDATE CASCADE ON DELETE CASCADE)",
 		"CREATE TABLE d.late"+columns+"d.owner (id) ON UPDATE CASCADE ON DELETE SET NULL)",
 		"INSERT INTO d.ring (id) VALUES (1), (2), (3), (4); UPDATE d.ring SET p = id % 3 + 1 WHERE id < 4; DELETE FROM d.ring WHERE id = 1",
-		"INSERT INTO d.owner VALUES (10), (20), (30), (40); INSERT INTO d.early VALUES (1, 10, 0), (2, 20, 0); INSERT INTO d.late VALUES (3, 30, 0), (4, 40, 0)",
+		"INSERT INTO d.owner VALUES (10), (20), (30), (40); INSERT INTO d.early VALUES (1, 10, 0), (2, 20, 0); "+
+			"INSERT INTO d.late VALUES (3, 30, 0), (4, 40, 0)",
 		"CREATE TRIGGER d.a BEFORE UPDATE ON d.owner FOR EACH ROW UPDATE d.early SET n = n + 1 WHERE p = OLD.id", "UPDATE d.owner SET id = 11 WHERE id = 10")
 	if mysqltest.Engine(t).Version.AtLeast(9, 6) { // with earlier versions, the cluster refuses these triggers
 		source.Exec(t, "CREATE TRIGGER d.b BEFORE DELETE ON d.early FOR EACH ROW DELETE FROM d.owner WHERE id = OLD.p", "DELETE FROM d.early WHERE id = 2",
@@ -387,7 +391,8 @@ func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
 	source.Exec(t,
 		"CREATE USER reader@localhost IDENTIFIED BY 'secret-1'; GRANT REPLICATION CLIENT, GROUP_REPLICATION_STREAM ON *.* TO reader@localhost; FLUSH LOGS")
 	source.Exec(t,
-		"SET sql_log_bin = 0; CREATE USER phxsql_agent@localhost IDENTIFIED BY ''; GRANT ALL ON *.* TO phxsql_agent@localhost WITH GRANT OPTION; SET sql_log_bin = 1")
+		"SET sql_log_bin = 0; CREATE USER phxsql_agent@localhost IDENTIFIED BY ''; "+
+			"GRANT ALL ON *.* TO phxsql_agent@localhost WITH GRANT OPTION; SET sql_log_bin = 1")
 	agent := *source.Server
 	var err error
 	if agent.DB, err = sql.Open("mysql", "phxsql_agent@unix("+source.Socket+")/?multiStatements=true"); err != nil {
@@ -398,8 +403,10 @@ func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
 	source.Exec(t, "CREATE USER admin; GRANT "+strings.Join(slices.Concat(rewrite.AdminPrivileges, rewrite.AdminDynamic), ", ")+" ON *.* TO admin")
 	source.Exec(t,
 		"CREATE DATABASE d; CREATE TABLE d.t (a INT PRIMARY KEY, b LONGTEXT); INSERT INTO d.t VALUES (1, 'one'), (2, 'two'), (3, REPEAT('x', 20000000))")
-	source.Exec(t, "CREATE TABLE d.parent (a INT PRIMARY KEY, b INT); CREATE TABLE d.child (a INT PRIMARY KEY, FOREIGN KEY (a) REFERENCES d.parent (a) ON DELETE CASCADE);"+
-		" INSERT INTO d.parent VALUES (1, 1), (2, 2); INSERT INTO d.child VALUES (1), (2); REPLACE INTO d.parent VALUES (1, 3); DELETE FROM d.parent WHERE a = 2")
+	source.Exec(t, "CREATE TABLE d.parent (a INT PRIMARY KEY, b INT); "+
+		"CREATE TABLE d.child (a INT PRIMARY KEY, FOREIGN KEY (a) REFERENCES d.parent (a) ON DELETE CASCADE);"+
+		" INSERT INTO d.parent VALUES (1, 1), (2, 2); INSERT INTO d.child VALUES (1), (2); "+
+		"REPLACE INTO d.parent VALUES (1, 3); DELETE FROM d.parent WHERE a = 2")
 	logCascades(t, source)
 	source.Exec(t, "BEGIN; UPDATE d.t SET b = 'zwei' WHERE a = 2; DELETE FROM d.t WHERE a = 1; COMMIT; ALTER TABLE d.t ADD c INT DEFAULT 7")
 	l := binlogserver.NewLog()

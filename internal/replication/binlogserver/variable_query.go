@@ -203,9 +203,9 @@ type reference struct {
 	name   string
 }
 
-// references returns each @@name and @@GLOBAL.name for one of clusterVariables. A connection ID is used
-// together with the identity of the mysqld that has assigned it, for example to guard a KILL. So
-// beside CONNECTION_ID(), server_id and server_uuid do not count.
+// references returns each @@name and @@GLOBAL.name for one of clusterVariables. It omits server_id
+// and server_uuid if the statement also calls CONNECTION_ID(). Such a client needs the identity of
+// the mysqld that has assigned the connection ID, for example to guard a KILL.
 func references(s sqltext.Tokens) (list []reference) {
 	local := slices.ContainsFunc(s, func(t sqltext.Token) bool { return t.Is("connection_id") })
 	for i := range s {
@@ -281,7 +281,8 @@ func editReferences(e *sqltext.Editor, s sqltext.Tokens, list []reference, from 
 
 // selectItems returns the expressions of the select list with which s begins, each with its alias.
 func selectItems(s sqltext.Tokens) []sqltext.Tokens {
-	if end := s.Find(1, "from", "into", "where", "group", "having", "window", "order", "limit", "union", "except", "intersect", "for", "lock", "on", ")"); end >= 0 {
+	if end := s.Find(1, "from", "into", "where", "group", "having", "window", "order", "limit",
+		"union", "except", "intersect", "for", "lock", "on", ")"); end >= 0 {
 		s = s[:end]
 	}
 	for s = s[1:]; s.Is(0, "all", "distinct", "high_priority", "straight_join") || s.At(0).Kind == sqltext.Word && strings.HasPrefix(s[0].Lower(), "sql_"); {

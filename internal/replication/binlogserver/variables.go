@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// clusterVariables are the system variables for which the queries of clients are edited to return the
-// cluster's value. In mysqld, they describe its own binary log, and max_connections includes the
+// clusterVariables are the system variables for which clients get the cluster's value instead of
+// mysqld's. The values of mysqld describe its own binary log, and its max_connections includes the
 // node's reserved connections.
 var clusterVariables = []string{"gtid_purged", "log_replica_updates", "log_slave_updates", "max_connections", "server_id", "server_uuid"}
 
@@ -71,7 +71,8 @@ func (v values) literal(name string) string {
 func (s *Server) variables(x Session, text string) error {
 	q := parseVariableQuery(text)
 	if q.tooLong {
-		return refusal(codeNotSupported, stateDenied, "phxsql: the statement is too long to read a variable that describes the cluster (hint: assign it to a user variable first)")
+		return refusal(codeNotSupported, stateDenied,
+			"phxsql: the statement is too long to read a variable that describes the cluster (hint: assign it to a user variable first)")
 	}
 	v, err := s.valuesFor(queryOf(x), q.names, len(q.earlier) > 0 && slices.ContainsFunc(q.names, isIdentity))
 	if err == nil {

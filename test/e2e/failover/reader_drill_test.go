@@ -174,7 +174,8 @@ func watchIdentity(t *testing.T, ctx context.Context, c *drill.Cluster) func(swi
 			fixture.NoError(t, err)
 			_, err = conn.ExecContext(ctx, "PREPARE named FROM '"+query+"'")
 			fixture.NoError(t, err)
-			statements = append(statements, func() *sql.Row { return s.QueryRowContext(ctx) }, func() *sql.Row { return conn.QueryRowContext(ctx, "EXECUTE named") })
+			statements = append(statements, func() *sql.Row { return s.QueryRowContext(ctx) },
+				func() *sql.Row { return conn.QueryRowContext(ctx, "EXECUTE named") })
 		}
 		check(statements)
 		switchover()

@@ -43,7 +43,8 @@ type mirror struct {
 type library struct {
 	name    string
 	command []string
-	// These fields tell whether it can resume after compressed transactions by GTID, and by position.
+	// These fields tell whether the library can resume after compressed transactions by GTID, and by
+	// position.
 	compressedByGTID, compressedByOffset bool
 }
 

@@ -107,7 +107,8 @@ func followerShowsHiddenIndex(t *testing.T, c *drill.Cluster) {
 	defer prepared.Close()
 	check("a prepared statement", prepared.QueryRowContext(ctx).Scan(&name, &create))
 	for _, text := range []string{
-		"SET @q = CONCAT('SHOW CREATE TABLE ', 'gis.hidden'); PREPARE s FROM @q; EXECUTE s", "DELIMITER //\nUSE gis//\nSELECT 1; SHOW CREATE TABLE hidden; DO 1//",
+		"SET @q = CONCAT('SHOW CREATE TABLE ', 'gis.hidden'); PREPARE s FROM @q; EXECUTE s",
+		"DELIMITER //\nUSE gis//\nSELECT 1; SHOW CREATE TABLE hidden; DO 1//",
 	} {
 		create = strings.ReplaceAll(fixture.MySQLClient(t, ctx, c, follower.RO, text), `\n`, "\n")
 		check(text, nil)

@@ -56,9 +56,10 @@ func TestImportHandlesChangesToAccountsAndScheduledEvents(t *testing.T) {
 	}
 	const (
 		events   = "SELECT CONCAT(@@event_scheduler, ': ', GROUP_CONCAT(event_name, ' ', status ORDER BY event_name)) FROM information_schema.events"
-		settings = "SELECT CONCAT_WS(' ', definer, sql_mode, time_zone, character_set_client, collation_connection) FROM information_schema.events WHERE event_name = 'tick'"
-		users    = "SELECT GROUP_CONCAT(user ORDER BY user) FROM mysql.user WHERE user LIKE 'u\\_%'"
-		every    = " ON SCHEDULE EVERY 1 SECOND "
+		settings = "SELECT CONCAT_WS(' ', definer, sql_mode, time_zone, character_set_client, collation_connection) " +
+			"FROM information_schema.events WHERE event_name = 'tick'"
+		users = "SELECT GROUP_CONCAT(user ORDER BY user) FROM mysql.user WHERE user LIKE 'u\\_%'"
+		every = " ON SCHEDULE EVERY 1 SECOND "
 	)
 	from := moverUser + "@" + source.addr
 	source.server.Exec(t, "CREATE DATABASE shop", "CREATE TABLE shop.ticks (id INT PRIMARY KEY AUTO_INCREMENT)",
