@@ -66,6 +66,7 @@ func TestImportHandlesChangesToAccountsAndScheduledEvents(t *testing.T) {
 		"CREATE USER u_web IDENTIFIED BY 'wp', u_former IDENTIFIED BY 'x', u_both IDENTIFIED BY 'of the source'",
 		"GRANT ALL ON `sh%`.* TO u_web", "GRANT SELECT ON shop.* TO u_both",
 		"CREATE EVENT shop.was_on"+every+"DO DO 1", "CREATE EVENT shop.was_off"+every+"DISABLE DO DO 1",
+		"CREATE EVENT shop.parked"+every+"DISABLE ON SLAVE DO DO 1",
 		"SET sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES,NO_ENGINE_SUBSTITUTION', time_zone = '+03:00', NAMES latin1",
 		"CREATE DEFINER = author EVENT shop.tick"+every+"DO INSERT INTO ticks VALUES ()",
 		"SET sql_mode = DEFAULT, time_zone = DEFAULT, NAMES utf8mb4")
@@ -77,13 +78,14 @@ func TestImportHandlesChangesToAccountsAndScheduledEvents(t *testing.T) {
 	shows(own, users, "u_both,u_former,u_new,u_web")
 	reset(true, "u_web@%", "u_web", "wp")
 	run(true, "", "import", "abort")
-	shows(own, events, "ON: own ENABLED,tick DISABLED,was_off DISABLED,was_on DISABLED")
+	shows(own, events, "ON: own ENABLED,parked DISABLED,tick DISABLED,was_off DISABLED,was_on DISABLED")
 	inCluster("DROP EVENT local.own")
 
 	run(true, "phxsql import finish", "import", "--from", from)
 	source.server.Exec(t, "DROP USER u_former", "CREATE USER u_late IDENTIFIED BY 'late'",
 		"GRANT SELECT (id) ON shop.ticks TO u_late", "SET GLOBAL event_scheduler = OFF",
-		"CREATE EVENT shop.late"+every+"DISABLE DO DO 1", "ALTER EVENT shop.was_on DISABLE", "ALTER EVENT shop.was_off ENABLE")
+		"CREATE EVENT shop.late"+every+"DISABLE DO DO 1", "ALTER EVENT shop.was_on DISABLE", "ALTER EVENT shop.was_off ENABLE",
+		"CREATE EVENT shop.parked2"+every+"DISABLE ON SLAVE DO DO 1", "CREATE EVENT shop.parked3"+every+"DO DO 1", "ALTER EVENT shop.parked3 DISABLE ON SLAVE")
 	run(false, "u_late@% (mysql_native_password)", "import", "finish")
 	run(true, "u_both@%", "import", "status")
 	reset(false, "not the password", "u_late", "a wrong one")
@@ -100,7 +102,7 @@ func TestImportHandlesChangesToAccountsAndScheduledEvents(t *testing.T) {
 		shows(fixture.OpenAs(t, node.RW, user, password), "SELECT COUNT(id) >= 0 FROM shop.ticks", "1")
 	}
 	shows(own, "SELECT CONCAT(insert_priv, @@partial_revokes) FROM mysql.user WHERE user = 'u_new'", "Y0")
-	const statuses = ": late DISABLED,tick ENABLED,was_off ENABLED,was_on DISABLED"
+	const statuses = ": late DISABLED,parked DISABLED,parked2 DISABLED,parked3 DISABLED,tick ENABLED,was_off ENABLED,was_on DISABLED"
 	shows(own, events, "OFF"+statuses)
 	shows(own, settings, "author@% ANSI_QUOTES,NO_BACKSLASH_ESCAPES,NO_ENGINE_SUBSTITUTION +03:00 latin1 latin1_swedish_ci")
 
