@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/batch"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 const (
@@ -103,11 +104,23 @@ func (c *Client) Exec(ctx context.Context, what, query string, args ...any) erro
 	return nil
 }
 
-// QueryRow scans the single row of a query, which must finish within QueryTimeout.
+// QueryRow scans the single row of a query, which must finish within QueryTimeout. The query
+// may read the process list; see table.Inspect.
 func (c *Client) QueryRow(ctx context.Context, what, query string, into ...any) error {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
-	if err := c.db.QueryRowContext(ctx, query).Scan(into...); err != nil {
+	found := false
+	err := table.Inspect(ctx, c.db, query, nil, func(rows *sql.Rows) error {
+		if found {
+			return nil
+		}
+		found = true
+		return rows.Scan(into...)
+	})
+	if err == nil && !found {
+		err = sql.ErrNoRows
+	}
+	if err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	return nil

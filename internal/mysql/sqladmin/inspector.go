@@ -1,7 +1,9 @@
 package sqladmin
 
 import (
+	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"strconv"
@@ -10,6 +12,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 const (
@@ -126,11 +129,27 @@ func (i *Inspector) GlobalVariables(ctx context.Context, names ...string) (map[s
 	return readVariables(ctx, i.db, "SHOW GLOBAL VARIABLES WHERE Variable_name", names)
 }
 
-// Activity returns the default schema of a connection, and up to 64 KiB of its current statement.
+// Activity returns the default schema of a connection, and at least the first 64 KiB of its current
+// statement.
 func (i *Inspector) Activity(ctx context.Context, connection uint32) (schema, statement string, err error) {
-	err = i.QueryRow(ctx, "read the process list",
-		fmt.Sprintf("SELECT COALESCE(db, ''), COALESCE(info, '') FROM information_schema.processlist WHERE id = %d", connection), &schema, &statement)
-	return schema, statement, err
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	err = i.db.QueryRowContext(ctx, "SELECT COALESCE(db, ''), COALESCE(info, '') FROM information_schema.processlist WHERE id = ?", connection).
+		Scan(&schema, &statement)
+	if wire.HasCode(err, wire.CodeCannotConvert) { // see table.Inspect, whose fallback would truncate the statement
+		var sessions []map[string]string
+		sessions, err = table.Records[map[string]string](ctx, i.db, "SHOW FULL PROCESSLIST")
+		for _, s := range sessions {
+			if s["id"] == strconv.FormatUint(uint64(connection), 10) {
+				return s["db"], s["info"], nil
+			}
+		}
+		err = cmp.Or(err, sql.ErrNoRows)
+	}
+	if err != nil {
+		return "", "", fmt.Errorf("read the process list: %w", err)
+	}
+	return schema, statement, nil
 }
 
 // Written returns the tables that a connection has changed, or has locked for writing, in its open

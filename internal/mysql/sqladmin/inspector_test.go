@@ -1,0 +1,38 @@
+package sqladmin
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+)
+
+// While a statement with a 4-byte character runs, MySQL 9.7 fails every query of
+// information_schema.processlist.
+func TestSessionsAreInspectedWhileStatementHasEmoji(t *testing.T) {
+	t.Parallel()
+	s, db := withClient(t)
+	ctx := sqltest.Context(t)
+	inspector, err := s.Alters.NewInspector()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer inspector.Close()
+	long := "SELECT SLEEP(300), '😀', '" + strings.Repeat("x", 1000) + "'"
+	var running sync.WaitGroup
+	running.Go(func() { _, _ = db.ExecContext(ctx, long) })
+	var id uint32
+	testenv.EventuallyNil(t, "the statement", func() error {
+		return inspector.QueryRow(ctx, "find it", "SELECT id FROM information_schema.processlist WHERE state = 'User sleep'", &id)
+	})
+	if _, statement, err := inspector.Activity(ctx, id); err != nil || !strings.HasSuffix(statement, long[len(long)-1002:]) {
+		t.Errorf("the statement is %q: %v", statement, err)
+	}
+	if err := inspector.Exec(ctx, "end it", fmt.Sprint("KILL ", id)); err != nil {
+		t.Fatal(err)
+	}
+	running.Wait()
+}
