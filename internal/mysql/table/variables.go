@@ -18,13 +18,17 @@ type variable struct {
 const divPrecision = 0
 
 var variables = [...]variable{
-	divPrecision: {"div_precision_increment", slices.Concat(numbers(4, 30), numbers(0, 3))},
+	divPrecision: {"div_precision_increment", defaultOr(slices.Concat(numbers(4, 30), numbers(0, 3)))},
 	{"time_zone", timeZones()},
 	{"default_week_format", numbers(0, 7)},
 	{"sql_mode", []string{"'" + SQLMode + "'", "'" + SQLMode + ",TIME_TRUNCATE_FRACTIONAL'", "'" + SQLMode + ",PAD_CHAR_TO_FULL_LENGTH'"}},
-	{"lc_time_names", numbers(0, 110)},
-	{"block_encryption_mode", encryptionModes()},
+	{"lc_time_names", defaultOr(numbers(0, 110))},
+	{"block_encryption_mode", defaultOr(encryptionModes())},
 }
+
+// defaultOr returns the candidates for a PinnedVariable. The global value comes first, because a
+// cluster refuses all others for a table that depends on the variable.
+func defaultOr(others []string) []string { return append([]string{"DEFAULT"}, others...) }
 
 func numbers(from, to int) []string {
 	var list []string

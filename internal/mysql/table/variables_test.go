@@ -1,0 +1,14 @@
+package table
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestFirstEnvironmentKeepsPinnedVariablesGlobal(t *testing.T) {
+	for _, v := range PinnedVariables {
+		if set := (environment{}).statement(); !strings.Contains(set, v.Name+" = DEFAULT") {
+			t.Errorf("%s has a fixed value: %s", v.Name, set)
+		}
+	}
+}
