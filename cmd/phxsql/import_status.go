@@ -34,15 +34,15 @@ func renderFollow(w io.Writer, st api.FollowStatus) error {
 		}
 		return nil
 	}
-	how := "replicating"
+	how, lag := "replicating", shortTime(time.Duration(st.Lag))
 	if st.Paused != nil {
 		how = "paused"
 	} else if !st.Connected {
-		how = "not connected"
+		how, lag = "not connected", "at least "+lag
 	}
 	fmt.Fprintf(w, "%s %s (MySQL %s): %s\n", st.State, st.Source, orDash(singleLine(st.Version)), how)
 	fmt.Fprintf(w, "at %s:%d, %d transactions read, %d to apply, %s behind\n", orDash(singleLine(st.File)),
-		st.Position, st.Transactions, st.Unapplied, shortTime(time.Duration(st.Lag)))
+		st.Position, st.Transactions, st.Unapplied, lag)
 	renderCompared(w, st.Compared)
 	if len(st.Skipped) > 0 {
 		fmt.Fprintln(w, "transactions that were skipped or changed:")

@@ -3,6 +3,7 @@ package upstream
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -19,6 +20,7 @@ type progress struct {
 	known            *gtid.Set        // the source's executed GTID set at the last poll
 	knownAt          time.Time        // the time of that poll
 	unreachableSince time.Time        // when the source became unreachable for this leader; zero if it is reachable
+	permanent        bool             // the last error was permanent, so only a working stream ends it, and not a new connection
 }
 
 // failedCutoverRetention is how long a failed cut-over is reported as a problem.
@@ -105,7 +107,9 @@ func (p *progress) setSourceInfo(a sourceInfo) {
 func (p *progress) setConnected() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.status.Connected, p.status.Problem, p.status.Transactions, p.unreachableSince = true, nil, 0, time.Time{}
+	if p.status.Connected, p.status.Problem, p.status.Transactions = true, nil, 0; !p.permanent {
+		p.unreachableSince = time.Time{}
+	}
 }
 
 // unreachableFor returns how long this node has been unable to reach the source.
@@ -123,8 +127,12 @@ func (p *progress) recordPosition(r *stream) {
 	end, txns, _ := r.feed.progress()
 	lag, idle := r.age()
 	file, position := r.reached()
+	working := r.lagWithin(math.MaxInt64)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if working {
+		p.unreachableSince, p.permanent = time.Time{}, false
+	}
 	s := &p.status
 	if txns == 0 {
 		end.file, end.position = file, position
@@ -151,7 +159,7 @@ func (p *progress) setError(err error) {
 	} else if isPermanent(err) {
 		next = "run 'phxsql import abort', then the same 'phxsql import' again"
 	}
-	if p.unreachableSince.IsZero() {
+	if p.permanent = isPermanent(err); p.unreachableSince.IsZero() {
 		p.unreachableSince = time.Now()
 	}
 	p.status.Connected, p.status.Problem = false, &api.Problem{Name: "not_followed", Reason: err.Error(), Hint: next}

@@ -21,3 +21,18 @@ func TestPauseOverridesAnnouncedStatus(t *testing.T) {
 		}
 	}
 }
+
+// The source accepts each new connection before it reports that files are purged.
+func TestLagKeepsGrowingAfterPermanentError(t *testing.T) {
+	var p progress
+	r := &stream{feed: &feed{}}
+	p.setError(ErrPurged)
+	p.setConnected()
+	if p.recordPosition(r); p.unreachableSince.IsZero() {
+		t.Error("a new connection resets the lag")
+	}
+	r.recordLag(0, true)
+	if p.recordPosition(r); !p.unreachableSince.IsZero() {
+		t.Error("a heartbeat does not reset the lag")
+	}
+}

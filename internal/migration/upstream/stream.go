@@ -39,11 +39,13 @@ type stream struct {
 	wrote        func([]ddl.Name)                      // called for row changes
 	skipped      func(statement, why string)
 	fresh        bool // true until the first transaction of this connection is read
+	added        int  // number of transactions that have been added to the feed
 	barrier      barrier
 	ended        context.Context // canceled when the stream ends, with the reason as its cause
 
 	mu           sync.Mutex
 	done         binlogPos // all transactions before this position have been added to the feed
+	doneAdded    int       // the value of the field added at the position done
 	doneAnchor   anchor    // identifies the position done; see the anchor method
 	ofCluster    bool      // the source is a PhxSQL cluster
 	lag          time.Duration
@@ -72,7 +74,8 @@ func (r *stream) run(ctx context.Context) error {
 		if inside, err = r.event(h, head, inside); err != nil {
 			return err
 		}
-		if h.LogPos != 0 && h.Flags&binlog.FlagArtificial == 0 && h.Type != binlog.Heartbeat {
+		// The position in the header of a rotate event refers to the previous file.
+		if h.LogPos != 0 && h.Flags&binlog.FlagArtificial == 0 && h.Type != binlog.Heartbeat && h.Type != binlog.Rotate {
 			r.moveTo(h.LogPos)
 		}
 		if r.events.txn.complete {
@@ -86,7 +89,7 @@ func (r *stream) run(ctx context.Context) error {
 		}
 		if !inside {
 			r.mu.Lock()
-			r.done.file, r.done.position = r.file, r.pos
+			r.done, r.doneAdded = binlogPos{r.file, r.pos, r.number}, r.added
 			r.doneAnchor, r.ofCluster = r.anchor(), r.events.trusted
 			r.mu.Unlock()
 		}
@@ -233,6 +236,7 @@ func (r *stream) committed() error {
 	if err := r.feed.add(t.logGTID, head, body, t.body.size, binlogPos{r.file, r.pos, r.number}); err != nil {
 		return err
 	}
+	r.added++
 	r.recordLag(time.Since(t.at), false)
 	return nil
 }
@@ -242,6 +246,19 @@ func (r *stream) reached() (file string, position uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.done.file, r.done.position
+}
+
+// checkpoint returns the latest position before which the cluster's log has all transactions, or the
+// zero value. It also returns the log position of the newest of them that this stream has proposed.
+func (r *stream) checkpoint() (binlogPos, paxos.Instance) {
+	r.mu.Lock()
+	done, added := r.done, r.doneAdded
+	r.mu.Unlock()
+	end, chosen, at := r.feed.progress()
+	if chosen == added && done.after(end) {
+		return done, at
+	}
+	return end, at
 }
 
 // reachedAnchor returns the anchor of the position that the reached method returns.

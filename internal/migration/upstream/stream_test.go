@@ -209,6 +209,22 @@ func TestAnonymousTransactionsAreAssignedGTIDs(t *testing.T) {
 	}
 }
 
+// A checkpoint follows the source into a new file, even if no transaction is there yet. It never
+// passes a transaction that the log has not accepted.
+func TestCheckpointFollowsRotation(t *testing.T) {
+	o := newFakeBinlog(true)
+	o.gtid(binlog.AnonymousGTID, 0)
+	o.rows("shop", 10)
+	o.event(binlog.Rotate, append(binary.LittleEndian.AppendUint64(nil, 4), "old.000002"...))
+	for refuse, want := range map[bool]binlogPos{false: {"old.000002", 4, 8}, true: {}} {
+		r := &stream{assignedUUID: numbers(t), number: 7}
+		_ = read(t, o.out.Bytes(), &fakeLog{refuse: refuse}, r)
+		if got, _ := r.checkpoint(); got != want {
+			t.Errorf("the log refuses: %t; the checkpoint is %v, want %v", refuse, got, want)
+		}
+	}
+}
+
 // A compressed transaction enters the cluster's log as uncompressed events.
 func TestCompressedTransactionsAreExpanded(t *testing.T) {
 	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))

@@ -366,7 +366,7 @@ func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source
 			} else if asked.Sub(answered) > readTimeout { // reconnect, because a partitioned member of a source cluster gets no new transactions
 				return fmt.Errorf("the source no longer reports its position: %w", err)
 			}
-		case time.Since(marked) >= markInterval:
+		case time.Since(marked) >= markInterval, f.markInOlderFile(st, r):
 			if err := f.mark(ctx, r, &unmarked); err != nil {
 				f.o.Logger.Debug("source position not recorded", telemetry.KeyError, err)
 			}
@@ -384,11 +384,19 @@ type pendingMark struct {
 	log *gtid.Set // nil if no mark is pending
 }
 
+// markInOlderFile reports whether a stream has left the file of the latest checkpoint. A new
+// checkpoint is then urgent, because the source may purge a file as soon as it has been read.
+func (f *Replicator) markInOlderFile(st State, r *stream) bool {
+	now, _ := f.o.Journal.Settings()
+	end, _ := r.checkpoint()
+	return st.byPosition() && end.file != "" && end.file != st.mark(now).File
+}
+
 // mark records a checkpoint that shows how far replication has progressed, for a source that has no
 // GTIDs.
 func (f *Replicator) mark(ctx context.Context, r *stream, m *pendingMark) error {
-	end, txns, at := r.feed.progress()
-	if r.assignedUUID.IsZero() || txns == 0 || end.position > 1<<32-1 {
+	end, at := r.checkpoint()
+	if r.assignedUUID.IsZero() || end.file == "" || end.position > 1<<32-1 {
 		return nil
 	}
 	if m.log == nil {
