@@ -35,6 +35,8 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 		{"SET @s = CONCAT('SELECT * FROM mysql.db', ' LIMIT 1')", "PREPARE p FROM @s", false},
 		{"DO 0", "UPDATE t, mysql.user u SET id = 1 WHERE u.user = ''", false},
 		{"DO 0", "ALTER TABLE t DROP discard, ADD import INT", false},
+		{"DO 0", "ALTER TABLE t ADD (n INT, made_by BIGINT DEFAULT (1 + Connection_ID()))", true},
+		{"ALTER TABLE t ADD connection_id BIGINT", "ALTER TABLE t ALTER connection_id SET DEFAULT (CONNECTION_ID())", false},
 		{"DO 0", `CREATE USER certified REQUIRE ISSUER 'O''Hara'`, true},
 		{"DO 0", `ALTER USER certified REQUIRE CIPHER 'c' AND SUBJECT 'a\\, b'`, true},
 		{"DO 0", `CREATE USER certified REQUIRE SUBJECT 'a' COMMENT 'O''Hara'`, false},

@@ -124,6 +124,8 @@ func (r *review) statement(t sqltext.Tokens) error {
 	case d.Verb != ddl.Create && d.Verb != ddl.Alter:
 	case d.Has(ddl.TransferTablespace):
 		return unreplicable("tablespace files cannot be replicated", "load the table from a dump, or with LOAD DATA LOCAL INFILE")
+	case d.Is(ddl.Alter, ddl.Table):
+		return checkAddedColumns(d.Clauses)
 	case d.Is(ddl.Create, ddl.Table) && !d.Temporary:
 		if at := t.Skip(d.Next, "("); t.Is(at, "like") {
 			return r.tableLike(t.From(at + 1))
@@ -135,6 +137,21 @@ func (r *review) statement(t sqltext.Tokens) error {
 		return cmp.Or(checkCertificate(t, r.c.session.Mode()), r.warnOfHostName(t))
 	case d.Is(ddl.Create, ddl.Procedure, ddl.Function):
 		return r.creatorGrants(cmp.Or(d.Object().Schema, r.c.Schema))
+	}
+	return nil
+}
+
+// checkAddedColumns refuses a new column whose default describes the session. Each server, and each
+// restore, would fill the existing rows from the session of its own applier. MySQL itself refuses
+// other such functions, like USER().
+func checkAddedColumns(clauses []ddl.Clause) error {
+	for _, clause := range clauses {
+		for i, t := 1, clause.Definition; clause.Op == ddl.AddColumn && i < len(t); i++ {
+			if t.Is(i, "connection_id", "current_role", "ps_current_thread_id", "ps_thread_id", "roles_graphml") && t.Is(i+1, "(") {
+				return unreplicable("a new column cannot be filled with "+strings.ToUpper(t[i].Text)+"(), which has another value on followers and in a restore",
+					"add the column first, then use ALTER COLUMN ... SET DEFAULT")
+			}
+		}
 	}
 	return nil
 }
