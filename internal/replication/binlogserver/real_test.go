@@ -102,6 +102,9 @@ var clusterUUID = gtid.UUID{0xcc}
 func front(t *testing.T, s *server, l *binlogserver.Chosen, beats *atomic.Int64) (master, other string) {
 	t.Helper()
 	j := journal.New(l, journal.Base{}, slog.New(slog.DiscardHandler))
+	if err := j.WaitThrough(t.Context(), l.Chosen()); err != nil { // a replica that finds no files retries only after a minute
+		t.Fatal(err)
+	}
 	go func() { _ = j.Follow(t.Context()) }()
 	readers := binlogserver.New(binlogserver.Options{
 		Journal: j, ServerVersion: mysqltest.Engine(t).Version.Release(), ServerID: 4242, Agent: "phxsql_agent", Logger: slog.New(slog.DiscardHandler),

@@ -135,9 +135,7 @@ func (o *externalReplica) verify(t *testing.T) {
 func binlogReaders(t *testing.T, c *drill.Cluster, o *externalReplica, r *logReader) {
 	ctx := fixture.Timeout(t, 3*time.Minute)
 	o.verify(t)
-	if out, err := c.Run(ctx, "readers"); err != nil || !strings.Contains(out, "outside@%") {
-		t.Errorf("phxsql readers: %v\n%s", err, out)
-	}
+	awaitListed(t, ctx, c, "outside@%") // a replica that has caught up may be reconnecting
 	if err := c.Exec(ctx, "CREATE DATABASE positions", "CREATE TABLE positions.t (a INT PRIMARY KEY)"); err != nil {
 		t.Fatal(err)
 	}
@@ -154,6 +152,18 @@ func binlogReaders(t *testing.T, c *drill.Cluster, o *externalReplica, r *logRea
 	fixture.RequireConverged(t, c)
 	r.verify(t, ctx, readByMysqlbinlog(t, ctx, c))
 	retainLogForReader(t, c, o) // runs last, because it purges the log
+}
+
+// awaitListed waits until the output of phxsql readers contains a text.
+func awaitListed(t *testing.T, ctx context.Context, c *drill.Cluster, text string) {
+	t.Helper()
+	fixture.NoError(t, drill.Eventually(ctx, func() error {
+		out, err := c.Run(ctx, "readers")
+		if err == nil && !strings.Contains(out, text) {
+			err = fmt.Errorf("phxsql readers does not print %q:\n%s", text, out)
+		}
+		return err
+	}))
 }
 
 // retainLogForReader disconnects an external replica. It checks that all nodes retain the log for
@@ -180,14 +190,7 @@ func retainLogForReader(t *testing.T, c *drill.Cluster, o *externalReplica) {
 			t.Fatal(err)
 		}
 	}
-	if err := drill.Eventually(ctx, func() error {
-		if out, err := c.Run(ctx, "readers"); err != nil || !strings.Contains(out, "is connected to member") {
-			return fmt.Errorf("phxsql readers: %w: %s", errors.Join(errors.New("the reader is not connected"), err), out)
-		}
-		return nil
-	}); err != nil {
-		t.Fatal(err)
-	}
+	awaitListed(t, ctx, c, "is connected to member")
 	o.Exec(t, "STOP REPLICA")
 	if err := c.Exec(ctx, append([]string{"CREATE TABLE positions.large (a INT PRIMARY KEY, b LONGTEXT)"}, largeInserts(5)...)...); err != nil {
 		t.Fatal(err)
