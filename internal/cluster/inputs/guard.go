@@ -44,7 +44,9 @@ func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(
 	if m.Concerns([]byte(c.Text)) {
 		s = readScript(c.Text)
 	}
-	c.Session.Watched = c.Session.Watched || len(s.assigned) > 0
+	for _, value := range s.assigned { // a migration assigns DEFAULT, which is the global value
+		c.Session.Watched = c.Session.Watched || value != "default"
+	}
 	if s.quotesNumbering {
 		notes := c.Session.Notes
 		c.Session.Notes = append(notes[max(0, len(notes)+1-maxNotes):], c.Text)

@@ -1,0 +1,21 @@
+package inputs
+
+import (
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/proxy"
+)
+
+func TestSessionIsWatchedOnlyIfPinnedVariableMayDifferFromGlobal(t *testing.T) {
+	for text, want := range map[string]bool{
+		"SET sql_mode = '', div_precision_increment = DEFAULT, lc_time_names = DEFAULT":    false,
+		"SET div_precision_increment = DEFAULT, lc_time_names = 'de_DE'":                   true,
+		"SET div_precision_increment = 8; DO 1 / 3; SET div_precision_increment = DEFAULT": true,
+		"SET div_precision_increment = @saved":                                             true,
+	} {
+		var session proxy.GuardedSession
+		if _, err := New(Options{}).Admit(t.Context(), &proxy.GuardedCommand{Text: text, Session: &session}); err != nil || session.Watched != want {
+			t.Errorf("%s: watched %v, %v", text, session.Watched, err)
+		}
+	}
+}
