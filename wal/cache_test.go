@@ -113,9 +113,9 @@ func TestLaggingReaderKeepsSegmentsCached(t *testing.T) {
 	l.wantDropped(7)
 }
 
-// TestSegmentsWrittenWithSmallSyncsStayCached checks that segments written with small syncs are not dropped,
-// even after syncs become large.
-func TestSegmentsWrittenWithSmallSyncsStayCached(t *testing.T) {
+// TestSegmentsStayCachedIfEachSyncWritesFewBytes checks that such segments are not dropped,
+// even if later syncs write many bytes.
+func TestSegmentsStayCachedIfEachSyncWritesFewBytes(t *testing.T) {
 	l := newCacheLog(t, true)
 	l.fill(4)
 	l.wantDropped()

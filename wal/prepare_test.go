@@ -6,9 +6,9 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// TestZeroFillingContinuesIfFirstSyncIsSmall checks how the first sync after Open is
+// TestFirstSyncOfFewBytesKeepsZeroFillingEnabled checks how the first sync after Open is
 // classified. Counting a small sync as large would disable zero-filling of new segments.
-func TestZeroFillingContinuesIfFirstSyncIsSmall(t *testing.T) {
+func TestFirstSyncOfFewBytesKeepsZeroFillingEnabled(t *testing.T) {
 	fs := vfs.NewMem()
 	for run, size := range []int{100, 100, 2 * zeroChunk} {
 		l, err := Open(Options{FS: fs, Dir: "/log", SegmentSize: 4 * zeroChunk})

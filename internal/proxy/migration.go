@@ -126,8 +126,8 @@ func (m *migration) handOff() error {
 }
 
 // detachFromLost detaches the session from a lost server. It returns false if the session must end
-// instead, for example because the log cannot show the outcome of the running command. The caller
-// holds mu.
+// instead, for example if the replicated log cannot tell whether the running command has committed.
+// The caller holds mu.
 func (m *migration) detachFromLost() bool {
 	s, c := m.s, &m.s.conversation
 	if !m.applies() || s.dispatcher.intercepting || c.Streaming() {

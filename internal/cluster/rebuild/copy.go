@@ -282,7 +282,7 @@ func (s *Rebuilder) RepositionLog(ctx context.Context) (bool, error) {
 	return true, s.installBase(ctx, best)
 }
 
-// installBase repositions the log so that it begins at the given journal base.
+// installBase makes the local log begin at the log position of the given journal.Base.
 func (s *Rebuilder) installBase(ctx context.Context, f *baseFile) error {
 	base, err := f.base()
 	if err != nil {

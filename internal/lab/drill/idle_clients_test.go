@@ -21,7 +21,7 @@ func startIdle(t *testing.T, lastResponse time.Duration) (*Registers, <-chan reg
 // test starts.
 const longSilent = -2 * silentFor
 
-func TestIdleClientDelaysUseOfUnresponsivePort(t *testing.T) {
+func TestIdleClientWaitsBeforeUsingUnresponsivePort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, got := startIdle(t, longSilent)
 		<-got

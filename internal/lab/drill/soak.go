@@ -60,9 +60,9 @@ const (
 	summaryFile = "summary.md"
 )
 
-// Run continues the soak until all faults are done, the time is up, a guarantee is violated, or the
-// context ends. An interrupted chunk is still checked and counted. The returned state records the
-// progress.
+// Run continues the soak until all faults have been injected, the time is up, a guarantee is
+// violated, or the context ends. A soak is a series of short drills; one that is interrupted is still
+// checked and counted. The returned state records the progress.
 func (s Soak) Run(ctx context.Context, seed uint64) (SoakState, error) {
 	if err := os.MkdirAll(s.Dir, 0o755); err != nil {
 		return SoakState{}, fmt.Errorf("create soak directory: %w", err)

@@ -20,7 +20,7 @@ func (c Column) exactFloat(value string) string {
 	return "CAST(" + value + " AS JSON)"
 }
 
-// copiedAsText reports whether MySQL lacks the column's type, and stores the text of its values.
+// copiedAsText reports whether the column has a type that MySQL lacks. Its values are copied as text.
 func (c Column) copiedAsText() bool { return mariadb.TextType(c.DataType) != "" }
 
 // sortsAlike reports whether a copy of the column in MySQL has the same order. Only then does a

@@ -48,8 +48,9 @@ func (s *Server) findExecutedPosition(ctx context.Context, x Session) (executedP
 	return r, nil
 }
 
-// File implements journal.Visitor. If the new file begins with a transaction, the position moves to
-// that file only when the transaction is visited.
+// File implements journal.Visitor. It is called when the log continues in another binary log file.
+// If the same log entry has a transaction, the position stays unchanged until that transaction is
+// visited.
 func (r *executedPosition) File(f journal.Files) error {
 	if f.End == f.Start() {
 		r.at = journal.Position{File: f.Number, Pos: f.End}
