@@ -185,6 +185,9 @@ func (r *failbackRun) copiedEventStaysDisabled(from string) {
 var failbackWork = []string{
 	`CREATE TABLE shop.parent (id INT PRIMARY KEY, note VARCHAR(20), j JSON, d DECIMAL(10, 2), f FLOAT, g GEOMETRY, b LONGBLOB, e ENUM('a', 'b'),
 		bits BIT(9), at DATETIME(6), ts TIMESTAMP(3) NULL, span TIME(2), y YEAR, v INT AS (id + 1)) CHARSET utf8mb4 COLLATE = utf8mb4_0900_ai_ci`,
+	"CREATE TABLE shop.ring (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES shop.ring (id) ON DELETE CASCADE)",
+	"INSERT INTO shop.ring (id) VALUES (1), (2), (3), (4)", "UPDATE shop.ring SET p = id % 3 + 1 WHERE id < 4",
+	"DELETE FROM shop.ring WHERE id = 1", // MySQL 9.7 logs this row twice
 	"CREATE TABLE shop.child (id INT PRIMARY KEY, parent INT, FOREIGN KEY (parent) REFERENCES shop.parent (id) ON DELETE CASCADE ON UPDATE SET NULL)",
 	`INSERT INTO shop.parent VALUES (1, '😀', '{"a": [1, 2.5, "ü"]}', 1.5, 1e-7, POINT(1, 2), REPEAT('x', 3000000), 'b', b'101', '2001-02-03 04:05:06.7',
 		'2001-02-03 04:05:06.7', '-01:02:03.4', 2001, DEFAULT)`,
