@@ -78,7 +78,7 @@ func (m *cascadeRewriter) head(h binlog.Header, head []byte) error {
 		m.event = append(slices.Grow(m.event[:0], int(h.Size)), head...)
 		return nil
 	}
-	if m.history = (rowHistory{}); !h.Type.IsRows() { // clear the history: this unexamined event may reinsert a deleted row
+	if m.history = (rowHistory{incomplete: h.Type.IsRows()}); !h.Type.IsRows() { // clear the history: this unexamined event may reinsert a deleted row
 		m.tables = m.tables[:0]
 		if cap(m.event) > 1<<20 {
 			m.event = nil
@@ -119,7 +119,7 @@ func (m *cascadeRewriter) rows(r rowsHead, body []byte) error {
 		return m.out(m.event)
 	}
 	m.events++
-	m.mayBeStale = false
+	m.mayBeStale = m.sameSize && m.history.incomplete && isUpdate(m.header.Type) // no consistency check would repair an external replica
 	bodies, corrected := m.correct(r, body)
 	flags := r.flags
 	if len(m.tables) > 1 && !m.mayBeStale {
@@ -271,6 +271,7 @@ func changedColumns(kind binlog.Type, prefix []byte, c *RawChange) []byte {
 type rowHistory struct {
 	recent, older map[string]rowState // by table ID and primary key
 	size          int                 // memory used by the recent map, in bytes
+	incomplete    bool                // rows of the statement have been dropped, or were not examined
 }
 
 type rowState struct {
@@ -328,7 +329,7 @@ func (h *rowHistory) forget(key string) {
 // put stores a row's state, whose cells need the given memory.
 func (h *rowHistory) put(key string, s rowState, cellsSize int) {
 	if h.recent == nil || h.size > maxTracked {
-		*h = rowHistory{recent: map[string]rowState{}, older: h.recent}
+		*h = rowHistory{recent: map[string]rowState{}, older: h.recent, incomplete: h.incomplete || h.older != nil}
 	}
 	h.recent[key] = s
 	h.size += len(key) + trackedOverhead + cellsSize

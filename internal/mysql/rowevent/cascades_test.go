@@ -156,6 +156,25 @@ func TestCorrectorKeepsEventSizes(t *testing.T) {
 	}
 }
 
+// If the history has dropped rows, a stale update cannot be recognized. A replica must then check
+// the foreign keys, so that it stops instead of restoring an old key.
+func TestCorrectorKeepsChecksAfterHistoryOverflows(t *testing.T) {
+	var out []byte
+	c := NewCorrector(func(b []byte) error { out = append(out, b...); return nil })
+	for event := range binlog.LeadingEvents(cascades(t)[6]) {
+		if err := c.Write(event); err != nil {
+			t.Fatal(err)
+		}
+		for i := 0; i < 4 && event.Type().IsRows(); i++ {
+			c.cascades.history.put(fmt.Sprint(i), rowState{}, maxTracked)
+		}
+	}
+	var got changes
+	if got.events(t, out); !strings.HasSuffix(got.String(), "0x0011 late (1, 50, old) (1, 50, new)\n") {
+		t.Errorf("got\n%s", got.String())
+	}
+}
+
 func TestCompressedCascadesNeedCorrection(t *testing.T) {
 	var p Payloads
 	defer p.Close()

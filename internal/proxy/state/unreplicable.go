@@ -148,7 +148,7 @@ func checkAddedColumns(clauses []ddl.Clause) error {
 	for _, clause := range clauses {
 		for i, t := 1, clause.Definition; clause.Op == ddl.AddColumn && i < len(t); i++ {
 			if t.Is(i, "connection_id", "current_role", "ps_current_thread_id", "ps_thread_id", "roles_graphml") && t.Is(i+1, "(") {
-				return unreplicable("a new column cannot be filled with "+strings.ToUpper(t[i].Text)+"(), which has another value on followers and in a restore",
+				return unreplicable("a new column cannot be filled with "+strings.ToUpper(t[i].Text)+"(), which differs on followers and in a restore",
 					"add the column first, then use ALTER COLUMN ... SET DEFAULT")
 			}
 		}
