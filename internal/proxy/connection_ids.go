@@ -28,8 +28,9 @@ const (
 	// maxSessionIDs limits the IDs that are remembered for one session. At the limit, the oldest ID
 	// other than that of the login is forgotten.
 	maxSessionIDs = 8
-	// The IDs of the last maxEndedIDs sessions that lasted at least minNotedAge stay reserved after
-	// the end of these sessions, because a KILL may have been meant for one of them.
+	// The IDs of the last maxEndedIDs sessions stay reserved after the end of these sessions, because
+	// a KILL may have been meant for one of them. A session that its client has closed counts only if it
+	// lasted at least minNotedAge.
 	maxEndedIDs = 1024
 	minNotedAge = time.Second
 	// heldIDsTimeout limits how long a new master waits for the IDs that other members' clients
@@ -53,7 +54,9 @@ type connectionIDs struct {
 type heldIDs struct {
 	version uint64 // the version of the route
 	collect sync.Once
-	ids     sync.Map // a set of uint32
+	// ids has an entry for each ID. The value is true if the server had given the ID to a new session
+	// before a slow member reported it.
+	ids sync.Map
 }
 
 // sessionIDs is a session's entry in connectionIDs, and is guarded by connectionIDs.mu.
@@ -76,9 +79,13 @@ func (l *connectionIDs) register(s *session, greeting []byte, w resolvedRoute) e
 	if !ok || g.Connection == 0 {
 		return nil
 	}
-	held := w.route.Kind == RouteLocal && l.heldBefore(s.port.proxy, w.version).has(g.Connection)
+	var master *heldIDs
+	if w.route.Kind == RouteLocal {
+		master = l.heldBefore(s.port.proxy, w.version)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	held := master != nil && master.has(g.Connection) || slices.Contains(l.ended, g.Connection)
 	if other := l.byID[g.Connection]; (held || other != nil) && other != s && s.ids.refused != g.Connection {
 		s.ids.refused = g.Connection
 		return errIDInUse
@@ -96,7 +103,9 @@ func (l *connectionIDs) heldBefore(p *Proxy, version uint64) *heldIDs {
 	h := l.master
 	l.mu.Unlock()
 	h.collect.Do(func() {
-		h.add(p.HeldIDs())
+		for _, id := range p.HeldIDs() {
+			h.ids.Store(id, false)
+		}
 		if p.opt.Members == nil {
 			return
 		}
@@ -105,16 +114,26 @@ func (l *connectionIDs) heldBefore(p *Proxy, version uint64) *heldIDs {
 			defer close(collected)
 			ctx, cancel := context.WithTimeout(context.Background(), inspectTimeout)
 			defer cancel()
-			p.opt.Members.HeldIDs(ctx, h.add)
+			p.opt.Members.HeldIDs(ctx, func(member uint64, ids []uint32) { l.hold(h, member, ids) })
 		}()
 		await(collected, p.done, heldIDsTimeout)
 	})
 	return h
 }
 
-func (h *heldIDs) add(ids []uint32) {
+// hold adds the IDs that another member has reported.
+func (l *connectionIDs) hold(h *heldIDs, member uint64, ids []uint32) {
 	for _, id := range ids {
-		h.ids.Store(id, nil)
+		if _, known := h.ids.LoadOrStore(id, false); known {
+			continue
+		}
+		if s := l.find(id); s != nil {
+			s.mu.Lock()
+			if s.hop.Node != member { // a member also reports the IDs that its clients have got from this master
+				h.ids.Store(id, true)
+			}
+			s.mu.Unlock()
+		}
 	}
 }
 
@@ -123,13 +142,17 @@ func (h *heldIDs) has(id uint32) bool {
 	return ok
 }
 
-// retired reports whether an ID belonged to a session of an earlier master, and to no session of the
-// read-write port on this one. Before the local server became the master, it may have given the same
-// ID to a read-only session or to one of its own threads.
+// retired reports whether a client that names an ID may mean a session of an earlier master, although
+// the server has given the ID to another session or to a thread of its own. That happens before the
+// server becomes the master, or before a slow member has reported the ID.
 func (l *connectionIDs) retired(id uint32) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.master != nil && l.master.has(id) && l.byID[id] == nil
+	if l.master == nil {
+		return false
+	}
+	reused, held := l.master.ids.Load(id)
+	return held && (l.byID[id] == nil || reused == true)
 }
 
 // HeldIDs returns the connection IDs that a new master must skip, because clients of this node's
@@ -179,12 +202,15 @@ func (l *connectionIDs) drop(s *session, id uint32) {
 
 // forget removes a session that has ended.
 func (l *connectionIDs) forget(s *session) {
+	s.mu.Lock()
+	failed := s.ending != nil && s.ending.kind != endRefused && (s.ending.kind != endClosed || s.ending.failure.Code != 0)
+	s.mu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, id := range s.ids.known {
 		l.drop(s, id)
 	}
-	if s.port.rw && time.Since(s.accepted) >= minNotedAge {
+	if s.port.rw && (failed || time.Since(s.accepted) >= minNotedAge) {
 		l.ended = append(l.ended, s.ids.known...)
 		l.ended = l.ended[max(0, len(l.ended)-maxEndedIDs):]
 	}

@@ -21,7 +21,7 @@ type Members interface {
 	ExpectKill(ctx context.Context, k Kill) []Client
 	// HeldIDs calls Proxy.HeldIDs on the other members. It passes each result to add, possibly
 	// concurrently.
-	HeldIDs(ctx context.Context, add func([]uint32))
+	HeldIDs(ctx context.Context, add func(member uint64, ids []uint32))
 	// Kill executes a KILL on the server of the given member, without checking privileges.
 	Kill(ctx context.Context, member uint64, k Kill) error
 }

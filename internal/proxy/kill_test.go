@@ -117,9 +117,9 @@ func (m testMembers) ExpectKill(_ context.Context, k Kill) (known []Client) {
 	return known
 }
 
-func (m testMembers) HeldIDs(_ context.Context, add func([]uint32)) {
+func (m testMembers) HeldIDs(_ context.Context, add func(uint64, []uint32)) {
 	for _, n := range m.others() {
-		add(n.HeldIDs())
+		add(n.opt.Node, n.HeldIDs())
 	}
 }
 
@@ -149,6 +149,24 @@ func TestConnectionIDsHeldByClientsAreNotReused(t *testing.T) {
 	n.switchOver(t)
 	if got := connectionID(t, first); got <= last+held {
 		t.Errorf("a migrated session has ID %d, which belongs to another client", got)
+	}
+}
+
+// A slow member can report the ID of a closed session after the new master has reused that ID.
+func TestKillIsRefusedIfIDWasReportedTooLate(t *testing.T) {
+	n := startNodes(t)
+	ids := &n.all[0].Proxy.rw.ids
+	for reporter, want := range map[uint64]bool{2: false, 3: true} { // member 2 forwards the session
+		conn, err := openDB(t, n.all[1].rw, "sha2", nil).Conn(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		id := connectionID(t, conn)
+		ids.hold(ids.heldBefore(n.all[0].Proxy, 0), reporter, []uint32{id})
+		_, err = openDB(t, n.all[0].rw, "sha2", nil).ExecContext(t.Context(), fmt.Sprint("KILL QUERY ", id))
+		if wire.HasCode(err, codeNoSession) != want || !want && err != nil {
+			t.Errorf("reported by member %d: %v", reporter, err)
+		}
 	}
 }
 

@@ -54,11 +54,11 @@ func (m Members) ExpectKill(ctx context.Context, k proxy.Kill) (all []proxy.Clie
 }
 
 // HeldIDs implements proxy.Members. Members of earlier releases skip their clients' IDs themselves.
-func (m Members) HeldIDs(ctx context.Context, add func([]uint32)) {
+func (m Members) HeldIDs(ctx context.Context, add func(member uint64, ids []uint32)) {
 	m.Peers.EachAlive(func(id paxos.NodeID) {
 		var ids []uint32
 		if m.Peers.Call(ctx, id, callHeldIDs, peers.Nothing{}, &ids) == nil {
-			add(ids)
+			add(uint64(id), ids)
 		}
 	})
 }
