@@ -72,9 +72,7 @@ func Statuses(ctx context.Context, q table.Queryer, scope Scope) ([]TableStatus,
 		s := TableStatus{Table: table.Name{Schema: r[0], Name: r[1]}, Type: r[2], Engine: r[3], Options: r[4], Comment: r[5]}
 		s.AutoIncrement, _ = strconv.ParseUint(r[6], 10, 64) // 0 for NULL
 		for n, estimate := range []*int64{&s.Rows, &s.RowLength, &s.DataBytes, &s.IndexBytes} {
-			if v, err := strconv.ParseInt(r[7+n], 10, 64); err == nil { // otherwise the estimate is NULL, or has wrapped around below zero
-				*estimate = v
-			}
+			*estimate = parseEstimate(r[7+n])
 		}
 		if s.Rows > math.MaxInt32 && s.RowLength == 0 {
 			s.Rows = 0 // InnoDB's estimate has wrapped around below zero
@@ -82,6 +80,16 @@ func Statuses(ctx context.Context, q table.Queryer, scope Scope) ([]TableStatus,
 		all[i] = s
 	}
 	return all, nil
+}
+
+// parseEstimate returns 0 for an unknown estimate. MySQL 8.0 and later report the largest 32-bit value
+// for a table that is dropped or renamed during the query.
+func parseEstimate(text string) int64 {
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || n == math.MaxUint32 {
+		return 0
+	}
+	return n
 }
 
 // StatusOf describes one table or view. The result is the zero value if the table or view does not
