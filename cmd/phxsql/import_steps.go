@@ -60,7 +60,8 @@ func renderFinished(w io.Writer, res api.FollowResult) error {
 	if res.Lost == "" {
 		fmt.Fprintf(w, "to be able to fail back: phxsql failback start --to USER@%s (on a former primary cluster: phxsql import back)\n", res.Source)
 	}
-	fmt.Fprintln(w, "a cut-over does not verify views' queries, expressions, table options, or defaults of binary, floating-point and TIMESTAMP columns")
+	fmt.Fprintln(w, "a cut-over does not verify views' queries, expressions, table and index options, partition bounds, AUTO_INCREMENT counters, "+
+		"definers, routines' parameters, events' start and end times, or defaults of binary, floating-point and TIMESTAMP columns")
 	renderNotices(w, res.Notices)
 	return nil
 }

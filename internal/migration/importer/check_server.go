@@ -17,13 +17,22 @@ import (
 // ignoredOptions are the server options that are not compared, because they do not affect query
 // results or are checked separately.
 var ignoredOptions = []string{
-	"innodb_page_size", "innodb_strict_mode", "max_allowed_packet", "innodb_native_foreign_keys", "restrict_fk_on_non_standard_key",
-	"default_table_encryption", "innodb_default_row_format", "lower_case_table_names",
+	"innodb_page_size", "max_allowed_packet", "innodb_native_foreign_keys", "restrict_fk_on_non_standard_key",
+	"default_table_encryption", "innodb_default_row_format", "lower_case_table_names", "sql_generate_invisible_primary_key",
 }
 
 // renamedOptions maps the names of variables in MySQL 5.7 to their current names. Some releases
 // have both.
 var renamedOptions = map[string]string{"tx_isolation": "transaction_isolation", "tx_read_only": "transaction_read_only"}
+
+// tokenOptions are the options of full-text parsers, which cannot change while a server runs.
+var tokenOptions = []string{"innodb_ft_max_token_size", "innodb_ft_min_token_size", "ngram_token_size"}
+
+// isCompared reports whether the finding "options" covers an option.
+func isCompared(name string) bool {
+	_, common := mysqld.CommonOption(name)
+	return (common || slices.Contains(sessionOptions, name)) && !slices.Contains(ignoredOptions, name)
+}
 
 // options compares the source's and the cluster's values of the server options that affect query
 // results.
@@ -31,13 +40,15 @@ func (c *checker) options(context.Context) error {
 	if c.variables == nil {
 		return nil
 	}
-	var differ, set []string
+	var differ, set, tokens []string
 	for name, theirs := range c.source.variables {
 		name = cmp.Or(renamedOptions[name], name)
 		ours, known := c.variables[name]
-		_, common := mysqld.CommonOption(name)
-		if !common && !slices.Contains(sessionOptions, name) || !known || slices.Contains(ignoredOptions, name) || sameValue(name, theirs, ours) {
+		if !isCompared(name) || !known || sameValue(name, theirs, ours) {
 			continue
+		}
+		if slices.Contains(tokenOptions, name) {
+			tokens = append(tokens, name)
 		}
 		differ = append(differ, fmt.Sprintf("%s: %q on the source server, %q in the cluster", name, theirs, ours))
 		set = append(set, "mysqld."+name+" "+shellQuote(currentValue(name, theirs)))
@@ -49,7 +60,12 @@ func (c *checker) options(context.Context) error {
 			Do: "if applications depend on them: phxsql config set " + strings.Join(set, " "),
 		}.withObjects(differ))
 	}
+	slices.Sort(tokens)
+	c.report.addFor(tokens, Finding{Name: "fulltext_options", Severity: Warning,
+		What: "options that decide which words a FULLTEXT index holds; a member that builds the index with other values finds other rows",
+		Do:   "they take effect only when a server restarts: set them, and before the copy follow 'phxsql status' until it no longer reports options_differ"})
 	c.maxAllowedPacket()
+	c.generatedKeys()
 	if c.variables["local_infile"] == "OFF" {
 		c.report.add(Finding{Name: "local_infile", Severity: Blocker, What: "the cluster does not allow LOAD DATA LOCAL, with which rows are copied",
 			Do: "phxsql config set mysqld.local_infile ON"})
@@ -101,6 +117,28 @@ func (c *checker) maxAllowedPacket() {
 				display.Size(theirs), display.Size(ours)),
 			Do: fmt.Sprintf("phxsql config set mysqld.max_allowed_packet %d", theirs),
 		})
+	}
+}
+
+// generatedKeys checks sql_generate_invisible_primary_key. It must be off in the cluster while the copy
+// creates tables without a primary key, and no client can turn it off for a session.
+func (c *checker) generatedKeys() {
+	const option = "sql_generate_invisible_primary_key"
+	var keyless []string
+	for _, o := range byKind(c.objects, catalog.Table) {
+		if !strings.Contains(o.Text, "\n  PRIMARY KEY (") {
+			keyless = append(keyless, o.Schema+"."+o.Name)
+		}
+	}
+	switch theirs, ours := c.source.on(option), c.variables[option] == "ON"; {
+	case ours && len(keyless) > 0:
+		c.report.addFor(keyless, Finding{Name: "generated_keys", Severity: Blocker,
+			What: "tables without a primary key, to which the cluster would add a column",
+			Do:   "until the copy has ended: phxsql config set mysqld." + option + " OFF"})
+	case theirs != ours:
+		c.report.add(Finding{Name: "generated_keys", Severity: Warning,
+			What: option + " differs, so a new table without a primary key gets other columns in the cluster",
+			Do:   "after the cut-over: phxsql config set mysqld." + option + " " + cmp.Or(c.source.variables[option], "OFF")})
 	}
 }
 

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -14,7 +15,7 @@ import (
 // sessionOptions are the options that affect the sessions of applications, in addition to those
 // that must be equal on all members (see mysqld.CommonOption).
 var sessionOptions = strings.Fields(`
-	innodb_lock_wait_timeout interactive_timeout lc_messages lock_wait_timeout max_execution_time max_join_size
+	information_schema_stats_expiry innodb_lock_wait_timeout interactive_timeout lc_messages lock_wait_timeout max_execution_time max_join_size
 	max_prepared_stmt_count max_user_connections net_read_timeout net_write_timeout wait_timeout`)
 
 // sessionDefaults are the variables that affect results, but have no option. Only SET GLOBAL
@@ -53,6 +54,26 @@ func zoneOffsets(ctx context.Context, server table.Queryer) (sessions, system st
 	return rows[0][0], rows[0][1], nil
 }
 
+// TimeZoneSetting is the name of the finding about the time zone, and its key in the result of Settings.
+const TimeZoneSetting = "time_zone"
+
+// Settings returns the global settings of a server that the check compares, by name. Equivalent
+// settings of different releases have equal values.
+func Settings(ctx context.Context, server table.Queryer) (map[string]string, error) {
+	variables, err := variablesOf(ctx, server)
+	if err != nil {
+		return nil, err
+	}
+	settings := map[string]string{}
+	for name, value := range variables {
+		if name = cmp.Or(renamedOptions[name], name); isCompared(name) || slices.Contains(sessionDefaults, name) {
+			settings[name] = strings.ToLower(currentValue(name, value))
+		}
+	}
+	settings[TimeZoneSetting], _, err = zoneOffsets(ctx, server)
+	return settings, err
+}
+
 // zoneName returns the name of the time zone of new sessions, given a server's variables.
 func zoneName(variables map[string]string) string {
 	if zone := variables["time_zone"]; zone != "SYSTEM" {
@@ -75,7 +96,7 @@ func (c *checker) timeZones(ctx context.Context) error {
 		return err
 	}
 	f := Finding{
-		Name: "time_zone", Severity: Blocker,
+		Name: TimeZoneSetting, Severity: Blocker,
 		What: fmt.Sprintf("the time zone is %s on the source server and %s in the cluster: NOW() and TIMESTAMP columns show different times",
 			zoneName(c.source.variables), zoneName(c.variables)),
 		Do: "phxsql config set engine.time_zone ZONE, with the zone of the source server's machine, such as Asia/Shanghai",

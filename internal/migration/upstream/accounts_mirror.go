@@ -107,7 +107,7 @@ func (m *mirror) withSessions(ctx context.Context, creds login, src *source, do 
 		return fmt.Errorf("connect to the source server: %w", err)
 	}
 	defer s.source.Close()
-	if _, err := s.source.ExecContext(ctx, table.Settings+", autocommit = 1"); err != nil {
+	if _, err := s.source.ExecContext(ctx, table.Settings+", autocommit = 1 /*!80030 , show_gipk_in_create_table_and_information_schema = ON */"); err != nil {
 		return fmt.Errorf("prepare a session of the source server: %w", err)
 	}
 	own, end, err := m.o.Server.Session(ctx)

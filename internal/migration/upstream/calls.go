@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/migration/filter"
+	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -139,6 +140,11 @@ func (f *Replicator) probeSource(ctx context.Context, st *State, req *api.Follow
 	if err := a.validate(req); err != nil {
 		return a, err
 	}
+	values, err := importer.Settings(ctx, src.db)
+	if err != nil {
+		return a, refused(err)
+	}
+	st.Settings = settingSums(values)
 	if req.Back {
 		if err := f.checkNoErrantTransactions(ctx, *st, src); err != nil {
 			return a, err

@@ -37,7 +37,12 @@ func (d definition) String() string {
 
 // object returns the name with which the operator accepts a difference in d. A part of a table is
 // accepted with that table.
-func (d definition) object() string { return d.schema + "." + cmp.Or(d.table, d.name) }
+func (d definition) object() string {
+	if d.kind == "database" {
+		return d.schema
+	}
+	return d.schema + "." + cmp.Or(d.table, d.name)
+}
 
 // tablePartsQueries list the columns and indexes of all tables.
 var tablePartsQueries = []string{

@@ -12,11 +12,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// content holds the attributes of a column or stored program in a form that does not depend on the
+// content holds the attributes of an object, column or index in a form that does not depend on the
 // MySQL release. An attribute is missing if the server may print it inexactly.
 type content struct {
 	attributes map[string]string
-	// modified is the Unix time at which a stored program was defined; 0 for a column.
+	// modified is the Unix time at which a stored program was defined.
 	modified int64
 }
 
@@ -41,7 +41,7 @@ var (
 	exactDefaults = strings.Fields("tinyint smallint mediumint int bigint decimal char varchar date time datetime enum set")
 )
 
-// readContents reads the contents of the columns and stored programs among the given definitions.
+// readContents reads the contents of the given definitions, and of their databases.
 func readContents(ctx context.Context, s table.Session, of map[definition]bool) (map[definition]content, error) {
 	all := map[definition]content{}
 	columns, err := table.Strings(ctx, s, columnsQuery)
@@ -66,7 +66,7 @@ func readContents(ctx context.Context, s table.Session, of map[definition]bool) 
 			}
 		}
 	}
-	return all, nil
+	return all, addAttributes(ctx, s, of, all)
 }
 
 func columnContent(dataType, columnType, nullable, collation, extra, value string) content {
@@ -74,7 +74,10 @@ func columnContent(dataType, columnType, nullable, collation, extra, value strin
 		return charset.IsASCII(text) && !strings.ContainsAny(text, "?\\\x00") && collation != "binary"
 	}
 	hasMembers := dataType == "enum" || dataType == "set"
-	a := map[string]string{"nullability": nullable}
+	has := func(clause string) string {
+		return strconv.FormatBool(strings.Contains(strings.ToLower(extra), clause))
+	}
+	a := map[string]string{"nullability": nullable, "AUTO_INCREMENT attribute": has("auto_increment"), "ON UPDATE clause": has("on update")}
 	if !hasMembers {
 		a["type"] = strings.Replace(displayWidth.ReplaceAllString(columnType, "$1"), "geometrycollection", "geomcollection", 1)
 	} else if exact(columnType) && collation != "" {
@@ -89,14 +92,14 @@ func columnContent(dataType, columnType, nullable, collation, extra, value strin
 	return content{attributes: a}
 }
 
-// differingContents lists the attributes that both sides report and whose values differ. It ignores a
-// program that was defined later in the cluster than on the source, because the import itself has
-// adapted such a program.
+// differingContents lists the attributes that both sides report and whose values differ. It ignores the
+// body of a program that was defined later in the cluster than on the source, because the import
+// itself has adapted such a program.
 func differingContents(source, cluster map[definition]content) (differ []mismatch) {
 	for d, theirs := range source {
 		ours := cluster[d]
 		for name, want := range theirs.attributes {
-			if got, known := ours.attributes[name]; known && got != want && ours.modified <= theirs.modified {
+			if got, known := ours.attributes[name]; known && got != want && (name != "body" || ours.modified <= theirs.modified) {
 				differ = append(differ, mismatch{d.object(), d.String() + " has another " + name})
 			}
 		}

@@ -163,8 +163,12 @@ func (c *cutover) check(ctx context.Context, st State, accept []string) ([]api.P
 	if err != nil {
 		return nil, err
 	}
+	options, err := c.checkSettings(ctx, st, accept)
+	if err != nil {
+		return nil, err
+	}
 	unlogged, err := c.checkUnlogged(ctx, st, accept)
-	return slices.Concat(rows, definitions, unlogged), err
+	return slices.Concat(rows, definitions, options, unlogged), err
 }
 
 // checkReady refuses a cut-over that would fail or would keep clients waiting.

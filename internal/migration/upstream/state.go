@@ -43,6 +43,9 @@ type State struct {
 	// Anchor identifies the source's binary log at the start of the import.
 	Anchor anchor `json:"anchor,omitzero"`
 
+	// Settings holds checksums of the source's settings at the start of the import; see settingSums.
+	Settings map[string]uint32 `json:"settings,omitempty"`
+
 	// Filter selects what is replicated.
 	Filter    filter.Filter `json:"filter,omitzero"`
 	Protected protected     `json:"protected,omitempty"`
