@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
@@ -31,6 +33,8 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 		return res, err
 	}
 	defer p.server.Close() //nolint:errcheck // the server has been stopped, or its data is discarded
+	p.server.Options.Configure(r.server.Options, r.zone)
+	p.server.Options.ForAll(settings.CommonOverrides(r.settings))
 	res.From = r.archive.Cluster
 	if res.Executed, err = r.replay(ctx, p, fail); err != nil {
 		return res, cmp.Or(context.Cause(ctx), err)
@@ -39,6 +43,11 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 	// Check again that the backup covers the restore point: for a point given as a GTID, the commit time is known only now.
 	if from.Limit != nil && res.Newest.After(from.To) {
 		return res, from.Limit
+	}
+	last, _ := p.journal.Settings()
+	if changed := changedInputs(r.o.Config, r.settings, last); len(changed) > 0 {
+		r.o.Logger.Warn("options have changed since the full backup, and the log was applied with their old values: "+
+			"check later DDL and generated columns that depend on them, and rebuild FULLTEXT indexes", "options", strings.Join(changed, ", "))
 	}
 	err = finish(ctx, p, &res)
 	return res, err
@@ -53,6 +62,12 @@ func (r *restorer) replay(ctx context.Context, p *replay, fail func(error)) (*gt
 	}
 	if err := p.server.Start(ctx); err != nil {
 		return nil, err
+	}
+	const option = "default_time_zone" // the server cannot start with a named zone
+	if zone := mysqld.ZoneName(option, replayInputs(r.o.Config, r.settings)[option]); zone != "" {
+		if err := p.server.Options.Exec(ctx, "set the time zone", "SET GLOBAL time_zone = ?", zone); err != nil {
+			return nil, err
+		}
 	}
 	if err := errors.Join(p.server.Binlog.ReleaseCommits(ctx), p.server.Replica.Start(ctx, source)); err != nil {
 		return nil, err

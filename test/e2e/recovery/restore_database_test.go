@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -17,8 +18,13 @@ import (
 // restore it. The restored database must appear on all members.
 func TestRestoreDroppedDatabase(t *testing.T) {
 	fixture.Parallel(t)
-	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
+	extra := fixture.LongLease
+	if zone := "America/New_York"; zoneinfo.OnMachine(zone) {
+		extra = "time_zone = \"" + zone + "\"\n" + extra
+	}
+	c := fixture.Start(t, drill.Options{Extra: extra})
 	ctx := fixture.Timeout(t, 5*time.Minute)
+	fixture.MustRun(t, ctx, c, "config", "set", "mysqld.lc_time_names", "de_DE")
 	s := fixture.EnableBackups(t, c, t.TempDir())
 	s.Await(t)
 	fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW,
@@ -26,6 +32,8 @@ func TestRestoreDroppedDatabase(t *testing.T) {
 		CREATE TABLE users (id INT AUTO_INCREMENT PRIMARY KEY); INSERT INTO users VALUES (), (), (); DELETE FROM users WHERE id > 1;
 		CREATE TABLE orders (buyer INT, j JSON, e ENUM('👍', 'no'), at TIMESTAMP, day DATE AS (DATE(at)) STORED, third DOUBLE AS (YEAR(at) / 3) STORED,
 			FOREIGN KEY (buyer) REFERENCES users (id) ON DELETE CASCADE);
+		CREATE TABLE computed (at DATETIME, name VARCHAR(20) AS (MONTHNAME(at)) STORED); INSERT INTO computed (at) VALUES ('2020-07-01 12:00');
+		ALTER TABLE computed MODIFY at TIMESTAMP NULL;
 		SET time_zone = '+08:00'; INSERT INTO orders (buyer, e, at) VALUES (1, 1, '2026-01-02 03:00'); UPDATE orders SET j = JSON_ARRAY(19.90, at);
 		CREATE DEFINER = ann FUNCTION unit() RETURNS INT DETERMINISTIC RETURN 1;
 		CREATE DEFINER = ann TRIGGER note_insert AFTER INSERT ON users FOR EACH ROW SET @fired = unit();
@@ -48,6 +56,10 @@ func TestRestoreDroppedDatabase(t *testing.T) {
 	}
 	if got := fixture.TableContent(t, ctx, c, c.Nodes[0].RW, "shop.report"); got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+	// The log must have been applied with the cluster's time zone and options.
+	if got := fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, "SELECT CONCAT(at, ' ', name) FROM shop.computed"); !strings.Contains(got, "2020-07-01 12:00:00 Juli") {
+		t.Errorf("the computed values are %s", got)
 	}
 	fixture.RequireAudit(t, c, 0)
 	got := fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, `USE shop; INSERT INTO users VALUES (); DELETE FROM users WHERE id = 1;
