@@ -155,9 +155,6 @@ func deleteChunk(ctx context.Context, conn *sql.Conn, t task) error {
 // rows.
 func (m *chunkCopier) writeRows(ctx context.Context, conn *sql.Conn, t task) (warning string, err error) {
 	b := &batch{copier: m, conn: conn, table: t.definition, format: t.definition.LoadFormat(), planner: table.NewPlanner(t.definition)}
-	if slices.ContainsFunc(t.definition.Columns, table.Column.HasAmbiguousMembers) {
-		b.warning = "the source server does not print the members of an ENUM or SET column exactly"
-	}
 	m.buf = m.buf[:0]
 	var writeErr error
 	err = t.definition.Read(ctx, m.from.Conn, t.chunk.Filter(), func(row table.Row) error {
@@ -171,5 +168,8 @@ func (m *chunkCopier) writeRows(ctx context.Context, conn *sql.Conn, t task) (wa
 		return "", &snapshotLostError{fmt.Errorf("read rows of %v: %w", t, err)}
 	}
 	err = b.flush(ctx)
+	if b.warning == "" && slices.ContainsFunc(t.definition.Columns, table.Column.HasAmbiguousMembers) {
+		return "the checksums differ, possibly because the source server does not print the members of an ENUM or SET column exactly", err
+	}
 	return b.warning, err
 }

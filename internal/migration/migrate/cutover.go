@@ -15,12 +15,17 @@ import (
 )
 
 // Finish cuts over to the cluster, and then removes the import's bookkeeping from the cluster. If
-// the cluster is not replicating, it only removes the bookkeeping. The callback onWait is called
+// the cluster is not replicating, it only removes the bookkeeping, which needs an earlier cut-over or
+// req.Force. The callback onWait is called
 // while the cut-over waits for the rows to be compared.
 func Finish(ctx context.Context, c *api.Client, req api.FollowFinish, onWait func(*api.FollowCompared)) (res api.FollowResult, err error) {
 	st, err := api.GetFollowStatus.Call(ctx, c)
 	if err != nil {
 		return res, err
+	}
+	if st.State == api.FollowNone && st.Ended == nil && !req.Force {
+		return res, hint.Add(errors.New("the cluster is not replicating from a source server, and has not taken over from one"),
+			"run 'phxsql import' until it succeeds; or keep an incomplete copy, and remove the import's bookkeeping: --force")
 	}
 	if st.State != api.FollowNone {
 		req.By = c.By

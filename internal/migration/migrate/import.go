@@ -179,7 +179,7 @@ func (i *Import) copy(ctx context.Context, to *importer.Cluster, res *Result) (e
 		return err
 	}
 	res.Seconds = api.Seconds(time.Since(began))
-	if i.OnCopied(res); i.CopyOnly && !i.Verify {
+	if i.OnCopied(res); i.CopyOnly && !i.Verify && !i.src.Version.MariaDB {
 		i.OnMessage("the copied rows were not compared with the source server; --verify does that")
 	}
 	switch {

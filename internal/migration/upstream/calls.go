@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -163,9 +164,27 @@ func (f *Replicator) probeSource(ctx context.Context, st *State, req *api.Follow
 		return a, api.Refused("source_purged", err.Error(), "increase the binary log retention on the source, and run the import again")
 	}
 	if err != nil {
-		return a, refused(err)
+		return a, cmp.Or(f.checkUnusedGTIDs(ctx, *st, src, a), refused(err))
 	}
 	return a, nil
+}
+
+// checkUnusedGTIDs returns an error if the cluster's log has GTIDs that the source has yet to assign.
+// That happens if the source's binary log is reset after an earlier import. The source then refuses
+// to send its log.
+func (f *Replicator) checkUnusedGTIDs(ctx context.Context, st State, src *source, a sourceInfo) error {
+	uuid, invalid := gtid.ParseUUID(a.uuid)
+	has, err := src.end(ctx)
+	if st.byPosition() || invalid != nil || err != nil {
+		return nil //nolint:nilerr // the caller reports the error that it already has
+	}
+	own := gtid.Source{UUID: uuid}
+	unused := renamed(historyOf(f.o.Journal).inEffect(), own, own)
+	if unused.Subtract(has.executed); unused.Empty() {
+		return nil
+	}
+	return api.Refused("gtids_reused", "the source's binary log was reset, and it will reuse GTIDs that the cluster has from an earlier import: "+unused.String(),
+		"repeat the import when the source's gtid_executed includes them; or import into a new cluster")
 }
 
 // checkNoErrantTransactions is used if the source is another cluster. It returns an error if that

@@ -202,6 +202,9 @@ func TestImportPausesAndResumes(t *testing.T) {
 	if out := m.run("events"); strings.Contains(out, "rebuilt") {
 		t.Errorf("a member was rebuilt:\n%s", out)
 	}
+
+	source.exec("SET GLOBAL read_only = OFF", "RESET MASTER", "CREATE DATABASE fresh")
+	m.refused("will reuse GTIDs", "import", "--from", "mover@"+source.Addr, "--include", "fresh")
 }
 
 // This test covers the peculiarities of MySQL 5.7 without GTIDs. That release logs statements that

@@ -79,6 +79,7 @@ func TestImportHandlesChangesToAccountsAndScheduledEvents(t *testing.T) {
 	reset(true, "u_web@%", "u_web", "wp")
 	run(true, "", "import", "abort")
 	shows(own, events, "ON: own ENABLED,parked DISABLED,tick DISABLED,was_off DISABLED,was_on DISABLED")
+	run(false, "has not taken over", "import", "finish")
 	inCluster("DROP EVENT local.own")
 
 	run(true, "phxsql import finish", "import", "--from", from)
