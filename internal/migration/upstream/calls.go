@@ -183,7 +183,8 @@ func (f *Replicator) checkUnusedGTIDs(ctx context.Context, st State, src *source
 	if unused.Subtract(has.executed); unused.Empty() {
 		return nil
 	}
-	return api.Refused("gtids_reused", "the source's binary log was reset, and it will reuse GTIDs that the cluster has from an earlier import: "+unused.String(),
+	return api.Refused("gtids_reused",
+		"the source's binary log was reset, and it will reuse GTIDs that the cluster has from an earlier import: "+unused.String(),
 		"repeat the import when the source's gtid_executed includes them; or import into a new cluster")
 }
 

@@ -58,8 +58,9 @@ func TestRestoreDroppedDatabase(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	// The log must have been applied with the cluster's time zone and options.
-	if got := fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, "SELECT CONCAT(at, ' ', name) FROM shop.computed"); !strings.Contains(got, "2020-07-01 12:00:00 Juli") {
-		t.Errorf("the computed values are %s", got)
+	computed := fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, "SELECT CONCAT(at, ' ', name) FROM shop.computed")
+	if !strings.Contains(computed, "2020-07-01 12:00:00 Juli") {
+		t.Errorf("the computed values are %s", computed)
 	}
 	fixture.RequireAudit(t, c, 0)
 	got := fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, `USE shop; INSERT INTO users VALUES (); DELETE FROM users WHERE id = 1;
