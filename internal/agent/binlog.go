@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
@@ -40,6 +41,7 @@ func newBinlogReaders(a *Agent) *binlogReaders {
 		FormerSource: a.failback.FormerSource, SettleGTIDs: a.db.Batches.Settle, Executed: a.db.allExecuted,
 		Supersede:  func(ctx context.Context) error { return a.readOnly.supersede(ctx, "standby") },
 		ServerUUID: func() gtid.UUID { return clusterUUID(a.roster.Cluster()) }, MaxConnections: a.db.Options.ClientLimit,
+		Retention: func() time.Duration { return a.settings.Now().Log.Period() },
 	})
 	b.kept = readers.New(readers.Options{
 		Self: b.self, Dir: a.cfg.Node.DataDir, Journal: b.journal, First: a.group.First,

@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
@@ -22,6 +23,12 @@ const infoSize = 2048
 
 // errStop ends a scan of the log early.
 var errStop = errors.New("stop scanning")
+
+// Errors of SHOW BINLOG EVENTS, with the texts of MySQL.
+var (
+	errNoSuchFile  = errors.New("Could not find target log") //nolint:staticcheck // tools look for this text
+	errWrongOffset = errors.New("Wrong offset or I/O error") //nolint:staticcheck // tools look for this text
+)
 
 // listing writes the rows of SHOW BINLOG EVENTS.
 type listing struct {
@@ -53,6 +60,9 @@ func (s *Server) showEvents(ctx context.Context, x Session, words sqltext.Tokens
 	from, err := s.o.Journal.ReadAfter(s.o.Journal.Binlog().Purged)
 	if sel.file != "" {
 		from, err = s.find(ctx, &r)
+		if refused, ok := errors.AsType[*wire.Error](err); ok && refused.Code == codeFatal {
+			err = errNoSuchFile
+		}
 		number = r.from.File
 	}
 	var applied *gtid.Set
@@ -125,7 +135,9 @@ func (l *listing) Events(b []byte) error { return l.correct.Write(b) }
 
 func (l *listing) begin(h binlog.Header, _ []byte) error {
 	l.head, l.at, l.body = h, l.pos, l.body[:0]
-	l.pos += uint64(h.Size)
+	if l.pos += uint64(h.Size); l.at < l.sel.from && l.sel.from < l.pos {
+		return errWrongOffset
+	}
 	return nil
 }
 

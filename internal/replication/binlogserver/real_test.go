@@ -108,6 +108,7 @@ func front(t *testing.T, s *server, l *binlogserver.Chosen, beats *atomic.Int64)
 	go func() { _ = j.Follow(t.Context()) }()
 	readers := binlogserver.New(binlogserver.Options{
 		Journal: j, ServerVersion: mysqltest.Engine(t).Version.Release(), ServerID: 4242, Agent: "phxsql_agent", Logger: slog.New(slog.DiscardHandler),
+		Retention:  func() time.Duration { return time.Hour },
 		ServerUUID: func() gtid.UUID { return clusterUUID },
 		Executed:   func(context.Context) (*gtid.Set, error) { return j.Executed(), nil },
 		CaughtUp:   func() (paxos.Instance, bool) { return l.Chosen(), true },
@@ -236,18 +237,19 @@ const purged = "dd000000-0000-0000-0000-000000000000:1"
 // the order that the server itself uses.
 func logVariables(t *testing.T, source *server, addr string) {
 	reader, plain := openSession(t, "reader", addr), openSession(t, "plain", addr)
-	var own string
-	if err := source.DB.QueryRow("SELECT @@server_uuid").Scan(&own); err != nil {
+	var own, base string
+	if err := source.DB.QueryRow("SELECT @@server_uuid, @@log_bin_basename").Scan(&own, &base); err != nil {
 		t.Fatal(err)
 	}
 	inCluster := strings.NewReplacer(own+"|"+purged, clusterUUID.String()+"|", own+"|", clusterUUID.String()+"|", purged+own, clusterUUID.String(),
-		"gtid_purged|"+purged, "gtid_purged|", "server_id|1|", "server_id|4242|", "\n1|", "\n4242|")
+		base, "binlog", "|2592000|", "|3600|", "gtid_purged|"+purged, "gtid_purged|", "server_id|1|", "server_id|4242|", "\n1|", "\n4242|")
 	for _, query := range []string{
 		"select @@server_id", "SELECT @@GLOBAL.SERVER_ID, @@global.`server_uuid`, @@gtid_purged, @@log_replica_updates, @@log_slave_updates;",
 		"SELECT SQL_NO_CACHE @@server_id AS id, @@server_uuid 'u', CONCAT(@@gtid_purged, @@server_uuid), " +
 			"@@server_id IS NULL FROM DUAL ORDER BY @@server_id LIMIT 1",
 		"/* a tool */ SELECT @@server_id + 0, " + strings.Repeat("@@version_comment, ", 20) + "@@server_uuid u, '\\'@@server_id'",
 		"SELECT /* " + strings.Repeat("long ", 100) + `*/ @@server_id a, 'it\'s ä\'s', "\"", @@server_uuid`,
+		"SELECT @@log_bin_basename, @@log_bin_index, @@binlog_expire_logs_seconds",
 		"WITH c AS (SELECT @@server_id) SELECT * FROM c, (SELECT @@server_uuid) d", "(SELECT @@server_id)",
 		`SHOW VARIABLES LIKE 'server\_%'`, "show /* a tool */ global variables",
 		"SHOW SESSION VARIABLES WHERE Variable_name IN ('gtid_purged', 'server_id', 'autocommit')",
@@ -469,6 +471,14 @@ func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
 			logVariables(t, source, at)
 			earlierResults(t, at)
 			otherStatements(t, at)
+		}
+	})
+	t.Run("errors of SHOW BINLOG EVENTS", func(t *testing.T) {
+		db := openSession(t, "reader", addr)
+		for clause, want := range map[string]string{"FROM 5": "Wrong offset", "IN 'other.000001'": "Could not find target log"} {
+			if _, err := db.ExecContext(t.Context(), "SHOW BINLOG EVENTS "+clause); !wire.HasCode(err, 1220) || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: %v", clause, err)
+			}
 		}
 	})
 	t.Run("mysqlbinlog", func(t *testing.T) {

@@ -46,6 +46,8 @@ type Options struct {
 	// ServerID and ServerUUID identify the cluster to readers. They are the same on all members.
 	ServerID   uint32
 	ServerUUID func() gtid.UUID
+	// Retention, if set, returns the period for which the log is retained if space allows.
+	Retention func() time.Duration
 	// MaxConnections, if set, returns the value of max_connections that clients see.
 	MaxConnections func() int
 	// Executed returns the transactions that the local server has committed.

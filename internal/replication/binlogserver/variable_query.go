@@ -214,7 +214,7 @@ func references(s sqltext.Tokens) (list []reference) {
 		}
 		at := max(i+1, s.Skip(i, "@@", "global", "."))
 		name := s.At(at).Lower()
-		if s.At(at).IsName() && slices.Contains(clusterVariables, name) && !s.Is(at+1, ".") && !(local && isIdentity(name)) {
+		if s.At(at).IsName() && slices.Contains(clusterVariables, name) && !s.Is(at+1, ".") && !(local && isForReaders(name)) {
 			list = append(list, reference{s[i : at+1], name})
 		}
 	}

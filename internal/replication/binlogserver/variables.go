@@ -14,7 +14,11 @@ import (
 // clusterVariables are the system variables for which clients get the cluster's value instead of
 // mysqld's. The values of mysqld describe its own binary log, and its max_connections includes the
 // node's reserved connections.
-var clusterVariables = []string{"gtid_purged", "log_replica_updates", "log_slave_updates", "max_connections", "server_id", "server_uuid"}
+var clusterVariables = append([]string{"gtid_purged", "log_replica_updates", "log_slave_updates", "max_connections"}, readerVariables...)
+
+// readerVariables are those clusterVariables that are replaced only for an account that may read the
+// log. Other accounts have no position to keep, and can still tell the members apart.
+var readerVariables = []string{"binlog_expire_logs_seconds", "log_bin_basename", "log_bin_index", "server_id", "server_uuid"}
 
 // earlierResults are the expressions that return something about the previous statement. If the
 // node runs its own statements before a query, it must first read them on behalf of that query.
@@ -23,9 +27,7 @@ var earlierResults = []string{"row_count()", "found_rows()", "@@warning_count", 
 // values holds values as text, by their name in clusterVariables or earlierResults.
 type values map[string]string
 
-// valuesFor returns the values of some clusterVariables. Only an account that may read the log gets the
-// cluster's server ID and UUID. Other accounts have no position to keep, and can still tell the
-// members apart. If earlier is set, it also returns earlierResults.
+// valuesFor returns the values of some clusterVariables. If earlier is set, it also returns earlierResults.
 func (s *Server) valuesFor(run query, names []string, earlier bool) (values, error) {
 	v := values{}
 	if earlier {
@@ -46,11 +48,15 @@ func (s *Server) valuesFor(run query, names []string, earlier bool) (values, err
 	if slices.Contains(names, "max_connections") && s.o.MaxConnections != nil {
 		v["max_connections"] = fmt.Sprint(s.o.MaxConnections())
 	}
-	if slices.ContainsFunc(names, isIdentity) {
+	if slices.ContainsFunc(names, isForReaders) {
 		err := run.mayRead()
 		switch refused, ok := errors.AsType[*wire.Error](err); {
 		case err == nil:
 			v["server_id"], v["server_uuid"] = fmt.Sprint(s.o.ServerID), s.o.ServerUUID().String()
+			v["log_bin_basename"], v["log_bin_index"] = "binlog", "binlog.index"
+			if s.o.Retention != nil {
+				v["binlog_expire_logs_seconds"] = fmt.Sprint(max(1, int64(s.o.Retention().Seconds()))) // 0 would mean forever
+			}
 		case !ok || refused.Code != codeDenied:
 			return nil, err
 		}
@@ -74,7 +80,7 @@ func (s *Server) variables(x Session, text string) error {
 		return refusal(codeNotSupported, stateDenied,
 			"phxsql: the statement is too long to read a variable that describes the cluster (hint: assign it to a user variable first)")
 	}
-	v, err := s.valuesFor(queryOf(x), q.names, len(q.earlier) > 0 && slices.ContainsFunc(q.names, isIdentity))
+	v, err := s.valuesFor(queryOf(x), q.names, len(q.earlier) > 0 && slices.ContainsFunc(q.names, isForReaders))
 	if err == nil {
 		x.Forward(q.with(func(name, _ string) string { return v.literal(name) }))
 	}
@@ -135,7 +141,7 @@ func (from source) typed(name string) string {
 	switch text := from(name, own); {
 	case text == "":
 		return ""
-	case name == "gtid_purged", name == "server_uuid":
+	case name == "gtid_purged", name == "server_uuid", strings.HasPrefix(name, "log_bin_"):
 		return "(" + text + ")"
 	case strings.HasSuffix(name, "()"):
 		return "CAST(" + text + " AS SIGNED)"
@@ -152,6 +158,6 @@ func (from source) shown(name string) string {
 	return from(name, "VARIABLE_VALUE")
 }
 
-func isIdentity(name string) bool { return strings.HasPrefix(name, "server_") }
+func isForReaders(name string) bool { return slices.Contains(readerVariables, name) }
 
 func isAlwaysOn(name string) bool { return strings.HasSuffix(name, "_updates") }
