@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -142,17 +143,22 @@ func (h *heldIDs) has(id uint32) bool {
 	return ok
 }
 
-// retired reports whether a client that names an ID may mean a session of an earlier master, although
-// the server has given the ID to another session or to a thread of its own. That happens before the
-// server becomes the master, or before a slow member has reported the ID.
-func (l *connectionIDs) retired(id uint32) bool {
+// refusal returns an error if a client that names an ID may mean a closed session of an earlier master.
+// The server can have given that ID to a read-only session or to a thread of its own before it became
+// the master, or to any session before a slow member reported the ID.
+func (l *connectionIDs) refusal(id uint32) *wire.Error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.master == nil {
-		return false
+		return nil
 	}
-	reused, held := l.master.ids.Load(id)
-	return held && (l.byID[id] == nil || reused == true)
+	switch reused, held := l.master.ids.Load(id); {
+	case held && l.byID[id] == nil:
+		return unknownThread(fmt.Sprint(id))
+	case reused == true:
+		return ambiguousID(id)
+	}
+	return nil
 }
 
 // HeldIDs returns the connection IDs that a new master must skip, because clients of this node's

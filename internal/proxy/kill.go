@@ -185,9 +185,9 @@ func (x *Exchange) kill(ctx context.Context, k Kill) error {
 	}}
 	s.mu.Unlock()
 	target, local, ok := resolveKillTarget(caller, k, known, p.Clients())
-	switch {
-	case s.port.rw && len(known) == 0 && !caller.listed && p.rw.ids.retired(k.ID):
-		return unknownThread(fmt.Sprint(k.ID))
+	switch refusal := p.rw.ids.refusal(k.ID); {
+	case s.port.rw && len(known) == 0 && !caller.listed && refusal != nil:
+		return refusal
 	case !ok:
 		return ambiguousID(k.ID)
 	case local:

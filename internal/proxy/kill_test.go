@@ -164,7 +164,7 @@ func TestKillIsRefusedIfIDWasReportedTooLate(t *testing.T) {
 		id := connectionID(t, conn)
 		ids.hold(ids.heldBefore(n.all[0].Proxy, 0), reporter, []uint32{id})
 		_, err = openDB(t, n.all[0].rw, "sha2", nil).ExecContext(t.Context(), fmt.Sprint("KILL QUERY ", id))
-		if wire.HasCode(err, codeNoSession) != want || !want && err != nil {
+		if (err != nil) != want || want && !strings.Contains(err.Error(), "can mean several sessions") {
 			t.Errorf("reported by member %d: %v", reporter, err)
 		}
 	}
