@@ -210,6 +210,10 @@ func settingValue(now *config.Config, key, value string) string {
 	switch key {
 	case config.OptionKey("sql_mode"): // SET accepts the empty items that REPLACE() leaves, but an option file does not
 		return strings.Join(listItems(value), ",")
+	case config.OptionKey("character_set_server"), config.OptionKey("collation_server"): // an option file does not accept the alias utf8
+		if charset, _, _ := strings.Cut(value, "_"); strings.EqualFold(charset, "utf8") {
+			return "utf8mb3" + value[len(charset):]
+		}
 	case config.OptionKey("optimizer_switch"), config.OptionKey("optimizer_trace"), config.OptionKey("optimizer_trace_features"):
 		return mergeFlags(now.SharedValue(key), value)
 	case config.RunEventsKey, statement.ValidatePassword, config.ValidatePasswordPrefix + "check_user_name":

@@ -287,11 +287,23 @@ func (o *Options) Try(ctx context.Context, name, value string, set bool) error {
 	return err
 }
 
+// compiledDefaults holds MySQL's defaults of the options for which DEFAULT means the value that the
+// server was started with.
+var compiledDefaults = map[string]string{
+	"character_set_filesystem": "binary", "default_time_zone": "SYSTEM", "lc_messages": "en_US", "lc_time_names": "en_US",
+}
+
 // assignment returns the part of a SET statement that sets a global variable to value. If the
 // parameter set is false, it restores the value that the server would have after a restart.
 func (o *Options) assignment(name, value string, set bool) (text string, args []any) {
+	if !set && name == "collation_server" { // select the default collation of the default character set
+		name = "character_set_server"
+	}
 	if !set {
 		value, set = o.cfg.preference(name)
+	}
+	if !set {
+		value, set = compiledDefaults[name]
 	}
 	variable := name
 	if name == "default_time_zone" {

@@ -87,6 +87,8 @@ func globalVariables(t *testing.T, c *drill.Cluster) {
 	forwarded.expect(persisted, "local_infile=OFF,long_query_time=0.5,time_zone=+02:00")
 	direct.exec("SET GLOBAL collation_server = utf8mb4_bin", "SET GLOBAL character_set_server = latin1")
 	direct.expect("@@GLOBAL.character_set_server, @@GLOBAL.collation_server", "latin1 latin1_swedish_ci")
+	direct.exec("SET GLOBAL character_set_server = utf8")
+	direct.expect("@@GLOBAL.collation_server", "utf8mb3_general_ci")
 	direct.exec("SET GLOBAL character_set_server = DEFAULT")
 	direct.expect("@@GLOBAL.character_set_server, @@GLOBAL.collation_server", "utf8mb4 utf8mb4_0900_ai_ci")
 	direct.exec("SET GLOBAL local_infile = DEFAULT, time_zone = DEFAULT, event_scheduler = OFF")
