@@ -7,10 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
@@ -29,12 +27,12 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 	p := &replay{from: from, log: r.inventory.Log(ctx, from.base, r.o.Moment, r.o.Keys)}
 	p.log.Expect(from.manifest.Anchor)
 	p.journal = journal.New(p.log, from.base, r.o.Logger)
+	p.options, p.restart = newOptionHistory(r.o.Config, from.base.Settings), make(chan paxos.Instance)
+	p.journal.OnSettings(p.options.observe)
 	if p.server, err = mysqld.Open(r.server); err != nil {
 		return res, err
 	}
 	defer p.server.Close() //nolint:errcheck // the server has been stopped, or its data is discarded
-	p.server.Options.Configure(r.server.Options, r.zone)
-	p.server.Options.ForAll(settings.CommonOverrides(r.settings))
 	res.From = r.archive.Cluster
 	if res.Executed, err = r.replay(ctx, p, fail); err != nil {
 		return res, cmp.Or(context.Cause(ctx), err)
@@ -44,11 +42,6 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 	if from.Limit != nil && res.Newest.After(from.To) {
 		return res, from.Limit
 	}
-	last, _ := p.journal.Settings()
-	if changed := changedInputs(r.o.Config, r.settings, last); len(changed) > 0 {
-		r.o.Logger.Warn("options have changed since the full backup, and the log was applied with their old values: "+
-			"check later DDL and generated columns that depend on them, and rebuild FULLTEXT indexes", "options", strings.Join(changed, ", "))
-	}
 	err = finish(ctx, p, &res)
 	return res, err
 }
@@ -56,31 +49,30 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 // replay applies the log up to the requested point in time and returns the server's GTID set.
 // Background goroutines report errors by calling the fail function, which must cancel ctx.
 func (r *restorer) replay(ctx context.Context, p *replay, fail func(error)) (*gtid.Set, error) {
-	source, err := r.serve(ctx, p, fail)
-	if err != nil {
-		return nil, err
-	}
-	if err := p.server.Start(ctx); err != nil {
-		return nil, err
-	}
-	const option = "default_time_zone" // the server cannot start with a named zone
-	if zone := mysqld.ZoneName(option, replayInputs(r.o.Config, r.settings)[option]); zone != "" {
-		if err := p.server.Options.Exec(ctx, "set the time zone", "SET GLOBAL time_zone = ?", zone); err != nil {
-			return nil, err
-		}
-	}
-	if err := errors.Join(p.server.Binlog.ReleaseCommits(ctx), p.server.Replica.Start(ctx, source)); err != nil {
+	var err error
+	if p.address, err = r.serve(ctx, p, fail); err != nil {
 		return nil, err
 	}
 	end := make(chan paxos.Instance, 1)
+	reading, ended := context.WithCancel(ctx)
+	defer ended()
 	go func() { _ = p.journal.Follow(ctx) }() // keep the journal current while the log is read, so that no log object is fetched twice
 	go func() {
+		defer ended()
 		if last, err := p.log.Advance(ctx); err != nil {
 			fail(err)
 		} else {
 			end <- last
 		}
 	}()
+	// The backup's base can be older than its data, so read the settings up to the end of the backup.
+	_ = p.log.WaitChosen(reading, p.from.Through) // the restore point can be earlier
+	if err := p.journal.Advance(ctx); err != nil {
+		return nil, err
+	}
+	if err := r.startServer(ctx, p, p.from.Through); err != nil {
+		return nil, err
+	}
 	executed, err := r.awaitApplied(ctx, p, end)
 	if err != nil {
 		return nil, err
@@ -95,6 +87,49 @@ type replay struct {
 	log     *archive.Log
 	journal *journal.Journal
 	source  *relay.Source
+	address sqladmin.Source // where the server finds the source
+	options *optionHistory
+	restart chan paxos.Instance // requests a restart with the options of an instance
+}
+
+// startServer starts the server with the options of a log instance, and starts replication.
+func (r *restorer) startServer(ctx context.Context, p *replay, i paxos.Instance) error {
+	if err := p.options.start(ctx, p.server, r.server.Options, i); err != nil {
+		return err
+	}
+	return errors.Join(p.server.Binlog.ReleaseCommits(ctx), p.server.Replica.Start(ctx, p.address))
+}
+
+func (r *restorer) restartServer(ctx context.Context, p *replay, i paxos.Instance) error {
+	r.o.Logger.Info("restarting mysqld with the options that the master had", "instance", i)
+	if err := p.server.Replica.Stop(ctx, true); err != nil {
+		return err
+	}
+	if err := p.server.Shutdown(ctx); err != nil {
+		return err
+	}
+	return r.startServer(ctx, p, i)
+}
+
+// Differ implements relay.ServerOptions.
+func (p *replay) Differ(ctx context.Context, i paxos.Instance) (bool, error) {
+	if err := p.journal.WaitThrough(ctx, i); err != nil {
+		return false, err
+	}
+	return p.options.differs(ctx, p.server, i)
+}
+
+// Change implements relay.ServerOptions.
+func (p *replay) Change(ctx context.Context, executed string, i paxos.Instance) error {
+	if err := p.server.Replica.AwaitExecuted(ctx, executed); err != nil {
+		return err
+	}
+	select {
+	case p.restart <- i:
+		<-ctx.Done()
+	case <-ctx.Done():
+	}
+	return ctx.Err()
 }
 
 // serve starts a replication source that serves the archived log to the server.
@@ -108,7 +143,7 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (sqla
 		User: src.User, Password: src.Password, ServerID: 1<<32 - 2, ServerUUID: sourceUUID, ServerVersion: r.o.Install.Version.Release(),
 		Workers: p.server.Parallelism(), RewriteCascades: rowevent.RewriteCascades, SpatialIndexes: p.server.Spatial,
 		Variables: p.server.Variables, VariableColumns: p.server.Replica.VariableColumns, EndPartialRevokes: p.server.Accounts.EndPartialRevokes,
-		Batches: p.server.Batches, BatchedApply: func() bool { return r.batched },
+		Options: p, Batches: p.server.Batches, BatchedApply: func() bool { return r.batched },
 		Logger:   r.o.Logger,
 		CaughtUp: func() (paxos.Instance, bool) { return p.from.Through, true },
 		// Accept all errant transactions, that is, transactions that the server has but the log
@@ -148,6 +183,10 @@ func (r *restorer) awaitApplied(ctx context.Context, p *replay, end <-chan paxos
 				return nil, err
 			}
 			want = p.journal.Executed()
+		case i := <-p.restart:
+			if err := r.restartServer(ctx, p, i); err != nil {
+				return nil, err
+			}
 		case <-t.C:
 		}
 		if time.Since(lastReport) > time.Second {

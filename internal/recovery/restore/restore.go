@@ -20,9 +20,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
-	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
-	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -82,10 +80,8 @@ type restorer struct {
 	archive   *archive.Archive
 	inventory *archive.Inventory
 	server    mysqld.Config
-	settings  *journal.Settings // the old cluster's, when the backup was taken
-	zone      string            // the system time zone of the old cluster's servers
-	batched   bool              // the value of the setting replication.batched_apply
-	temporary bool              // the restored server is temporary; no node will be started with Options.Config
+	batched   bool // the value of the setting replication.batched_apply
+	temporary bool // the restored server is temporary; no node will be started with Options.Config
 }
 
 // Run restores into a new cluster. It does not start the node.
@@ -133,20 +129,16 @@ func (r *restorer) prepare(ctx context.Context, from baseBackup) error {
 		return err
 	}
 	dir := r.o.Config.Node.DataDir
-	r.settings = r.settingsAtBackup(ctx, from)
-	c, err := settings.Resolve(r.o.Config, r.settings)
+	c, err := settings.Resolve(r.o.Config, from.base.Settings)
 	if err != nil {
 		r.o.Logger.Warn("settings of the old cluster conflict with this node's configuration file", "error", err)
 	}
 	r.server, r.batched = c.Server(r.o.Install), c.Replication.BatchedApply
-	if r.zone = c.Engine.TimeZone; r.zone != "" && !zoneinfo.OnMachine(r.zone) {
-		return hint.Add(fmt.Errorf("the cluster ran in the time zone %s, which this machine lacks", r.zone), "install the package tzdata")
-	}
 	r.server.Logger = r.o.Logger
 	r.server.Options = map[string]string{}
 	maps.Copy(r.server.Options, c.Engine.Options)
 	if r.temporary {
-		if err := adoptDataOptions(r.server.Options, commonValue(r.settings)); err != nil {
+		if err := adoptDataOptions(r.server.Options, r.firstCommon(ctx, from.base)); err != nil {
 			return err
 		}
 	}

@@ -205,14 +205,3 @@ func TestRestoreAdoptsInitializationOptionsOfBackup(t *testing.T) {
 		}
 	}
 }
-
-func TestOptionsThatChangeDuringReplayAreNamed(t *testing.T) {
-	at := func(zone, size string) *journal.Settings {
-		return &journal.Settings{Values: map[string]journal.Setting{
-			"engine.time_zone": {Value: zone}, config.OptionKey("ngram_token_size"): {Value: size}, config.OptionKey("wait_timeout"): {Value: size},
-		}}
-	}
-	if changed := changedInputs(config.Default(), at("UTC", "2"), at("Asia/Shanghai", "3")); strings.Join(changed, " ") != "ngram_token_size system_time_zone" {
-		t.Errorf("changed: %v", changed)
-	}
-}

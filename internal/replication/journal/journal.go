@@ -258,6 +258,7 @@ func (j *Journal) apply(i paxos.Instance, v *entry.Value) {
 		j.counts.Epochs++
 		j.before = j.executed.Clone()
 		j.epochs = j.epochs.with(i)
+		j.reportSettings(i, true)
 		j.logger.Info("epoch_began", "instance", i, "epoch", v.Epoch, "node", v.Node, "server_uuid", v.ServerUUID.String())
 	case notice:
 		j.counts.Notices++

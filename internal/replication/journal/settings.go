@@ -119,6 +119,7 @@ func (j *Journal) changeSettings(i paxos.Instance, c entry.Change) {
 	}
 	j.counts.Settings++
 	j.setSettings(now)
+	j.reportSettings(i, false)
 	if f := j.files.withSettings(c, j.fold.epoch.Number, j.executed); f.Number != j.files.Number {
 		j.setFiles(f)
 		j.index.due = true // force a checkpoint: readers start at checkpoints, and earlier checkpoints may lack file coordinates
@@ -128,9 +129,27 @@ func (j *Journal) changeSettings(i paxos.Instance, c entry.Change) {
 
 // currentSettings holds the settings in effect. It is guarded by the journal's mu.
 type currentSettings struct {
-	settings        *Settings                // immutable, never nil
-	settingsChanged notify.Broadcast         // signaled when the settings change
-	voided          atomic.Pointer[gtid.Set] // the voided transactions, parsed from the settings; needs no lock
+	settings         *Settings                // immutable, never nil
+	settingsChanged  notify.Broadcast         // signaled when the settings change
+	voided           atomic.Pointer[gtid.Set] // the voided transactions, parsed from the settings; needs no lock
+	settingsObserver SettingsObserver         // may be nil
+}
+
+// SettingsObserver receives the settings in effect after an instance that changes them, or that begins
+// an epoch. Like a Listener, it must not block or call the journal.
+type SettingsObserver func(i paxos.Instance, s *Settings, newEpoch bool)
+
+// OnSettings sets the observer for all instances that are processed from now on.
+func (j *Journal) OnSettings(f SettingsObserver) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.settingsObserver = f
+}
+
+func (p *currentSettings) reportSettings(i paxos.Instance, newEpoch bool) {
+	if p.settingsObserver != nil {
+		p.settingsObserver(i, p.settings, newEpoch)
+	}
 }
 
 // setSettings replaces the settings and notifies waiters.

@@ -217,6 +217,11 @@ func (d *dump) send() error {
 			return err
 		}
 	}
+	if v.Kind == entry.Transactions || v.Kind == entry.Chunk {
+		if err := d.changeOptions(d.cursor.Next() - 1); err != nil {
+			return err
+		}
+	}
 	switch {
 	case v.Kind == entry.Transactions:
 		return d.sendWhole(v)

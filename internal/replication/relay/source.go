@@ -90,6 +90,8 @@ type SourceOptions struct {
 	// EndPartialRevokes, if set, turns partial_revokes off on the replica once it has executed the
 	// GTID set. It is called before a statement for which rewrite.RecordsConversion is true.
 	EndPartialRevokes func(ctx context.Context, executed string) error
+	// Options, if set, lets the replica execute each transaction with the master's server options.
+	Options ServerOptions
 	// VariableColumns, if set, returns the lowercase names of a table's generated columns that
 	// depend on the time zone. It first waits until the replica has executed the GTID set.
 	VariableColumns func(ctx context.Context, executed string, name table.Name) ([]string, error)

@@ -7,6 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/paxos"
 )
 
 // Variables controls the session variables of a replica's applier; see sqladmin.ApplierVariables.
@@ -50,5 +51,27 @@ func (d *dump) endPartialRevokes(events []byte) error {
 		return nil
 	}
 	failed, err := d.whileIdle(d.s.o.EndPartialRevokes)
+	return cmp.Or(err, failed)
+}
+
+// ServerOptions controls the options with which a replica's server runs.
+type ServerOptions interface {
+	// Differ reports whether the transactions of a log instance need other options.
+	Differ(ctx context.Context, i paxos.Instance) (bool, error)
+	// Change waits until the replica has executed the GTID set, and then has it restarted with the
+	// options of the instance. It returns when ctx ends.
+	Change(ctx context.Context, executed string, i paxos.Instance) error
+}
+
+// changeOptions ends the dump before a log instance whose transactions need other server options.
+func (d *dump) changeOptions(i paxos.Instance) error {
+	options := d.s.o.Options
+	if options == nil {
+		return nil
+	}
+	if differ, err := options.Differ(d.ctx, i); err != nil || !differ {
+		return err
+	}
+	failed, err := d.whileIdle(func(ctx context.Context, executed string) error { return options.Change(ctx, executed, i) })
 	return cmp.Or(err, failed)
 }

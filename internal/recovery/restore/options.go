@@ -1,0 +1,150 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/settings"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
+	"github.com/phxsql/phxsql/internal/replication/journal"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// The result of a logged statement can depend on the server's time zone and options. The server that
+// replays the log must therefore have the values that the master had at each position.
+
+// startupOptions take effect only when mysqld starts, so the master keeps its earlier values until the
+// next epoch.
+var startupOptions = []string{config.ZoneOption, "innodb_ft_max_token_size", "innodb_ft_min_token_size", "ngram_token_size"}
+
+// clientOptions are common options that cannot affect a replay, because they concern only client
+// sessions, or because each statement is logged with their values.
+var clientOptions = []string{
+	"auto_increment_increment", "auto_increment_offset", "autocommit", "character_set_server", "collation_server",
+	"init_connect", "sql_mode", "transaction_isolation", "transaction_read_only",
+}
+
+const defaultZone = "default_time_zone"
+
+// optionPeriod holds the options of the transactions that follow a log instance.
+type optionPeriod struct {
+	after   paxos.Instance
+	options config.Common
+}
+
+// optionHistory records the master's options along the log. It is safe for concurrent use.
+type optionHistory struct {
+	file config.Config // supplies the options until the log has recorded any
+
+	mu       sync.Mutex
+	periods  []optionPeriod // in log order; never empty
+	recorded bool           // the log has recorded the common options
+	// The running server has the options that were in effect at the instance appliedAt.
+	applied   config.Common
+	appliedAt paxos.Instance
+	// missingZone is a named default_time_zone that the server's time zone tables did not have yet.
+	missingZone string
+}
+
+func newOptionHistory(file config.Config, base *journal.Settings) *optionHistory {
+	h := &optionHistory{file: file}
+	h.observe(0, base, true)
+	return h
+}
+
+// observe implements journal.SettingsObserver.
+func (h *optionHistory) observe(i paxos.Instance, s *journal.Settings, newEpoch bool) {
+	c, _ := settings.Resolve(h.file, s) // settings that conflict with the file do not affect the options
+	options := c.Common()
+	maps.DeleteFunc(options, func(name, _ string) bool {
+		return slices.Contains(clientOptions, name) || slices.Contains(config.OptionsFixedAtInit(), name)
+	})
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !newEpoch && h.recorded { // the first record holds the values with which the master already runs
+		running := h.periods[len(h.periods)-1].options
+		for _, name := range startupOptions {
+			if delete(options, name); running[name] != "" {
+				options[name] = running[name]
+			}
+		}
+	}
+	h.recorded = commonValue(s) != ""
+	if len(h.periods) == 0 || !maps.Equal(options, h.periods[len(h.periods)-1].options) {
+		h.periods = append(h.periods, optionPeriod{i, options})
+	}
+}
+
+// at returns the options in effect at an instance that the journal has processed. The caller holds mu.
+func (h *optionHistory) at(i paxos.Instance) config.Common {
+	next, _ := slices.BinarySearchFunc(h.periods, i+1, func(p optionPeriod, i paxos.Instance) int { return cmp.Compare(p.after, i) })
+	return h.periods[next-1].options
+}
+
+// differs reports whether the server must restart to get the options in effect at an instance. It
+// returns false for earlier instances, which the source reads again after each restart.
+func (h *optionHistory) differs(ctx context.Context, server *mysqld.Server, i paxos.Instance) (bool, error) {
+	h.mu.Lock()
+	later, changed, zone := i > h.appliedAt, !maps.Equal(h.at(i), h.applied), h.missingZone
+	h.mu.Unlock()
+	if later && !changed && zone != "" {
+		return setNamedZone(ctx, server, zone)
+	}
+	return later && changed, nil
+}
+
+// errUnknownTimeZone is ER_UNKNOWN_TIME_ZONE.
+const errUnknownTimeZone = 1298
+
+// setNamedZone sets a default time zone that mysqld cannot be started with. It returns false if the
+// time zone tables lack the name, as they do until a new cluster has loaded them.
+func setNamedZone(ctx context.Context, server *mysqld.Server, zone string) (known bool, err error) {
+	err = server.Exec(ctx, "set the default time zone", "SET GLOBAL time_zone = ?", zone)
+	if wire.HasCode(err, errUnknownTimeZone) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// start starts the server with the options in effect at an instance. The parameter initial holds the
+// options with which the server was opened.
+func (h *optionHistory) start(ctx context.Context, server *mysqld.Server, initial map[string]string, i paxos.Instance) error {
+	h.mu.Lock()
+	h.applied, h.appliedAt = h.at(i), i
+	options := maps.Clone(h.applied)
+	h.mu.Unlock()
+	zone := options[config.ZoneOption]
+	if !zoneinfo.OnMachine(zone) {
+		return hint.Add(fmt.Errorf("this machine lacks the cluster's time zone, %s", zone), "install the tzdata package")
+	}
+	delete(options, config.ZoneOption)
+	for name, value := range initial {
+		if name = mysqld.NormalizeOption(name); slices.Contains(config.OptionsFixedAtInit(), name) || slices.Contains(clientOptions, name) {
+			options[name] = value
+		}
+	}
+	server.Options.Configure(options, zone)
+	if err := server.Start(ctx); err != nil {
+		return err
+	}
+	named := mysqld.ZoneName(defaultZone, options[defaultZone])
+	if named != "" {
+		if known, err := setNamedZone(ctx, server, named); err != nil {
+			return err
+		} else if known {
+			named = ""
+		}
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.missingZone = named
+	return nil
+}

@@ -1,0 +1,63 @@
+package recovery
+
+import (
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// The options change before the full backup, and twice in the log after it. The restored cluster must
+// give the same results as the original.
+func TestRestoreReplaysWithOptionsOfMaster(t *testing.T) {
+	fixture.Parallel(t)
+	old, ctx := fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease}), fixture.Timeout(t, 10*time.Minute)
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	restart := func() {
+		check(old.Nodes[0].Stop(ctx))
+		check(old.Nodes[0].Start())
+		check(old.WaitServing(ctx))
+	}
+	convert := func(name string) {
+		check(old.Exec(ctx, "CREATE TABLE d."+name+" (at DATETIME PRIMARY KEY)", "INSERT INTO d."+name+" VALUES ('2020-07-01 12:00')",
+			"ALTER TABLE d."+name+" MODIFY at TIMESTAMP"))
+	}
+	fixture.MustRun(t, ctx, old, "config", "set", "engine.time_zone", "America/New_York", "mysqld.innodb_ft_min_token_size", "2",
+		"mysqld.collation_server", "latin1_german2_ci", "mysqld.character_set_server", "latin1",
+		"mysqld.lc_time_names", "de_DE", "mysqld.default_time_zone", "+02:00",
+		"backup.verify", "0s") // after a restart, a trial restore would need a second full backup
+	restart()
+	check(old.Exec(ctx, "SET GLOBAL collation_server = DEFAULT, lc_time_names = DEFAULT, time_zone = DEFAULT"))
+	check(fixture.CheckValue(old, old.Nodes[0], "SELECT CONCAT_WS(' ', @@GLOBAL.collation_server, @@GLOBAL.lc_time_names, @@GLOBAL.time_zone)",
+		"utf8mb4_0900_ai_ci en_US SYSTEM")) // MySQL's defaults, not the values that the server was started with
+	check(old.Exec(ctx, "CREATE DATABASE d", "CREATE TABLE d.words (w TEXT, FULLTEXT (w))", "INSERT INTO d.words VALUES ('go home')"))
+	s := fixture.EnableBackups(t, old, t.TempDir())
+	s.Await(t)
+	convert("first")
+	fixture.MustRun(t, ctx, old, "config", "set", "engine.time_zone", "Asia/Shanghai", "mysqld.innodb_default_row_format", "compact")
+	convert("pending") // the row format has changed, but the time zone needs a restart
+	restart()
+	convert("last")
+	check(old.Exec(ctx, "SET GLOBAL time_zone = 'Europe/Paris'", "INSERT INTO d.words VALUES ('go away')", "SET GLOBAL time_zone = DEFAULT"))
+	s.At = time.Now()
+	s.Await(t)
+
+	const query = `SELECT CONCAT_WS(' ', UNIX_TIMESTAMP(f.at), UNIX_TIMESTAMP(p.at), UNIX_TIMESTAMP(l.at),
+		(SELECT COUNT(*) FROM d.words WHERE MATCH (w) AGAINST ('go')),
+		(SELECT GROUP_CONCAT(row_format ORDER BY table_name) FROM information_schema.tables WHERE table_schema = 'd' AND table_name <> 'words'))
+		FROM d.first f, d.pending p, d.last l`
+	const want = "1593619200 1593619200 1593576000 2 Dynamic,Compact,Compact"
+	check(fixture.CheckValue(old, old.Nodes[0], query, want))
+	self, err := old.Nodes[0].Self(ctx)
+	if check(err); self.Backup.FullBackups != 1 {
+		t.Fatalf("%d full backups, so the restore would not replay the changes", self.Backup.FullBackups)
+	}
+	restored, _ := fixture.RestoreAlone(t, s.Target, s.Key, old.User, old.Password)
+	check(fixture.CheckValue(restored, restored.Nodes[0], query, want))
+}
