@@ -63,7 +63,8 @@ func (t *tableTranslator) column(s sqltext.Tokens) {
 		t.Replace(s[1:2], text+" CHARACTER SET ascii COLLATE "+TextCollation)
 		t.add(DataType, fmt.Sprintf("%s: %s becomes %s", name, dataType, text))
 	case s.Is(1, spatialTypes...):
-		t.add(DataType, name+": MySQL treats coordinates with a geographic SRID as angles, prints the latitude first, so that the axes appear swapped, and uses a SPATIAL index only if the column declares an SRID")
+		t.add(DataType, name+": MySQL treats coordinates with a geographic SRID as angles, prints the latitude first, "+
+			"so that the axes appear swapped, and uses a SPATIAL index only if the column declares an SRID")
 	case s.Is(1, "vector"):
 		t.add(DataType, name+": MySQL has other functions for vectors")
 	}
