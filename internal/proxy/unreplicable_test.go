@@ -23,6 +23,10 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 	defer s.Exec(t, "DROP DATABASE review; DROP USER IF EXISTS creator@localhost, routines, nothing, certified")
 	db := openDB(t, master.rw, "creator", func(c *mysql.Config) { c.MultiStatements, c.DBName = true, "review" })
 	db.SetMaxIdleConns(0)
+	var version string
+	if err := db.QueryRowContext(t.Context(), "SELECT @@version").Scan(&version); err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct {
 		before, statement string
 		refused           bool
@@ -40,6 +44,8 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 		{"DO 0", `CREATE USER certified REQUIRE ISSUER 'O''Hara'`, true},
 		{"DO 0", `ALTER USER certified REQUIRE CIPHER 'c' AND SUBJECT 'a\\, b'`, true},
 		{"DO 0", `CREATE USER certified REQUIRE SUBJECT 'a' COMMENT 'O''Hara'`, false},
+		{"DO 0", "ALTER USER certified IDENTIFIED BY ''", strings.HasPrefix(version, "8.")},
+		{"DO 0", "CREATE USER IF NOT EXISTS certified IDENTIFIED BY ''", false},
 		{"SET sql_mode = ANSI", "CREATE TABLE a (id INT) CHARSET latin1 SELECT 1", true},
 		{"SET sql_mode = ANSI", "CREATE TABLE a COMMENT 'c' AS (SELECT 1)", true},
 		{"SET sql_mode = ANSI", "CREATE TABLE b ENGINE = InnoDB CHARSET utf8mb4 SELECT 1", false},

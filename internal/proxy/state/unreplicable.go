@@ -134,7 +134,7 @@ func (r *review) statement(t sqltext.Tokens) error {
 	case d.Kind == ddl.Event:
 		return checkSchedule(t)
 	case d.Kind == ddl.Account:
-		return cmp.Or(checkCertificate(t, r.c.session.Mode()), r.warnOfHostName(t))
+		return cmp.Or(checkCertificate(t, r.c.session.Mode()), r.emptyPassword(t), r.warnOfHostName(t))
 	case d.Is(ddl.Create, ddl.Procedure, ddl.Function):
 		return r.creatorGrants(cmp.Or(d.Object().Schema, r.c.Schema))
 	}
@@ -187,6 +187,23 @@ func checkCertificate(t sqltext.Tokens, mode sqltext.Mode) error {
 		}
 	}
 	return nil
+}
+
+// emptyPassword refuses an ALTER USER that sets an empty password on MySQL 8.4, which logs it as a
+// statement that expires the password.
+func (r *review) emptyPassword(t sqltext.Tokens) error {
+	empty := false
+	for i := range t {
+		empty = empty || t.Is(i, "by", "as") && t.At(i+1).Kind == sqltext.String && t[i+1].Value() == ""
+	}
+	if !empty || !t.Is(0, "alter") {
+		return nil
+	}
+	version, err := r.values("@@version")
+	if len(version) == 0 || !strings.HasPrefix(version[0], "8.") {
+		return err
+	}
+	return unreplicable("this ALTER USER would expire the empty password on the followers", "use SET PASSWORD FOR account = ''")
 }
 
 // checkSchedule refuses CREATE EVENT and ALTER EVENT if the schedule could differ between members,
