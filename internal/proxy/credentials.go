@@ -82,3 +82,29 @@ func (p *Proxy) accountsOf(user string) accountList {
 		return l
 	})
 }
+
+// passwordSharing is how long after a login the password can still be on its way from the master's
+// cache to this node's.
+const passwordSharing = 3 * time.Second
+
+// passwordDelay returns how much longer the session's password may take to arrive.
+func (m *migration) passwordDelay() time.Duration {
+	if m.s.port.proxy.opt.Passwords == nil {
+		return 0
+	}
+	return passwordSharing - time.Since(m.s.accepted)
+}
+
+// awaitPassword waits until this node knows the session's password, or can no longer expect it.
+func (m *migration) awaitPassword() {
+	s := m.s
+	for m.passwordDelay() > 0 {
+		changed := s.port.proxy.opt.Passwords.Changed()
+		s.mu.Lock()
+		_, err := m.password()
+		s.mu.Unlock()
+		if err == nil || !await(changed, s.done, m.passwordDelay()) {
+			return
+		}
+	}
+}

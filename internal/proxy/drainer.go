@@ -39,7 +39,7 @@ func (d *drainer) migrates() bool {
 		d.closing = nil
 		return false
 	}
-	if d.closing == nil {
+	if d.closing == nil && m.passwordDelay() <= 0 {
 		_, d.closing = m.password()
 	}
 	return d.closing == nil

@@ -467,3 +467,19 @@ func TestMigrationRetriesLoginAfterTimeout(t *testing.T) {
 		t.Errorf("got %d, %v; the login has timed out: %v", got, err, !stall.Load())
 	}
 }
+
+// The master learns a password at the login, and the client's node receives it only later.
+func TestSessionWaitsForItsPasswordToBeShared(t *testing.T) {
+	n := startNodes(t, func(opt *Options) { opt.Passwords = authcache.New() })
+	conn, err := openDB(t, n.all[2].rw, "sha2", nil).Conn(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	before := connectionID(t, conn)
+	n.switchOver(t)
+	records, _ := n.all[0].opt.Passwords.Records()
+	n.all[2].opt.Passwords.Merge(records)
+	if connectionID(t, conn) == before {
+		t.Error("the session has not migrated")
+	}
+}

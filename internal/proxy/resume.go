@@ -23,6 +23,7 @@ import (
 // not, review ends the session and returns false.
 func (m *migration) review() bool {
 	s := m.s
+	m.awaitPassword()
 	s.mu.Lock()
 	for s.dispatcher.busy {
 		s.changed.Wait()

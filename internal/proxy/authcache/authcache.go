@@ -145,6 +145,13 @@ func newestFirst(a, b Record) int {
 	return bytes.Compare(a.Verifier, b.Verifier)
 }
 
+// Changed returns a channel that is closed when a record is added.
+func (p *Cache) Changed() <-chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.changed.Wait()
+}
+
 // Records returns all records in a fixed order, and a channel that is closed when they change.
 func (p *Cache) Records() ([]Record, <-chan struct{}) {
 	p.mu.Lock()
