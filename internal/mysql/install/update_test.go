@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 func TestCompareReleasesUsesNaturalOrder(t *testing.T) {
@@ -35,7 +37,7 @@ func TestUpdateRejectsSystemInstalledMySQL(t *testing.T) {
 	server := fakeServer(t, "/usr/sbin/mysqld  Ver 8.4.6 for Linux on x86_64 (MySQL Community Server - GPL)")
 	cache := t.TempDir()
 	in, isNew, err := Update(t.Context(), Options{Basedir: server, CacheDir: cache})
-	if err == nil || isNew || in.Version.Release() != "8.4.6" || !strings.Contains(err.Error(), "package manager") {
+	if err == nil || isNew || in.Version.Release() != "8.4.6" || !strings.Contains(hint.Of(err), "package manager") {
 		t.Errorf("%v, new %v, %v", in, isNew, err)
 	}
 	if _, err := os.Stat(filepath.Join(cache, "engine.lock")); !errors.Is(err, os.ErrNotExist) {
