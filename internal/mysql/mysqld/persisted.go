@@ -8,7 +8,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -28,16 +27,12 @@ func (o *Options) SetPersisted(variables map[string]string) {
 // applyPersisted changes the listed variables from one set to another. It omits those that the
 // server refuses, such as options without a variable.
 func (o *Options) applyPersisted(ctx context.Context, from, to map[string]string) error {
-	names := slices.AppendSeq(slices.Collect(maps.Keys(from)), maps.Keys(to))
-	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
+	for _, name := range sqladmin.ChangedOptions(from, to) {
 		var err error
-		old, listed := from[name]
-		switch value, wanted := to[name]; {
-		case !wanted:
-			err = o.Exec(ctx, "unlist "+name, "RESET PERSIST IF EXISTS "+name)
-		case !listed || old != value:
+		if value, wanted := to[name]; wanted {
 			err = o.Exec(ctx, "list "+name, "SET PERSIST_ONLY "+name+" = ?", sqladmin.GlobalValue(value))
+		} else {
+			err = o.Exec(ctx, "unlist "+name, "RESET PERSIST IF EXISTS "+name)
 		}
 		if err != nil && !wire.IsServerError(err) {
 			return err
