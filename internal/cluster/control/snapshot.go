@@ -46,6 +46,7 @@ func (l *loop) publish() {
 type announcedState struct {
 	gate   decide.Gate
 	able   bool
+	reads  bool
 	leader paxos.NodeID
 	epoch  uint64
 	state  api.State
@@ -56,7 +57,7 @@ type announcedState struct {
 
 func (s *Snapshot) announcedState() announcedState {
 	n := announcedState{
-		gate: s.View.Gate, able: s.View.Candidacy.Able, leader: s.View.Lead.Leader, epoch: s.View.Epoch.Newest, state: s.State(),
+		gate: s.View.Gate, able: s.View.Candidacy.Able, reads: s.View.Reads, leader: s.View.Lead.Leader, epoch: s.View.Epoch.Newest, state: s.State(),
 	}
 	if s.View.Engine.Behind == 0 {
 		n.applied = s.Applied

@@ -37,16 +37,20 @@ func (p *Peers) Locate(id paxos.NodeID) string {
 	return ""
 }
 
-// RWAddr returns the address of a member's read-write port. If the member was not reachable by its
-// host name, the result contains the IP address at which the member was reached instead.
+// RWAddr returns the address at which this node reaches a member's read-write port.
 func (p *Peers) RWAddr(id paxos.NodeID) (string, bool) {
 	a, _, ok := p.Get(id, time.Now())
-	addr := a.Member.RWAddr
+	return p.Reachable(id, a.Member.RWAddr), ok && a.Member.RWAddr != ""
+}
+
+// Reachable returns the address to dial for an address that a member advertises. If the member was not
+// reachable by its host name, the result contains the IP address at which it was reached instead.
+func (p *Peers) Reachable(id paxos.NodeID, addr string) string {
 	if s := p.link(id); s.Indirect && sameHost(addr, s.Addr) {
 		_, port, _ := net.SplitHostPort(addr)
 		addr = net.JoinHostPort(s.IP, port)
 	}
-	return addr, ok && addr != ""
+	return addr
 }
 
 func sameHost(a, b string) bool {

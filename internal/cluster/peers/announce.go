@@ -39,6 +39,9 @@ type Announcement struct {
 	// sender is out of service until its rows have been repaired. Older releases omit both.
 	Unverified bool `json:"unverified,omitempty"`
 	Repairing  bool `json:"repairing,omitempty"`
+	// ReadsClosed is set if the sender's server is closed to reads, for example because the sender is
+	// stopping. Older releases omit it.
+	ReadsClosed bool `json:"reads_closed,omitempty"`
 	// Barred is the time until the sender takes part in elections again after a restart. Older
 	// releases omit it.
 	Barred *time.Duration `json:"barred_ns,omitempty"`
@@ -161,6 +164,7 @@ func (p *Peers) announceOnce(seq uint64) {
 		return
 	}
 	a.Boot, a.Seq, a.Cluster, a.Connected = p.o.Boot, seq, cluster, p.connected()
+	p.own.Store(&a)
 	b, err := a.encode()
 	if err != nil {
 		p.o.Logger.Error("announcement cannot be written", telemetry.KeyError, err)

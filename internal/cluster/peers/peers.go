@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/consensus/host"
@@ -52,6 +53,9 @@ type Peers struct {
 	*Table
 	o     Options
 	calls map[string]transport.CallHandler // written before the transport starts
+
+	own         atomic.Pointer[Announcement] // this node's last announcement
+	readServers atomic.Pointer[readServerList]
 }
 
 // New returns the peers of a node. Register handlers with Handle, then call Announce.
