@@ -244,6 +244,9 @@ test-systemd: ## the manual's commands on the deb, in containers; needs root, sy
 	ARCHES=$$($(GO) env GOARCH) GO=$(GO) packaging/build $(VERSION)
 	$(GO_ENV) $(GO) test ./test/systemd -count=1 -v -timeout 30m -deb $(CURDIR)/dist/phxsql_*.deb $(TEST_FLAGS)
 
+virtual-ip-drill: ## measure how fast the virtual IP moves after each kind of fault; needs root
+	$(GO_ENV) $(GO) test ./test/e2e/failover -count=1 -v -timeout 30m -run TestVirtualIPMoves -virtual-ip-moves $(or $(MOVES),5)
+
 power-drill: ## cut the power of all nodes DISK_ROUNDS times; needs root and /dev/fuse
 	$(LONG) $(GO) test ./test/e2e/failover -count=1 -v -run TestPowerCuts -disk-rounds $(DISK_ROUNDS) -disk-seed $(DISK_SEED) -timeout 4h
 

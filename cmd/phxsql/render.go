@@ -45,6 +45,7 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 		fmt.Fprintln(t, strings.Join(row(st, m), "\t"))
 	}
 	_ = t.Flush() // only a write error is possible, and the command is about to exit
+	renderPlacement(w, st)
 	renderVersions(w, st)
 	renderFailover(w, st)
 	renderLogExtent(w, st)

@@ -20,11 +20,13 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/health"
 	"github.com/phxsql/phxsql/internal/cluster/membership"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/cluster/placement"
 	"github.com/phxsql/phxsql/internal/cluster/rebuild"
 	"github.com/phxsql/phxsql/internal/cluster/restart"
 	"github.com/phxsql/phxsql/internal/cluster/retention"
 	"github.com/phxsql/phxsql/internal/cluster/sessions"
 	"github.com/phxsql/phxsql/internal/cluster/settings"
+	"github.com/phxsql/phxsql/internal/cluster/virtualip"
 	"github.com/phxsql/phxsql/internal/cluster/warmup"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
@@ -104,16 +106,18 @@ type Agent struct {
 	relays
 
 	// The client ports.
-	frontend frontend
-	proxy    *proxy.Proxy
-	programs *programs.Catalog
-	sessions *sessions.Clients
-	readers  *binlogReaders
+	frontend  frontend
+	proxy     *proxy.Proxy
+	programs  *programs.Catalog
+	sessions  *sessions.Clients
+	readers   *binlogReaders
+	virtualIP *virtualip.Keeper
 
 	// Failover and switchover.
 	loop        *control.Control
 	canaries    *health.Canaries
 	switchovers *switchovers
+	preference  *placement.Preference
 	progress    *progress
 	backlog     *backlog.Monitor
 	keyless     backlog.Keyless

@@ -94,7 +94,9 @@ func (a *Agent) build(ctx context.Context) error {
 		Limits: func() config.Log { return a.settings.Now().Log }, Saved: a.events.Saved,
 		Archived: a.backups.archived, Readers: a.readers.kept.Needs, Logger: a.log,
 	})
+	a.preference = newPreference(a)
 	a.buildMembers()
+	a.virtualIP = newVirtualIP(a)
 	a.replicator = newReplicator(a)
 	a.readOnly = newReadOnlyMode(a)
 	a.activity = newActivity(a)
@@ -280,7 +282,7 @@ func (a *Agent) buildMembers() {
 	a.switchovers = (&switchovers{peers: a.peers, loop: a.loop, auditor: a.auditor, settings: a.settings.Now, members: func() []api.MemberStatus {
 		st, _ := a.Status(context.Background()) // never fails
 		return st.Members
-	}}).register()
+	}, preference: a.preference}).register()
 	a.members = membership.New(membership.Options{
 		Self: a.cfg.Node.ID, Name: a.cfg.DisplayName(), Peer: a.advertised.Peer, Engine: a.install.Version.Release(), Credentials: a.creds,
 		Group: a.group, Transport: a.transport, Roster: a.roster, Keys: a.keys, PendingJoin: a.pendingJoin, Peers: a.peers,

@@ -15,10 +15,10 @@ import (
 // series is not guaranteed to work.
 func (a *Agent) rank(id paxos.NodeID) int {
 	members := a.group.Leader().Members.List
-	rank, own := a.settings.Now().Switchover.Rank(id), a.engineOf(id)
+	rank, own := a.preference.Rank(id), a.engineOf(id)
 	for _, m := range members {
 		if m.Role == paxos.Voter && install.NewerSeries(own, a.engineOf(m.ID)) {
-			return rank + len(members)
+			return rank + len(members) + 1 // the preferred zone adds one rank
 		}
 	}
 	return rank

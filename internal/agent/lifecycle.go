@@ -143,6 +143,7 @@ func (a *Agent) start() {
 		func(context.Context) error { return a.proxy.ServeRW(a.listeners.rw) },
 		func(context.Context) error { return a.proxy.ServeRO(a.listeners.ro) },
 	)
+	t.start(a.virtualIP.Run, a.preference.Run)
 	t.startCritical(func(ctx context.Context) error { return a.admin.Serve(ctx, a.listeners.admin) })
 }
 
@@ -153,12 +154,22 @@ func (a *Agent) start() {
 func (a *Agent) shutdown() {
 	a.stopping.Store(true)
 	if s := a.loop.Last(); s != nil && s.View.Gate != decide.GateOpen {
-		ctx, cancel := context.WithTimeout(context.Background(), a.settings.Now().Switchover.Drain.D())
-		a.proxy.DrainAll(ctx, busySessions(a.db.Server))
-		cancel()
+		a.drainClients()
+		a.leaveVirtualIP()
 	}
 	a.loop.Stop(stopTimeout)
+	if a.holdsVirtualIP() {
+		a.drainClients()
+	}
+	a.leaveVirtualIP()
 	a.tasks.cancel(control.ErrStopped)
+}
+
+// drainClients closes each client session at a point where the client loses no work.
+func (a *Agent) drainClients() {
+	ctx, cancel := context.WithTimeout(context.Background(), a.settings.Now().Switchover.Drain.D())
+	defer cancel()
+	a.proxy.DrainAll(ctx, busySessions(a.db.Server))
 }
 
 // close stops all components, in reverse order of their dependencies. It is always called: after a

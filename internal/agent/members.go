@@ -27,7 +27,7 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 		Readers: a.readers.kept.Known(), EndsTLS: a.frontend.ports != nil, TellsPlace: true,
 		DrainNotices: true, Log: a.wal.Identity(), Member: a.member(), Options: a.commonOptions(),
 		ReadOnlyMode: true, Key: a.key.Public(), Barred: new(a.group.Barred()), Outage: s.AnnouncedOutage(time.Now()),
-		RetentionPeriods: true, ConvertsGrants: true, BackupMember: a.backups.named(), Globals: true,
+		RetentionPeriods: true, ConvertsGrants: true, BackupMember: a.backups.named(), Globals: true, Placement: true,
 	}, true
 }
 

@@ -85,6 +85,7 @@ func (a *Agent) applySettings(c *config.Config) {
 		a.proxy.SetReads(r)
 	}
 	a.frontend.applySettings(a.proxy, c)
+	a.virtualIP.Wake()
 	a.rebuild.SetRate(int64(c.Copy.Rate))
 	if err := a.group.SetLease(c.Consensus.Lease.D()); err != nil {
 		a.log.Warn("lease not changed", telemetry.KeyError, err)

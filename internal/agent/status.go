@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/backlog"
 	"github.com/phxsql/phxsql/internal/cluster/control"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/placement"
 	"github.com/phxsql/phxsql/internal/migration/upstream"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/paxos"
@@ -76,6 +77,7 @@ func (a *Agent) member() api.MemberStatus {
 		ID: a.cfg.Node.ID, Name: a.cfg.DisplayName(), Role: api.RoleName(s.View.Role), Version: a.opt.Version, Boot: a.boot, Alive: true,
 		State: s.State(), Master: s.View.Gate == decide.GateOpen, Epoch: s.View.Epoch.Newest,
 		Lease:           api.Lease{Holder: s.View.Lead.Leader},
+		Zone:            a.cfg.Node.Zone,
 		LagTransactions: s.View.Engine.Behind,
 		Engine: api.Engine{
 			State: engineStateNames[s.View.Engine.State], Version: a.install.Version.Release(), Vendor: a.install.Version.Flavor,
@@ -106,6 +108,8 @@ func (a *Agent) member() api.MemberStatus {
 	m.Problems = slices.Insert(m.Problems, 0, a.roster.Problems()...)
 	m.Problems, m.Notices = append(m.Problems, a.frontend.problems()...), a.frontend.notices
 	m.Problems = append(m.Problems, fullTextProblems(a.db.FullText.Unrepaired())...)
+	problems, notices := a.virtualIP.Problems()
+	m.Problems, m.Notices = append(m.Problems, problems...), slices.Concat(m.Notices, notices, a.preference.Notices())
 	m.Problems = append(m.Problems, a.addresses.Problems()...)
 	m.Problems = append(m.Problems, a.settings.Problems(s.Serves())...)
 	if s.Seen.Executed != nil {
@@ -189,6 +193,11 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 		})
 	}
 	st.Problems = append(st.Problems, mixedVendors(st.Members)...)
+	if belongs {
+		st.VirtualIP = a.virtualIP.Status()
+		st.Problems = append(st.Problems, slices.Concat(a.virtualIP.ClusterProblems(), placement.ZoneProblems(st.Members),
+			placement.PreferenceProblems(st.Members, a.settings.Now().Switchover.PreferZone))...)
+	}
 	st.ReadOnly = a.settings.ReadOnly()
 	st.KeylessTables = a.keyless.Tables()
 	if st.Partition != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/control"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/cluster/placement"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -28,11 +29,12 @@ type switchoverRequest struct {
 
 // switchovers serves requests to make another member the master.
 type switchovers struct {
-	peers    *peers.Peers
-	loop     *control.Control
-	auditor  *consistency.Auditor
-	settings func() *config.Config
-	members  func() []api.MemberStatus
+	peers      *peers.Peers
+	loop       *control.Control
+	auditor    *consistency.Auditor
+	settings   func() *config.Config
+	members    func() []api.MemberStatus
+	preference *placement.Preference
 }
 
 // register installs the handlers of the peer calls.
@@ -88,13 +90,17 @@ func (s *switchovers) objection(to paxos.NodeID) decide.Problem {
 	return decide.Problem{}
 }
 
-// Switchover makes a member the master. It can be called on any member.
+// Switchover makes a member the master. It can be called on any member. A member that the caller
+// has named keeps the role even if another is preferred.
 func (s *switchovers) Switchover(ctx context.Context, to string) error {
 	target, err := s.find(to)
 	if err != nil {
 		return err
 	}
-	return s.peers.CallMaster(ctx, target, callSwitchover, switchoverRequest{target}, nil)
+	if err := s.peers.CallMaster(ctx, target, callSwitchover, switchoverRequest{target}, nil); err != nil || target == 0 {
+		return err
+	}
+	return s.preference.Pin(ctx, target)
 }
 
 // stepDown asks the master to transfer leadership to any other member.

@@ -73,6 +73,8 @@ type Status struct {
 	// no master.
 	Failover *Failover `json:"failover,omitempty"`
 	Outage   *Outage   `json:"outage,omitempty"`
+	// VirtualIP is present if the responding node's configuration has a virtual IP.
+	VirtualIP *VirtualIP `json:"virtual_ip,omitempty"`
 	// ReadOnly is set while the cluster is in read-only mode.
 	ReadOnly bool `json:"read_only,omitempty"`
 	// KeylessTables lists the large tables without a usable key on the responding node's mysqld.
@@ -88,6 +90,8 @@ type MemberStatus struct {
 	Name string       `json:"name"`
 	// Role is voter, witness or learner.
 	Role string `json:"role"`
+	// Zone is the member's node.zone, as it was last announced.
+	Zone string `json:"zone,omitempty"`
 	// Version is the member's PhxSQL release. Older releases omit it.
 	Version string `json:"version,omitempty"`
 	// Boot is generated randomly at each start of the member's agent, so a change indicates a

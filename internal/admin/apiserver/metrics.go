@@ -63,6 +63,7 @@ func newStatusMetrics(status func(context.Context) (api.Status, error)) promethe
 		{"phxsql_backup_restorable", "1 if backups are running, their end can be restored and the last trial restore did not fail.", nil},
 		{"phxsql_backup_tried_age_seconds", "Time since the last successful trial restore; absent before the first one.", nil},
 		{"phxsql_certificate_expiry_timestamp_seconds", "Expiry time of this node's peer certificate, in seconds since the Unix epoch.", nil},
+		{"phxsql_virtual_ip_held", "1 while this node holds the virtual IP; absent if there is none.", nil},
 		{"phxsql_member_up", "1 while this node has had recent contact with the member.", []string{"member", "name"}},
 	} {
 		m.Descriptions[d.name] = prometheus.NewDesc(d.name, d.help, d.labels, nil)
@@ -86,6 +87,9 @@ func (m *statusMetrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	gauge("phxsql_cluster_problems", float64(len(st.Problems)))
 	failoverMetrics(st, gauge)
+	if st.VirtualIP != nil {
+		gauge("phxsql_virtual_ip_held", boolToFloat(st.VirtualIP.Holder == st.Self))
+	}
 	if at := st.LatestRestorePoint(); !at.IsZero() {
 		gauge("phxsql_backup_age_seconds", max(0, st.Time.Sub(at).Seconds()))
 	}

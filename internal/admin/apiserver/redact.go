@@ -28,8 +28,9 @@ var (
 		"member_unreachable", "mixed_vendors", "no_leader", "no_lease", "no_master", "other_cluster", "other_secret", "paused",
 		"reader_lost", "removed", "replication_stands", "secret_changes", "time_zone_missing", "tls_passthrough", "too_many_members", "unreachable",
 		"writes_refused", "wrong_cluster", "wrong_key", "wrong_log", "wrong_secret", "wrong_series",
+		"master_pinned", "virtual_ip_conflict", "virtual_ip_differs", "virtual_ip_unassigned", "virtual_ip_unusable", "zone_majority", "zone_unknown",
 	}
-	publicKinds  = []events.Kind{events.Repaired, events.Outvoted, events.ReaderLost}
+	publicKinds  = []events.Kind{events.Repaired, events.Outvoted, events.ReaderLost, events.VirtualIPAcquired}
 	publicCauses = []events.Cause{
 		events.CauseSwitchover, events.CauseStop, events.CauseLease, events.CauseAgentDied, events.CauseMachineDown, events.CauseSilent,
 		events.CauseNotRunning, events.CauseUnreachable, events.CauseFirst, events.CauseUnknown, events.CauseNamedSuccessor,

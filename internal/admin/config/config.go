@@ -94,6 +94,8 @@ type Node struct {
 	ID paxos.NodeID `toml:"id"`
 	// Name is the display name. The default is "node" followed by the ID.
 	Name string `toml:"name"`
+	// Zone names the failure domain of the node, such as a rack or an availability zone.
+	Zone string `toml:"zone"`
 	// DataDir holds the log, mysqld's data and the node's own secrets.
 	DataDir string `toml:"data_dir"`
 }
@@ -222,6 +224,8 @@ type Proxy struct {
 	// TrustedProxies is a comma-separated list of networks. Connections from these networks begin
 	// with a PROXY protocol header.
 	TrustedProxies string `toml:"trusted_proxies"`
+	// VirtualIP is an IP address that the cluster keeps on one of its members; empty means none.
+	VirtualIP string `toml:"virtual_ip" scope:"cluster"`
 	// RequireTLS refuses clients without TLS.
 	RequireTLS bool `toml:"require_tls" scope:"cluster"`
 	// LogClients writes logins, refused logins and disconnects to a file on the node.
@@ -248,6 +252,11 @@ type Switchover struct {
 	Drain Duration `toml:"drain" scope:"cluster"`
 	// Prefer lists the IDs of the preferred leaders, separated by commas, in order of preference.
 	Prefer string `toml:"prefer" scope:"cluster"`
+	// PreferZone is the zone whose members are preferred next.
+	PreferZone string `toml:"prefer_zone" scope:"cluster"`
+	// ReturnAfter is the quiet period after which the master role returns to a preferred member; 0
+	// is never.
+	ReturnAfter Duration `toml:"return_after" scope:"cluster"`
 }
 
 // Flow configures flow control, which limits the followers' replication lag.

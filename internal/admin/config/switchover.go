@@ -2,20 +2,50 @@ package config
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Rank returns a member's position in the list of preferred leaders; 0 is the most preferred.
-func (s *Switchover) Rank(id paxos.NodeID) int {
+// PreferZoneKey and ReturnAfterKey are the keys of Switchover.PreferZone and Switchover.ReturnAfter.
+const (
+	PreferZoneKey  = "switchover.prefer_zone"
+	ReturnAfterKey = "switchover.return_after"
+)
+
+// minReturnAfter is the shortest quiet period. It covers several announcements of each member.
+const minReturnAfter = 3 * time.Second
+
+var zonePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+
+func (k *checker) zone(key, zone string) {
+	k.add(zone == "" || zonePattern.MatchString(zone), key,
+		fmt.Sprintf("is %q, must start with a letter or digit and have at most 63 letters, digits, dots, dashes, underscores", zone), "")
+}
+
+func (s *Switchover) checkPreference(k *checker) {
+	_, err := s.preferred()
+	k.add(err == nil, "switchover.prefer", fmt.Sprint(err), "use member IDs, such as \"1,2\"")
+	k.zone(PreferZoneKey, s.PreferZone)
+	k.add(s.ReturnAfter == 0 || s.ReturnAfter.D() >= minReturnAfter && s.ReturnAfter.D() <= 24*time.Hour, ReturnAfterKey,
+		fmt.Sprintf("is %v, must be between %v and 24h, or 0s for never", s.ReturnAfter, minReturnAfter), "")
+}
+
+// Rank returns the preference for a member in the given zone as the leader; 0 is the highest. The
+// listed members come first, and then those in the preferred zone.
+func (s *Switchover) Rank(id paxos.NodeID, zone string) int {
 	list, _ := s.preferred()
 	for i, p := range list {
 		if p == id {
 			return i
 		}
+	}
+	if s.PreferZone != "" && zone != s.PreferZone {
+		return len(list) + 1
 	}
 	return len(list)
 }

@@ -94,8 +94,9 @@ func (c *Config) checkShared(k *checker) {
 	k.add(err == nil, "proxy.reads", fmt.Sprint(err), "")
 	k.add(c.Flow.MaxLag == 0 || c.Flow.MaxLag.D() >= 2*time.Second && c.Flow.MaxLag.D() <= 10*time.Minute, "flow.max_lag",
 		fmt.Sprintf("is %v, must be between 2s and 10m, or 0s for no limit", c.Flow.MaxLag), "")
-	_, err = c.Switchover.preferred()
-	k.add(err == nil, "switchover.prefer", fmt.Sprint(err), "use member IDs, such as \"1,2\"")
+	_, err = c.Proxy.VirtualAddress()
+	k.add(err == nil, VirtualIPKey, fmt.Sprint(err), "use an unused address of the members' network, without a prefix length or a port")
+	c.Switchover.checkPreference(k)
 	k.between("switchover.limit", c.Switchover.Limit, time.Second, 10*time.Minute)
 	if !k.bad["switchover.limit"] {
 		k.between("switchover.drain", c.Switchover.Drain, 0, c.Switchover.Limit.D()/2)
@@ -116,6 +117,7 @@ func (c *Config) checkNode(k *checker) {
 	k.add(id <= MaxNodeID, "node.id", fmt.Sprintf("is %d, must be at most %d", id, MaxNodeID), "")
 	k.add(c.Node.Name == "" || namePattern.MatchString(c.Node.Name), "node.name",
 		fmt.Sprintf("is %q, must start with a letter and have at most 63 letters, digits, dots, dashes, underscores", c.Node.Name), "")
+	k.zone("node.zone", c.Node.Zone)
 	k.add(c.Node.DataDir != "", "node.data_dir", "must not be empty", "")
 	k.add(!strings.ContainsAny(c.Node.DataDir, "\"'\\\n\r"), "node.data_dir",
 		fmt.Sprintf("is %q, must not contain quotes, backslashes or line breaks", c.Node.DataDir), "")

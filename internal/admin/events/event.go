@@ -81,6 +81,8 @@ const (
 	// SessionsMoved: a node's client sessions migrated to the new master of Event.Epoch, or were
 	// closed.
 	SessionsMoved Kind = "sessions_moved"
+	// VirtualIPAcquired: a node took the virtual IP. Event.Peer is the previous holder, if known.
+	VirtualIPAcquired Kind = "virtual_ip_acquired"
 )
 
 // Cause is the machine-readable reason for a change of master.

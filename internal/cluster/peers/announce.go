@@ -99,6 +99,9 @@ type Announcement struct {
 	// retention of backups. BackupMember is set if the setting backup.member names the sender.
 	RetentionPeriods bool `json:"retention_periods,omitempty"`
 	BackupMember     bool `json:"backup_member,omitempty"`
+	// Placement is set if the sender supports the virtual IP, the preferred zone and the return of
+	// the master role.
+	Placement bool `json:"placement,omitempty"`
 	// Connected are the nodes that the sender is connected to, with their IP addresses. Older
 	// releases omit it.
 	Connected map[paxos.NodeID]string `json:"connected,omitempty"`

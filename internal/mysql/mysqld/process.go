@@ -35,6 +35,7 @@ func spawn(cmd *exec.Cmd) (*process, error) {
 	go func() {
 		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
 		proc.Tighten()
+		proc.WithholdCapabilities()
 		if err := cmd.Start(); err != nil {
 			started <- err
 			return

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/bootstrap"
 	"github.com/phxsql/phxsql/internal/cluster/membership"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
@@ -133,7 +134,7 @@ func (k *ForkGuard) Run(ctx context.Context) {
 }
 
 // separate updates the replicated settings of a new fork. It records the original cluster's ID, and
-// removes the backup target, hosts and join tokens inherited from that cluster.
+// removes the backup target, virtual IP, hosts and join tokens inherited from that cluster.
 func (k *ForkGuard) separate(ctx context.Context, p *pendingFork) error {
 	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		list := originals(now)
@@ -142,7 +143,7 @@ func (k *ForkGuard) separate(ctx context.Context, p *pendingFork) error {
 		}
 		c, err := originalsKey.Change("fork", strings.Join(append(list, p.From), ","))
 		for key := range now.Values {
-			if key == "backup.target" || key == string(bootstrap.HostsKey) || membership.TokenKey.Matches(key) {
+			if key == "backup.target" || key == config.VirtualIPKey || key == string(bootstrap.HostsKey) || membership.TokenKey.Matches(key) {
 				c.Unset = append(c.Unset, key)
 			}
 		}

@@ -14,11 +14,11 @@ import (
 
 // Inherited returns the settings that carry over to the new cluster. It omits the old cluster's
 // tokens and accounts. It also omits the backup settings, because the backup target may have been
-// lost, or the old cluster may still be using that target.
+// lost, or the old cluster may still be using that target. The same applies to the virtual IP.
 func Inherited(s *journal.Settings) *journal.Settings {
 	n := &journal.Settings{At: s.At, Values: map[string]journal.Setting{}}
 	for key, v := range s.Values {
-		if (config.IsShared(key) || key == string(settings.CommonKey)) && !strings.HasPrefix(key, "backup.") {
+		if (config.IsShared(key) || key == string(settings.CommonKey)) && !strings.HasPrefix(key, "backup.") && key != config.VirtualIPKey {
 			n.Values[key] = v
 		}
 	}

@@ -31,6 +31,7 @@ func TrialConfig(member config.Config, dir string) config.Config {
 	c.Node.DataDir, c.Cluster.SecretFile = dir, filepath.Join(dir, "cluster.secret")
 	c.Listen, c.Advertise = config.Addresses{RW: anyPort, RO: anyPort, Peer: anyPort, Admin: anyPort}, config.Advertise{}
 	c.Backup, c.Bootstrap, c.Proxy.TrustedProxies = config.Default().Backup, config.Default().Bootstrap, ""
+	c.Proxy.VirtualIP = ""
 	c.Engine.BufferPoolSize, c.Engine.MaxConnections = trialBufferPool, trialConnections
 	c.Engine.PerformanceSchema, c.Engine.StrictFlush = mysqld.PerformanceSchemaOff, false
 	return c

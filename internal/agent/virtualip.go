@@ -1,0 +1,111 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+
+	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/cluster/virtualip"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/hostaddr"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// newVirtualIP builds the component that manages the cluster's virtual IP address.
+func newVirtualIP(a *Agent) *virtualip.Keeper {
+	k := virtualip.New(virtualip.Options{
+		Self: a.cfg.Node.ID, Boot: a.boot, Listen: a.listenOn, Logger: a.log,
+		Address: func() netip.Addr {
+			if a.fork.Pending() {
+				return netip.Addr{} // the setting is still that of the original cluster
+			}
+			address, _ := a.settings.Now().Proxy.VirtualAddress() // validated when the configuration was loaded
+			return address
+		},
+		View: func() virtualip.View {
+			lead, s := a.group.Leader(), a.loop.Last()
+			return virtualip.View{
+				Members: lead.Members, Leader: lead.Leader, Rank: a.rank, Reaches: a.peers.Reaches, Lease: a.settings.Now().Consensus.Lease.D(),
+				Routed: s != nil && s.View.Route != decide.Route{}, Stopping: a.stopping.Load(),
+			}
+		},
+		Call: func(ctx context.Context, to paxos.NodeID, r virtualip.Request) (res virtualip.Response, err error) {
+			err = a.peers.Call(ctx, to, virtualip.Method, r, &res)
+			return res, err
+		},
+		Find: func(address netip.Addr) (virtualip.Interface, error) { return hostaddr.Find(address) },
+		Acquired: func(address netip.Addr, previous paxos.NodeID) {
+			a.events.Record(events.Event{Kind: events.VirtualIPAcquired, Peer: previous, Reason: address.String()})
+		},
+	})
+	peers.Handle(a.peers, virtualip.Method, k.Vote)
+	return k
+}
+
+// holdsVirtualIP reports whether this node has the virtual IP address.
+func (a *Agent) holdsVirtualIP() bool {
+	st := a.virtualIP.Status()
+	return st != nil && st.Holder == a.cfg.Node.ID
+}
+
+// leaveVirtualIP passes the virtual IP on. The holder first closes its client connections, because
+// their clients would not notice the end once the address is gone.
+func (a *Agent) leaveVirtualIP() {
+	if a.holdsVirtualIP() {
+		_ = a.proxy.Close()
+	}
+	a.virtualIP.Leave()
+}
+
+// clientPort is a port for MySQL clients, and the function that serves it.
+type clientPort struct {
+	listener net.Listener
+	serve    func(net.Listener) error
+}
+
+func (a *Agent) clientPorts() []clientPort {
+	return []clientPort{{a.listeners.rw, a.proxy.ServeRW}, {a.listeners.ro, a.proxy.ServeRO}}
+}
+
+// listenOn makes the client ports accept connections to an additional address, and adds it to their
+// certificate. A port that listens on a loopback address stays private to this machine.
+func (a *Agent) listenOn(ctx context.Context, address netip.Addr) (stop func(), err error) {
+	var opened []net.Listener
+	stop = func() {
+		for _, l := range opened {
+			_ = l.Close()
+		}
+		a.frontend.certify(netip.Addr{})
+	}
+	a.frontend.certify(address)
+	for _, port := range a.clientPorts() {
+		own := port.listener.Addr().(*net.TCPAddr).AddrPort()
+		if own.Addr().IsLoopback() && port.listener == a.listeners.rw {
+			stop()
+			return nil, hint.Add(errors.New("listen.rw is a loopback address"), "let the port listen on all interfaces, or on the machine's address")
+		}
+		if own.Addr().IsUnspecified() || own.Addr().IsLoopback() {
+			continue
+		}
+		l, err := hostaddr.Listen(ctx, netip.AddrPortFrom(address, own.Port()))
+		if err != nil {
+			stop()
+			return nil, fmt.Errorf("open client port: %w", err)
+		}
+		opened = append(opened, l)
+		a.tasks.startCritical(func(context.Context) error { return port.serve(l) })
+	}
+	return stop, nil
+}
+
+// certify makes the certificate of the client ports valid for an additional address, or for none.
+func (d *frontend) certify(address netip.Addr) {
+	if d.ports != nil {
+		d.ports.SetVirtualIP(address)
+	}
+}

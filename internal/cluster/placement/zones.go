@@ -1,0 +1,51 @@
+// Package placement deals with where the members and the master are: it reports zones whose loss
+// would stop the cluster, and returns the master role to a preferred member or zone.
+//
+// Zones have no effect on quorums. The master role moves only by an ordinary switchover.
+package placement
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// ZoneProblems returns a problem if the loss of one zone would leave no majority of the voters. A
+// voter without a known zone counts as being in a zone of its own. A cluster of fewer than three
+// voters survives the loss of none, wherever they are, so it has no such problem.
+func ZoneProblems(members []api.MemberStatus) []api.Problem {
+	voters, in := 0, map[string]int{}
+	for _, m := range members {
+		if role := api.RoleOf(m.Role); role == paxos.Voter || role == paxos.Witness {
+			voters++
+			in[m.Zone]++
+		}
+	}
+	for _, zone := range slices.Sorted(maps.Keys(in)) {
+		if zone != "" && voters >= 3 && 2*in[zone] >= voters {
+			return []api.Problem{{
+				Name:   "zone_majority",
+				Reason: fmt.Sprintf("zone %s has %d of the %d voters, so the cluster would stop if that zone were lost", zone, in[zone], voters),
+				Hint:   "spread the voters over at least three zones; a witness is enough for the third",
+			}}
+		}
+	}
+	return nil
+}
+
+// PreferenceProblems returns a problem if the preferred zone has no member that could be the
+// master. It returns none while the zone of some voter is unknown, because that voter is down.
+func PreferenceProblems(members []api.MemberStatus, zone string) []api.Problem {
+	if zone == "" || slices.ContainsFunc(members, func(m api.MemberStatus) bool {
+		return api.RoleOf(m.Role) == paxos.Voter && (m.Zone == zone || m.Heard < 0)
+	}) {
+		return nil
+	}
+	return []api.Problem{{
+		Name: "zone_unknown", Reason: "no voter with data is in the preferred zone, " + zone,
+		Hint: "correct switchover.prefer_zone, or node.zone in the members' files",
+	}}
+}

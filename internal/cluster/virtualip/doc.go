@@ -1,0 +1,17 @@
+// Package virtualip keeps the cluster's virtual IP address on one member.
+//
+// The holder has a lease from a majority of the voters. That lease is independent of the leader's,
+// so that the address and its sessions stay where they are during a failover. It is not stored: a
+// voter that starts grants nothing until its earlier grants must have expired.
+//
+// The data does not depend on this package, because every member routes its clients to the master.
+//
+// Invariants:
+//
+//   - A voter grants the lease to one member at a time.
+//   - A member adds or renews the address only just after a majority has granted the lease, and
+//     with a lifetime that is shorter than the grants.
+//   - A member does not add the address while another machine responds to it. This covers a former
+//     holder whose kernel is late in removing the address.
+//   - A holder that can serve its clients keeps the address while it is in use.
+package virtualip

@@ -1,0 +1,336 @@
+package virtualip
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/notify"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+const (
+	renewEvery   = 250 * time.Millisecond
+	inspectEvery = 500 * time.Millisecond // how often a member checks that it can hold the address
+	// The holder announces the address with each of its first firstAnnouncements renewals, because
+	// an announcement can be lost. Then it announces and probes it every announceEvery.
+	firstAnnouncements = 8
+	announceEvery      = 10 * time.Second
+	// failureBackoff is how long a member is no candidate after it has failed to use the address.
+	failureBackoff = 10 * time.Second
+	// unroutedLimit is how long the holder may reach no master while another member does.
+	unroutedLimit = 3 * time.Second
+	// idleLimit is how long the address must be unused before the leader passes it to a follower.
+	idleLimit = 5 * time.Second
+)
+
+// Interface is the network interface on which this machine can have the address; see
+// hostaddr.Address. Values are comparable.
+type Interface interface {
+	Add(lifetime time.Duration) error
+	Remove() error
+	Announce() error
+	Probe() (owner net.HardwareAddr, err error)
+	InUse() bool
+}
+
+// Options configures a Keeper. Address, View and Call are called from several goroutines.
+type Options struct {
+	Self paxos.NodeID
+	Boot string // distinguishes this process from earlier processes of the same node
+	// Address returns the configured address, or the zero value if there is none.
+	Address func() netip.Addr
+	View    func() View
+	// Call invokes Method on another member.
+	Call func(ctx context.Context, to paxos.NodeID, r Request) (Response, error)
+	// Find returns the interface for an address, or the reason why this machine cannot have it.
+	Find func(netip.Addr) (Interface, error)
+	// Listen makes the client ports accept connections to an address, until stop is called.
+	Listen func(context.Context, netip.Addr) (stop func(), err error)
+	// Acquired is called when this node has added the address. The previous holder can be zero.
+	Acquired func(address netip.Addr, previous paxos.NodeID)
+	Logger   *slog.Logger
+}
+
+// Keeper is one member's part in managing the address. It is safe for concurrent use.
+type Keeper struct {
+	o       Options
+	wake    notify.Wakeup
+	leaving chan struct{} // closed by Leave
+	left    chan struct{} // closed when Run has given the address up
+	calls   sync.WaitGroup
+
+	// Only Run uses these fields.
+	address       netip.Addr
+	link          Interface // nil while this node cannot hold the address
+	stopListening func()    // nil unless the client ports accept on the address
+	nextInspect   time.Time
+	notBefore     time.Time // the earliest time of the next campaign
+	seq           uint64
+	term          *term // nil unless this node has the lease
+
+	mu        sync.Mutex
+	voter     voter
+	fitness   Response // what this node reports about itself
+	responses map[paxos.NodeID]response
+	faults    faults
+}
+
+// term is the state of a member that has the lease.
+type term struct {
+	link          Interface
+	expires       time.Time // the end of the last lifetime that a majority has granted
+	holding       bool      // the address has been added
+	announcements int
+	nextProbe     time.Time
+	// unrouted is since when only other members have reached a master, and idle is since when the
+	// address has been unused on the leader. They are zero while that is not the case.
+	unrouted, idle time.Time
+	nextUseCheck   time.Time
+}
+
+// New returns the Keeper of a node. Register Vote as the handler of Method, then call Run.
+func New(o Options) *Keeper {
+	return &Keeper{
+		o: o, wake: notify.NewWakeup(), leaving: make(chan struct{}), left: make(chan struct{}), responses: map[paxos.NodeID]response{},
+		voter: voter{until: time.Now().Add(o.View().grant()), latest: map[paxos.NodeID]Request{}},
+	}
+}
+
+// Wake makes the Keeper read the configured address again. It does not block.
+func (k *Keeper) Wake() { k.wake.Send() }
+
+// Run manages the address until ctx is canceled or Leave is called. It then gives the address up.
+func (k *Keeper) Run(ctx context.Context) {
+	defer k.calls.Wait()
+	defer close(k.left)
+	defer k.configure(context.WithoutCancel(ctx), netip.Addr{}, "the node is stopping")
+	for {
+		select {
+		case <-time.After(time.Until(k.step(ctx))):
+		case <-k.wake:
+		case <-k.leaving:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Leave ends Run, and returns when the address has been passed on. The node continues to vote.
+// Leave must not be called concurrently with itself.
+func (k *Keeper) Leave() {
+	select {
+	case <-k.left:
+	default:
+		close(k.leaving)
+		<-k.left
+	}
+}
+
+// step does what is due, and returns the time of the next step.
+func (k *Keeper) step(ctx context.Context) time.Time {
+	if address := k.o.Address(); address != k.address {
+		k.configure(ctx, address, "the setting has changed")
+	}
+	now := time.Now()
+	if !k.address.IsValid() {
+		return now.Add(time.Second)
+	}
+	v, next := k.o.View(), now.Add(renewEvery)
+	k.inspect(ctx, v, now)
+	if k.term != nil {
+		if reason := k.reasonToResign(v, now); reason != "" {
+			k.resign(ctx, v, reason)
+		} else if k.ask(ctx, v, Request{For: v.grant(), Holding: k.term.holding}) {
+			k.hold(ctx, v, now)
+		}
+		return next
+	}
+	switch turn := k.turn(v); {
+	case k.link == nil || v.Stopping || turn.After(next):
+		return next
+	case turn.After(now):
+		return turn
+	case !k.campaign(ctx, v):
+		return k.notBefore
+	}
+	k.term = &term{link: k.link}
+	k.hold(ctx, v, now)
+	return now // renew at once, so that the others learn of the new holder
+}
+
+// configure gives up the current address for the given reason, and starts over with another one.
+func (k *Keeper) configure(ctx context.Context, address netip.Addr, reason string) {
+	if k.term != nil {
+		k.resign(ctx, k.o.View(), reason)
+	}
+	if k.stopListening != nil {
+		k.stopListening()
+	}
+	now := time.Now()
+	k.address, k.link, k.stopListening, k.nextInspect = address, nil, nil, now
+	k.notBefore = now.Add(renewEvery) // the other members learn of a new address slightly later
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.fitness, k.faults = Response{}, faults{configured: now}
+}
+
+// inspect checks whether this node can hold the address.
+func (k *Keeper) inspect(ctx context.Context, v View, now time.Time) {
+	if m, ok := v.Members.Find(k.o.Self); !ok || m.Role == paxos.Witness {
+		k.link = nil
+		k.setUnable(nil)
+	} else if !now.Before(k.nextInspect) {
+		link, err := k.o.Find(k.address)
+		if err == nil && k.stopListening == nil {
+			k.stopListening, err = k.o.Listen(ctx, k.address)
+		}
+		if k.link, k.nextInspect = link, now.Add(inspectEvery); err != nil {
+			k.link = nil
+		}
+		k.setUnable(err)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.fitness = Response{Able: k.link != nil && !v.Stopping, Routed: v.Routed}
+}
+
+// reasonToResign returns why this node should give up the lease, or "". Moving the address ends its
+// sessions, so the holder resigns only if it cannot serve them, or if there are none.
+func (k *Keeper) reasonToResign(v View, now time.Time) string {
+	t := k.term
+	_, otherRouted := k.successor(v)
+	if v.Routed || !otherRouted {
+		t.unrouted = time.Time{}
+	} else if t.unrouted.IsZero() {
+		t.unrouted = now
+	}
+	if v.Leader != k.o.Self || !otherRouted || !t.holding {
+		t.idle = time.Time{}
+	} else if !now.Before(t.nextUseCheck) {
+		if t.nextUseCheck = now.Add(renewEvery); t.link.InUse() {
+			t.idle, t.nextUseCheck = time.Time{}, now.Add(idleLimit) // the check reads all of the machine's connections
+		} else if t.idle.IsZero() {
+			t.idle = now
+		}
+	}
+	switch {
+	case k.link != t.link:
+		return "the node cannot use it on its interface any more"
+	case now.After(t.expires):
+		return "no majority has renewed the lease"
+	case !t.unrouted.IsZero() && now.Sub(t.unrouted) >= unroutedLimit:
+		return "the node cannot reach the master"
+	case !t.idle.IsZero() && now.Sub(t.idle) >= idleLimit:
+		return "it is unused, and sessions on a follower survive the loss of the master"
+	}
+	return ""
+}
+
+// hold adds or renews the address, after a majority has granted a request that was sent at the
+// given time.
+func (k *Keeper) hold(ctx context.Context, v View, asked time.Time) {
+	t := k.term
+	t.expires = asked.Add(v.lifetime())
+	var err error
+	if t.holding {
+		err = k.renew(v)
+	} else {
+		err = k.acquire(v)
+	}
+	if err != nil {
+		k.link, k.nextInspect = nil, time.Now().Add(failureBackoff)
+		k.setUnable(err)
+		k.resign(ctx, v, err.Error())
+	}
+}
+
+// acquire adds the address unless another machine has it. In that case this node keeps the lease
+// and tries again, since another member would find the same.
+func (k *Keeper) acquire(v View) error {
+	t := k.term
+	if time.Now().Before(t.nextProbe) {
+		return nil
+	}
+	owner, err := t.link.Probe()
+	if err != nil {
+		return err
+	}
+	if lasting := k.setOwner(owner, conflictGrace); lasting {
+		t.nextProbe = time.Now().Add(time.Second)
+	}
+	if owner != nil || time.Now().After(t.expires) {
+		return nil
+	}
+	t.holding, t.nextProbe = true, time.Now().Add(announceEvery)
+	if err := k.renew(v); err != nil {
+		return err
+	}
+	k.mu.Lock()
+	previous := k.voter.holder
+	k.mu.Unlock()
+	k.o.Logger.Info("virtual IP acquired", telemetry.KeyAddr, k.address.String(), telemetry.KeyName, fmt.Sprint(t.link), telemetry.KeyFrom, uint64(previous))
+	k.o.Acquired(k.address, previous)
+	return nil
+}
+
+// renew extends the lifetime of the address. That also restores an address that a network manager
+// has removed.
+func (k *Keeper) renew(v View) error {
+	t, now := k.term, time.Now()
+	if now.After(t.expires) {
+		return nil // this process was paused, and another member may have the lease by now
+	}
+	if err := t.link.Add(v.lifetime()); err != nil {
+		return err
+	}
+	periodic := !now.Before(t.nextProbe)
+	if t.announcements >= firstAnnouncements && !periodic {
+		return nil
+	}
+	t.announcements++
+	err := t.link.Announce()
+	if err == nil && periodic {
+		var owner net.HardwareAddr
+		if owner, err = t.link.Probe(); err == nil {
+			k.setOwner(owner, 0)
+		}
+	}
+	if periodic {
+		t.nextProbe = now.Add(announceEvery)
+	}
+	if err != nil && t.announcements > 1 { // the clients already know this node, so one lost packet is no reason to end their sessions
+		k.o.Logger.Warn("virtual IP not announced", telemetry.KeyAddr, k.address.String(), telemetry.KeyError, err)
+		return nil
+	}
+	return err
+}
+
+// resign removes the address, and returns the lease.
+func (k *Keeper) resign(ctx context.Context, v View, reason string) {
+	t := k.term
+	k.term = nil
+	k.setOwner(nil, 0)
+	if t.holding {
+		if err := t.link.Remove(); err != nil {
+			k.o.Logger.Warn("virtual IP not removed; it expires instead", telemetry.KeyAddr, k.address.String(), telemetry.KeyError, err)
+		}
+		k.o.Logger.Info("virtual IP released", telemetry.KeyAddr, k.address.String(), telemetry.KeyReason, reason)
+	}
+	if k.link != nil && time.Now().After(t.expires) && k.o.Address() == k.address {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		if k.voter.holder == k.o.Self {
+			k.voter.heldUntil = time.Now()
+		}
+		return // keep any grants: if no other member has taken over, the next campaign saves the sessions
+	}
+	next, _ := k.successor(v)
+	k.ask(ctx, v, Request{Successor: next})
+}

@@ -1,0 +1,135 @@
+package virtualip
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/paxos"
+)
+
+const (
+	// stagger is the delay between the attempts of two candidates, in their order of preference.
+	stagger = 150 * time.Millisecond
+	// minCallTimeout is how long a member waits for votes, unless the lease is long.
+	minCallTimeout = 500 * time.Millisecond
+	// responseAge is how long a response describes its sender.
+	responseAge = time.Second
+)
+
+// response is the last Response of another member.
+type response struct {
+	Response
+	at time.Time
+}
+
+// Vote handles a member's request. It is the handler of Method.
+func (k *Keeper) Vote(_ context.Context, from paxos.NodeID, r Request) (Response, error) {
+	_, member := k.o.View().Members.Find(from)
+	own := k.o.Address()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	now := time.Now()
+	switch {
+	case !member:
+		return Response{}, nil
+	case r.Address != own && r.For > 0:
+		k.noteMismatch(from, r.Address, now)
+		return Response{}, nil
+	}
+	res := k.fitness
+	res.Granted = k.voter.vote(from, r, now)
+	if r.For <= 0 {
+		k.Wake()
+	}
+	return res, nil
+}
+
+// ask sends a request to all members. It returns true as soon as a majority of the voters has
+// granted it, and otherwise false once all members have responded or timed out.
+func (k *Keeper) ask(ctx context.Context, v View, r Request) bool {
+	k.seq++
+	r.Boot, r.Seq, r.Address = k.o.Boot, k.seq, k.address
+	own, _ := k.Vote(ctx, k.o.Self, r) // never fails
+	votes, pending := make(chan bool, len(v.Members.List)), 0
+	for _, m := range v.Members.List {
+		switch {
+		case m.ID == k.o.Self:
+			votes <- own.Granted && m.Votes()
+		case v.Reaches(m.ID):
+			k.calls.Go(func() { votes <- k.call(ctx, m.ID, r) && m.Votes() })
+		default:
+			continue
+		}
+		pending++
+	}
+	for granted := 0; pending > 0; pending-- {
+		if <-votes {
+			if granted++; granted >= v.Members.Quorum() {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// call sends a request to one member, and reports whether it was granted. A member of an
+// earlier release responds with an error, and so grants nothing.
+func (k *Keeper) call(ctx context.Context, to paxos.NodeID, r Request) bool {
+	ctx, cancel := context.WithTimeout(ctx, max(minCallTimeout, r.For/3))
+	defer cancel()
+	res, err := k.o.Call(ctx, to, r)
+	if err != nil {
+		return false
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.responses[to] = response{res, time.Now()}
+	return res.Granted
+}
+
+// turn returns the time at which this node may ask for the lease. The last holder does not wait for
+// other candidates: if it was only interrupted, its sessions can continue.
+func (k *Keeper) turn(v View) time.Time {
+	k.mu.Lock()
+	grantee, until, holder := k.voter.grantee, k.voter.until, k.voter.holder
+	k.mu.Unlock()
+	if grantee == k.o.Self {
+		return k.notBefore
+	}
+	if until.Before(k.notBefore) {
+		until = k.notBefore
+	}
+	ahead := slices.Index(slices.DeleteFunc(v.candidates(), func(id paxos.NodeID) bool { return id == holder }), k.o.Self)
+	return until.Add(stagger * time.Duration(max(ahead, 0)))
+}
+
+// campaign asks for the lease. After a failure, it returns the votes that it got, and delays the
+// next attempt by a random time, so that two candidates do not keep splitting the votes.
+func (k *Keeper) campaign(ctx context.Context, v View) bool {
+	if k.ask(ctx, v, Request{For: v.grant()}) {
+		return true
+	}
+	k.ask(ctx, v, Request{})
+	k.notBefore = time.Now().Add(stagger/3 + rand.N(stagger))
+	return false
+}
+
+// successor returns the best other member that can hold the address, or zero. It prefers members
+// that reach a master, and reports whether the result does.
+func (k *Keeper) successor(v View) (id paxos.NodeID, routed bool) {
+	candidates := v.candidates()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, c := range candidates {
+		switch r := k.responses[c]; {
+		case !r.Able || time.Since(r.at) > responseAge:
+		case r.Routed:
+			return c, true
+		case id == 0:
+			id = c
+		}
+	}
+	return id, false
+}

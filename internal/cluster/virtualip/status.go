@@ -1,0 +1,137 @@
+package virtualip
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/hostaddr"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// conflictGrace is how long a condition that is normal during a move, or a change of the setting,
+// must last before it is a problem.
+const conflictGrace = 3 * time.Second
+
+// faults records what is wrong with the address on this node.
+type faults struct {
+	configured time.Time // when the address was configured
+	unable     error     // why this node cannot hold the address
+
+	owner      net.HardwareAddr // another machine that has the address
+	ownerSince time.Time
+	conflict   bool // the other machine is reported
+
+	// The member otherFrom has asked for another address, from otherSince until otherAt.
+	other               netip.Addr
+	otherFrom           paxos.NodeID
+	otherSince, otherAt time.Time
+}
+
+func (k *Keeper) setUnable(err error) {
+	k.mu.Lock()
+	old := k.faults.unable
+	k.faults.unable = err
+	k.mu.Unlock()
+	if err != nil && (old == nil || old.Error() != err.Error()) {
+		k.o.Logger.Warn("node cannot hold the virtual IP", telemetry.KeyAddr, k.address.String(), telemetry.KeyError, err)
+	}
+}
+
+// setOwner records the result of a probe. It reports whether another machine has had the address
+// for at least the given time.
+func (k *Keeper) setOwner(owner net.HardwareAddr, grace time.Duration) bool {
+	k.mu.Lock()
+	f := &k.faults
+	if f.owner == nil {
+		f.ownerSince = time.Now()
+	}
+	was, is := f.conflict, owner != nil && time.Since(f.ownerSince) >= grace
+	f.owner, f.conflict = owner, is
+	k.mu.Unlock()
+	if is && !was {
+		k.o.Logger.Error("another machine has the virtual IP", telemetry.KeyAddr, k.address.String(), telemetry.KeyName, owner.String())
+	}
+	return is
+}
+
+// noteMismatch records a request for an address other than this node's. The caller holds mu.
+func (k *Keeper) noteMismatch(from paxos.NodeID, address netip.Addr, now time.Time) {
+	f := &k.faults
+	if now.Sub(f.otherAt) > conflictGrace {
+		f.otherSince = now
+	}
+	f.other, f.otherFrom, f.otherAt = address, from, now
+}
+
+// Status returns the address and its holder, as far as this node knows. It returns nil if no
+// address is configured.
+func (k *Keeper) Status() *api.VirtualIP {
+	address := k.o.Address()
+	if !address.IsValid() {
+		return nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	st := &api.VirtualIP{Address: address.String()}
+	if k.voter.address == address && time.Now().Before(k.voter.heldUntil) {
+		st.Holder = k.voter.holder
+	}
+	return st
+}
+
+// ClusterProblems returns a problem if the address has had no holder for longer than a move takes.
+func (k *Keeper) ClusterProblems() []api.Problem {
+	address := k.o.Address()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !address.IsValid() || !k.vacant() {
+		return nil
+	}
+	return []api.Problem{{
+		Name: "virtual_ip_unassigned", Reason: fmt.Sprintf("no member is known to hold the virtual IP %s", address),
+		Hint: "see the problems of the members; a majority must be up, run a release with this feature, and have the same proxy.virtual_ip",
+	}}
+}
+
+// vacant reports whether the address has had no holder for conflictGrace. The caller holds mu.
+func (k *Keeper) vacant() bool {
+	configured := k.faults.configured
+	return !configured.IsZero() && time.Since(configured) > conflictGrace && time.Since(k.voter.heldUntil) > conflictGrace
+}
+
+// Problems returns this node's problems with the address. A member in another network is only a
+// notice while some member holds the address, because it can be remote on purpose.
+func (k *Keeper) Problems() (problems, notices []api.Problem) {
+	address := k.o.Address()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	f := &k.faults
+	if f.unable != nil {
+		reason, remedy := hint.Split(f.unable)
+		p := api.Problem{Name: "virtual_ip_unusable", Reason: fmt.Sprintf("this node cannot hold the virtual IP %s: %s", address, reason), Hint: remedy}
+		if errors.Is(f.unable, hostaddr.ErrNoNetwork) && !k.vacant() {
+			notices = append(notices, p)
+		} else {
+			problems = append(problems, p)
+		}
+	}
+	if f.conflict {
+		problems = append(problems, api.Problem{
+			Name: "virtual_ip_conflict", Reason: fmt.Sprintf("another machine, with the hardware address %s, has the virtual IP %s", f.owner, address),
+			Hint: "remove the address from that machine, or set proxy.virtual_ip to an unused address",
+		})
+	}
+	if time.Since(f.otherAt) < conflictGrace && f.otherAt.Sub(f.otherSince) >= conflictGrace {
+		problems = append(problems, api.Problem{
+			Name: "virtual_ip_differs", Reason: fmt.Sprintf("member %d has the virtual IP %s in its configuration, but this node does not", f.otherFrom, f.other),
+			Hint: "set it for all members: phxsql config set proxy.virtual_ip ADDRESS",
+		})
+	}
+	return problems, notices
+}

@@ -1,0 +1,61 @@
+package virtualip
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// View is what a member knows about the cluster.
+type View struct {
+	Members paxos.Members
+	Leader  paxos.NodeID
+	// Rank returns a member's priority for leadership; 0 is the highest.
+	Rank func(paxos.NodeID) int
+	// Reaches reports whether a member is this node, or is connected to it.
+	Reaches func(paxos.NodeID) bool
+	// Lease is the duration of the leader's lease.
+	Lease time.Duration
+	// Routed is set if this node's read-write port has a server for its clients.
+	Routed bool
+	// Stopping is set once this node has begun to shut down.
+	Stopping bool
+}
+
+// expiryMargin is the time by which a grant outlasts the address. It covers the delay of the
+// kernel's timer.
+const expiryMargin = 300 * time.Millisecond
+
+// lifetime returns how long the address lasts without a renewal. The kernel counts whole seconds.
+// A longer consensus lease asks for tolerance of longer pauses, so it extends the lifetime too.
+func (v View) lifetime() time.Duration {
+	return max(time.Second, (v.Lease + time.Second - 1).Truncate(time.Second))
+}
+
+func (v View) grant() time.Duration { return v.lifetime() + expiryMargin }
+
+// candidates returns the reachable members that have client ports, the best holder first. Sessions
+// survive the loss of the master only on another machine, so the order is the reverse of the order
+// in which the members would become the master.
+func (v View) candidates() []paxos.NodeID {
+	list := slices.DeleteFunc(slices.Clone(v.Members.List), func(m paxos.Member) bool { return m.Role == paxos.Witness || !v.Reaches(m.ID) })
+	class := func(m paxos.Member) int {
+		switch {
+		case m.ID == v.Leader:
+			return 2
+		case !m.Votes(): // a learner is often new, temporary or remote
+			return 1
+		}
+		return 0
+	}
+	slices.SortFunc(list, func(a, b paxos.Member) int {
+		return cmp.Or(cmp.Compare(class(a), class(b)), cmp.Compare(v.Rank(b.ID), v.Rank(a.ID)), cmp.Compare(b.ID, a.ID))
+	})
+	ids := make([]paxos.NodeID, len(list))
+	for i, m := range list {
+		ids[i] = m.ID
+	}
+	return ids
+}

@@ -1,0 +1,76 @@
+package virtualip
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// Method is the peer call that carries a Request and returns a Response.
+const Method = "virtual_ip"
+
+// Request asks a member for the lease, or returns it.
+type Request struct {
+	// Boot identifies the sender's process. Seq increases with every request of that process.
+	Boot    string     `json:"boot"`
+	Seq     uint64     `json:"seq"`
+	Address netip.Addr `json:"address"`
+	// For is the duration of the grant. Zero returns the lease.
+	For time.Duration `json:"for_ns,omitempty"`
+	// Holding is set if the sender has the address.
+	Holding bool `json:"holding,omitempty"`
+	// Successor is the member for which a returned lease is reserved, or zero.
+	Successor paxos.NodeID `json:"successor,omitempty"`
+}
+
+// Response is a member's vote, and its fitness as the next holder.
+type Response struct {
+	Granted bool `json:"granted,omitempty"`
+	// Able is set if the member can hold the address. Routed is set if it reaches a master.
+	Able   bool `json:"able,omitempty"`
+	Routed bool `json:"routed,omitempty"`
+}
+
+// reservedFor is how long a returned lease is reserved for the successor.
+const reservedFor = 500 * time.Millisecond
+
+// voter is a member's record of the lease. Learners keep it too, but their votes do not count.
+type voter struct {
+	grantee paxos.NodeID // no other member gets the lease before until
+	until   time.Time
+	// holder is the last member that had the address. It counts as the holder before heldUntil.
+	holder    paxos.NodeID
+	address   netip.Addr
+	heldUntil time.Time
+	latest    map[paxos.NodeID]Request // by sender
+}
+
+// vote handles a request for the address that this member has configured, and reports whether it
+// is granted.
+func (v *voter) vote(from paxos.NodeID, r Request, now time.Time) bool {
+	if last := v.latest[from]; last.Boot == r.Boot && last.Seq >= r.Seq {
+		return false // a delayed renewal must not undo the return of the lease
+	}
+	v.latest[from] = r
+	if r.For <= 0 {
+		if v.holder == from && now.Before(v.heldUntil) {
+			v.heldUntil = now
+		}
+		if v.grantee == from {
+			v.grantee, v.until = r.Successor, now
+			if r.Successor != 0 {
+				v.until = now.Add(reservedFor)
+			}
+		}
+		return true
+	}
+	if r.Holding {
+		v.holder, v.address, v.heldUntil = from, r.Address, now.Add(r.For)
+	}
+	if v.grantee != from && now.Before(v.until) {
+		return false
+	}
+	v.grantee, v.until = from, now.Add(r.For)
+	return true
+}

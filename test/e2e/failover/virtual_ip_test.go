@@ -1,0 +1,210 @@
+package failover
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"database/sql"
+	"flag"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+var virtualIPMoves = flag.Int("virtual-ip-moves", 0, "run TestVirtualIPMoves with this many faults of each kind")
+
+// virtualIP is a cluster with a virtual IP in its client network.
+type virtualIP struct {
+	*drill.Cluster
+	t  *testing.T
+	ip string
+}
+
+func startWithVirtualIP(t *testing.T) virtualIP {
+	c := fixture.Start(t, drill.Options{Namespaces: true})
+	ip := netip.MustParseAddrPort(c.Nodes[0].RW).Addr().As4()
+	ip[3] = 100
+	v := virtualIP{c, t, netip.AddrFrom4(ip).String()}
+	v.run("config", "set", "proxy.virtual_ip", v.ip)
+	return v
+}
+
+func (v virtualIP) run(args ...string) string {
+	v.t.Helper()
+	return fixture.MustRun(v.t, v.t.Context(), v.Cluster, args...)
+}
+
+// at returns the virtual IP with the port of another address.
+func (v virtualIP) at(addr string) string {
+	_, port, _ := net.SplitHostPort(addr)
+	return net.JoinHostPort(v.ip, port)
+}
+
+// holders returns the nodes whose kernels have the address.
+func (v virtualIP) holders() (list []*drill.Node) {
+	for _, n := range v.Nodes {
+		if l, err := n.Listen(v.ip + ":0"); err == nil {
+			l.Close()
+			list = append(list, n)
+		}
+	}
+	return list
+}
+
+// awaitHolder waits until exactly one node has the address, and greets a client on it. That node
+// must not be the excluded one, which may be nil.
+func (v virtualIP) awaitHolder(excluded *drill.Node) (holder *drill.Node) {
+	v.t.Helper()
+	testenv.EventuallyNil(v.t, "one node serves on the virtual IP", func() error {
+		list := v.holders()
+		if len(list) != 1 || list[0] == excluded {
+			return fmt.Errorf("%d nodes have it", len(list))
+		}
+		holder = list[0]
+		conn, err := net.DialTimeout("tcp", v.at(holder.RW), time.Second)
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		_ = conn.SetDeadline(time.Now().Add(5 * time.Second))
+		_, err = conn.Read(make([]byte, 1))
+		return err
+	})
+	return holder
+}
+
+// open returns a connection pool that verifies the server's certificate for the virtual IP.
+func (v virtualIP) open(addr string) *sql.DB {
+	cfg, err := mysql.ParseDSN(v.DSN(v.at(addr), ""))
+	fixture.NoError(v.t, err)
+	cfg.TLS, cfg.Timeout, cfg.ReadTimeout = &tls.Config{RootCAs: x509.NewCertPool(), ServerName: v.ip}, 2*time.Second, 15*time.Second
+	for _, n := range v.Nodes {
+		authority, _ := os.ReadFile(filepath.Join(fixture.MysqldDir(n), "data", "ca.pem")) // not every node has the file
+		cfg.TLS.RootCAs.AppendCertsFromPEM(authority)
+	}
+	connector, err := mysql.NewConnector(cfg)
+	fixture.NoError(v.t, err)
+	db := sql.OpenDB(connector)
+	v.t.Cleanup(func() { db.Close() })
+	return db
+}
+
+func (v virtualIP) awaitMaster(want *drill.Node) {
+	v.t.Helper()
+	testenv.Eventually(v.t, fmt.Sprintf("node %d is the master", want.ID), func() bool {
+		m, err := want.Self(v.t.Context())
+		return err == nil && m.Master
+	})
+}
+
+func TestVirtualIPAndPreferredZone(t *testing.T) {
+	fixture.Parallel(t)
+	v := startWithVirtualIP(t)
+	holder := v.awaitHolder(nil)
+	fixture.NoError(t, holder.KillAgent())
+	v.awaitHolder(holder)
+	holder.Env = append(holder.Env, "PHXSQL_NODE_ZONE=east")
+	fixture.NoError(t, holder.Start())
+	for _, addr := range []string{holder.RW, holder.RO} {
+		db := v.open(addr)
+		db.SetMaxIdleConns(0)
+		testenv.EventuallyNil(t, "a client logs in at "+v.at(addr), func() error { return db.PingContext(t.Context()) })
+	}
+	testenv.Eventually(t, "the status, the events and the metrics show the holder", func() bool {
+		list := v.holders()
+		if len(list) != 1 {
+			return false
+		}
+		status, _ := v.Run(t.Context(), "status")
+		history, _ := fixture.Events(t.Context(), v.Cluster, list[0])
+		return strings.Contains(status, fmt.Sprintf("virtual IP: %s on node%d", v.ip, list[0].ID)) &&
+			strings.Contains(status, fmt.Sprintf("east: node%d", holder.ID)) &&
+			slices.ContainsFunc(history, func(e events.Event) bool { return e.Kind == events.VirtualIPAcquired && int(e.Node) == list[0].ID }) &&
+			strings.Contains(string(fixture.Metrics(t, list[0])), "phxsql_virtual_ip_held 1")
+	})
+
+	fixture.AwaitServing(t, v.Cluster)
+	testenv.EventuallyNil(t, "the settings change", func() error {
+		_, err := v.Run(t.Context(), "config", "set", "switchover.prefer_zone", "east", "switchover.return_after", "3s", "proxy.virtual_ip", "")
+		return err
+	})
+	v.awaitMaster(holder)
+	testenv.Eventually(t, "no node has the address", func() bool { return v.holders() == nil })
+}
+
+func TestVirtualIPMoves(t *testing.T) {
+	if *virtualIPMoves == 0 {
+		testenv.RunBy(t, "virtual-ip-drill")
+	}
+	v := startWithVirtualIP(t)
+	t.Run("session survives the loss of the master", func(t *testing.T) {
+		holder, master := v.awaitHolder(nil), fixture.Master(t, v.Cluster, t.Context())
+		session, err := v.open(holder.RW).Conn(t.Context())
+		fixture.NoError(t, err)
+		defer session.Close()
+		_, err = session.ExecContext(t.Context(), "SET @kept = 7")
+		fixture.NoError(t, err)
+		fixture.NoError(t, master.KillAll())
+		fixture.NoError(t, v.MasterBesides(t.Context(), master))
+		var kept int
+		if err := session.QueryRowContext(t.Context(), "SELECT @kept").Scan(&kept); err != nil || kept != 7 || v.awaitHolder(nil) != holder {
+			t.Errorf("the session has %d: %v", kept, err)
+		}
+	})
+	for name, fault := range map[string]func(*drill.Node) error{
+		"kill": (*drill.Node).KillAll, "freeze": (*drill.Node).Pause, "partition": (*drill.Node).Isolate,
+		"stop": func(n *drill.Node) error { return n.Stop(context.Background()) },
+	} {
+		var took []time.Duration
+		for range *virtualIPMoves {
+			fixture.NoError(t, v.Heal())
+			fixture.AwaitServing(t, v.Cluster)
+			time.Sleep(2 * time.Second) // a node does not vote just after its start
+			holder := v.awaitHolder(nil)
+			isMaster, began, injected := holder == fixture.Master(t, v.Cluster, t.Context()), time.Now(), make(chan error)
+			go func() { injected <- fault(holder) }()
+			v.awaitHolder(holder)
+			took = append(took, time.Since(began).Round(10*time.Millisecond))
+			t.Logf("%s node %d (master: %v): %v", name, holder.ID, isMaster, took[len(took)-1])
+			fixture.NoError(t, <-injected)
+		}
+		slices.Sort(took)
+		t.Logf("%s: a new holder greets clients after %v (median), %v (maximum)", name, took[len(took)/2], took[len(took)-1])
+	}
+	t.Run("switchover by name pins the master", func(t *testing.T) {
+		fixture.NoError(t, v.Heal())
+		fixture.AwaitServing(t, v.Cluster)
+		v.run("config", "set", "switchover.prefer", "1", "switchover.return_after", "3s")
+		v.awaitMaster(v.Nodes[0])
+		fixture.AwaitServing(t, v.Cluster)
+		v.run("switchover", "--to", "2")
+		time.Sleep(8 * time.Second)
+		if status := v.run("status"); !strings.Contains(status, "master node2") || !strings.Contains(status, "master_pinned") {
+			t.Errorf("the master has not stayed:\n%s", status)
+		}
+		v.run("switchover")
+		v.awaitMaster(v.Nodes[0])
+	})
+	t.Run("address of a member is a conflict", func(t *testing.T) {
+		ip, _, _ := net.SplitHostPort(v.Nodes[0].RW)
+		v.run("config", "set", "proxy.virtual_ip", ip)
+		testenv.Eventually(t, "the status shows the problems", func() bool {
+			status := v.run("status")
+			return strings.Contains(status, "virtual_ip_conflict") && strings.Contains(status, "virtual_ip_unusable")
+		})
+		t.Log(v.run("status"), v.run("why"))
+	})
+}
