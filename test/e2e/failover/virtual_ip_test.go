@@ -158,7 +158,7 @@ func TestVirtualIPMoves(t *testing.T) {
 		_, err = session.ExecContext(t.Context(), "SET @kept = 7")
 		fixture.NoError(t, err)
 		fixture.NoError(t, master.KillAll())
-		fixture.NoError(t, v.MasterBesides(t.Context(), master))
+		testenv.EventuallyNil(t, "another node is the master", func() error { return v.MasterBesides(t.Context(), master) })
 		var kept int
 		if err := session.QueryRowContext(t.Context(), "SELECT @kept").Scan(&kept); err != nil || kept != 7 || v.awaitHolder(nil) != holder {
 			t.Errorf("the session has %d: %v", kept, err)
