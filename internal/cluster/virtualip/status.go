@@ -129,8 +129,9 @@ func (k *Keeper) Problems() (problems, notices []api.Problem) {
 	}
 	if time.Since(f.otherAt) < conflictGrace && f.otherAt.Sub(f.otherSince) >= conflictGrace {
 		problems = append(problems, api.Problem{
-			Name: "virtual_ip_differs", Reason: fmt.Sprintf("member %d has the virtual IP %s in its configuration, but this node does not", f.otherFrom, f.other),
-			Hint: "set it for all members: phxsql config set proxy.virtual_ip ADDRESS",
+			Name:   "virtual_ip_differs",
+			Reason: fmt.Sprintf("member %d has the virtual IP %s in its configuration, but this node does not", f.otherFrom, f.other),
+			Hint:   "set it for all members: phxsql config set proxy.virtual_ip ADDRESS",
 		})
 	}
 	return problems, notices

@@ -173,7 +173,8 @@ func TestFindRefusesUnusableAddresses(t *testing.T) {
 			return refuses(netip.MustParseAddr("2001:db8::1"), "outside")
 		})
 		n.on(1, func() error {
-			return errors.Join(n.configure(50, n.ip(50).BitLen()), refuses(n.ip(50), "already has"), refuses(n.ip(1), "already has"), refuses(n.ip(0), "reserved"))
+			return errors.Join(n.configure(50, n.ip(50).BitLen()),
+				refuses(n.ip(50), "already has"), refuses(n.ip(1), "already has"), refuses(n.ip(0), "reserved"))
 		})
 		if err := n.lab.SetPeerLink(1, false); err != nil {
 			n.Fatal(err)
