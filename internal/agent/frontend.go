@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
@@ -64,7 +63,7 @@ func (d *frontend) open(advertised config.Addresses, witness bool) error {
 func (d *frontend) attach(db *mysqld.Server, p *peers.Peers, t *transport.Transport, k *membership.Keys) {
 	d.db, d.peers, d.transport, d.keys = db, p, t, k
 	d.connLog = newConnectionLog(filepath.Join(d.cfg.Node.DataDir, "clients.log"), d.cfg.Node.ID, d.log, func(addr string) paxos.NodeID {
-		id, _ := d.memberAt(addr)
+		id, _ := d.peers.MemberAt(addr)
 		return id
 	})
 	d.passwords = openPasswords(d.cfg, d.secret, p, d.log)
@@ -215,7 +214,7 @@ func (d *frontend) security() proxy.Security {
 // peer returns the proxy header version that the member at addr understands, and whether that
 // member passes TLS through to mysqld. It implements proxy.Options.Peer.
 func (d *frontend) peer(addr string) (v header.Version, passesTLS bool) {
-	switch _, an := d.memberAt(addr); {
+	switch _, an := d.peers.MemberAt(addr); {
 	case an == nil:
 	case an.DrainNotices:
 		return header.Notices, !an.EndsTLS
@@ -227,24 +226,12 @@ func (d *frontend) peer(addr string) (v header.Version, passesTLS bool) {
 	return header.Markers, false
 }
 
-// memberAt finds the member whose read-write port has the given address. It returns the member's ID
-// and latest announcement. The announcement is nil if there is no such member.
-func (d *frontend) memberAt(addr string) (paxos.NodeID, *peers.Announcement) {
-	for _, p := range d.transport.Status().Peers {
-		found, _ := d.peers.RWAddr(p.ID)
-		if an, _, ok := d.peers.Get(p.ID, time.Now()); ok && (an.Member.RWAddr == addr || found == addr) {
-			return p.ID, &an
-		}
-	}
-	return 0, nil
-}
-
 // hopLabel is the key derivation label for the keys that members use when they forward client
 // connections to each other.
 const hopLabel = "proxy hop"
 
 func (d *frontend) proofFor(addr string) []byte {
-	id, _ := d.memberAt(addr)
+	id, _ := d.peers.MemberAt(addr)
 	return d.keys.ProofFor(id, hopLabel)
 }
 

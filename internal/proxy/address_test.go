@@ -66,7 +66,18 @@ func TestClientAddressIsKeptWhenHeaderArrivesLate(t *testing.T) {
 	seen := &dialRecorder{}
 	master, _ := masterNode(t, func(o *Options) { s.withTLSTermination(o); o.DialServer = seen.dial(s.socket) })
 	master.SetClientAddresses(true)
-	conn := dial(t, master.rw)
+	for _, port := range []string{master.rw, master.ro} {
+		sendLateHeader(t, port)
+		if got := seen.last(); got != "192.0.2.7:40000" {
+			t.Errorf("the server was dialed for %s", got)
+		}
+	}
+}
+
+// sendLateHeader logs in at a port as a member whose hop header arrives after the greeting.
+func sendLateHeader(t *testing.T, port string) {
+	t.Helper()
+	conn := dial(t, port)
 	_, first := readPacket(t, conn)
 	if _, ok := wire.ParseGreeting(first); !ok {
 		t.Fatalf("greeting: %q", first)
@@ -82,9 +93,6 @@ func TestClientAddressIsKeptWhenHeaderArrivesLate(t *testing.T) {
 	}
 	c := &testClient{tb: t, conn: conn}
 	c.logIn("sha2", "sha2")
-	if got := seen.last(); got != "192.0.2.7:40000" {
-		t.Errorf("the server was dialed for %s", got)
-	}
 }
 
 // The proxy uses the client address from a trusted load balancer's header, and refuses a connection

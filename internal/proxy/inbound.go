@@ -3,7 +3,6 @@ package proxy
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -117,9 +116,6 @@ func (in *inbound) parseHeader(b []byte) (o origin, n int, err error) {
 		if o.source, n, err = header.ParseBalancer(b); n == 0 || !header.IsHop(b[:n]) {
 			return o, n, err
 		}
-	}
-	if !in.s.port.rw {
-		return o, 0, fmt.Errorf("read hop: members forward to the read-write port only: %w", header.ErrRefused)
 	}
 	o.hop, n, err = header.ParseHop(b, in.s.port.proxy.opt.ProofsOf)
 	return o, n, err

@@ -105,7 +105,7 @@ func (pt *port) chosen(needed bool) uint64 {
 // address.
 func (pt *port) maybeMember(from net.Addr) bool {
 	p := pt.proxy
-	return pt.rw && p.preservesClientAddrs() && (p.opt.Member == nil || p.opt.Member(header.Unmapped(addrPort(from)).Addr()))
+	return p.preservesClientAddrs() && (p.opt.Member == nil || p.opt.Member(header.Unmapped(addrPort(from)).Addr()))
 }
 
 func (pt *port) currentVersion() uint64 {

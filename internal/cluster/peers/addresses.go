@@ -43,6 +43,26 @@ func (p *Peers) RWAddr(id paxos.NodeID) (string, bool) {
 	return p.Reachable(id, a.Member.RWAddr), ok && a.Member.RWAddr != ""
 }
 
+// MemberAt finds the node that has a read-write or read-only port at addr, which can be this node. It
+// returns the node's ID and last announcement, which the caller must not modify. The announcement is
+// nil if there is no such node.
+func (p *Peers) MemberAt(addr string) (paxos.NodeID, *Announcement) {
+	hasPort := func(id paxos.NodeID, a *Announcement) bool {
+		return slices.ContainsFunc([]string{a.Member.RWAddr, a.Member.ROAddr}, func(port string) bool {
+			return port != "" && (port == addr || p.Reachable(id, port) == addr)
+		})
+	}
+	for _, s := range p.o.Transport.Status().Peers {
+		if a, _, ok := p.Get(s.ID, time.Now()); ok && hasPort(s.ID, &a) {
+			return s.ID, &a
+		}
+	}
+	if a := p.own.Load(); a != nil && hasPort(p.o.Self, a) {
+		return p.o.Self, a
+	}
+	return 0, nil
+}
+
 // Reachable returns the address to dial for an address that a member advertises. If the member was not
 // reachable by its host name, the result contains the IP address at which it was reached instead.
 func (p *Peers) Reachable(id paxos.NodeID, addr string) string {
