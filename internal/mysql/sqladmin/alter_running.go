@@ -82,16 +82,9 @@ func (a *Alters) Locks(ctx context.Context) ([]TableLock, error) {
 // during the call. The result is therefore valid only if Alters.Locks still returns the same
 // statement afterward.
 func (a *Alters) Describe(ctx context.Context, l TableLock) (*queryevent.Execution, error) {
-	variables := map[string]string{}
-	err := eachRow(ctx, a.db, "SELECT VARIABLE_NAME, COALESCE(VARIABLE_VALUE, '') FROM performance_schema.variables_by_thread WHERE THREAD_ID = ?",
-		[]any{l.Statement.Thread}, func(rows *sql.Rows) error {
-			var name, value string
-			err := rows.Scan(&name, &value)
-			variables[name] = value
-			return err
-		})
+	variables, err := threadVariables(ctx, a.db, l.Statement.Thread)
 	if err != nil {
-		return nil, fmt.Errorf("read session variables: %w", err)
+		return nil, err
 	}
 	e, err := executionOf(variables)
 	if err != nil {

@@ -261,10 +261,14 @@ func (v *ApplierVariables) setGlobal(ctx context.Context, name, text string) err
 }
 
 // readVariables returns the values of the named variables. The query must select names and values;
-// readVariables completes it with "IN (names)".
+// readVariables completes it with "IN (names)". If names is nil, it returns all variables.
 func readVariables(ctx context.Context, db *sql.DB, query string, names []string) (map[string]string, error) {
 	values := map[string]string{}
-	err := eachRow(ctx, db, query+" IN ('"+strings.Join(names, "', '")+"')", nil, func(rows *sql.Rows) error {
+	condition := " IN ('" + strings.Join(names, "', '") + "')"
+	if names == nil {
+		condition = " IS NOT NULL"
+	}
+	err := eachRow(ctx, db, query+condition, nil, func(rows *sql.Rows) error {
 		var name string
 		var value sql.NullString
 		err := rows.Scan(&name, &value)

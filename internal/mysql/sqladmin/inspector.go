@@ -33,6 +33,9 @@ var ErrBlocked = errors.New("the server cannot be inspected now")
 // Performance Schema.
 type Inspector struct {
 	*Client
+	// monitor is the connection of Inspector.waits. Blocked inspections must not occupy it, because
+	// the lock that blocks them also blocks new logins.
+	monitor *sql.DB
 	blocked atomic.Int32 // number of abandoned inspections that still wait for a lock
 }
 
@@ -44,11 +47,16 @@ func (a *Alters) NewInspector() (*Inspector, error) {
 		return nil, err
 	}
 	db.SetMaxOpenConns(0) // unlimited; callers limit the number of TableHold sessions
-	return &Inspector{Client: &Client{cfg: a.cfg, db: db}}, nil
+	monitor, err := openPool(a.cfg, a.defaults)
+	if err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	monitor.SetMaxOpenConns(1)
+	return &Inspector{Client: &Client{cfg: a.cfg, db: db}, monitor: monitor}, nil
 }
 
 // Close closes the connections.
-func (i *Inspector) Close() error { return i.db.Close() }
+func (i *Inspector) Close() error { return errors.Join(i.db.Close(), i.monitor.Close()) }
 
 // Enabled reports whether the server has the Performance Schema.
 func (i *Inspector) Enabled() bool { return i.cfg.PerformanceSchema }
@@ -56,11 +64,10 @@ func (i *Inspector) Enabled() bool { return i.cfg.PerformanceSchema }
 // Connect opens the two connections that Inspect needs. They are opened in advance, because a lock
 // might block logins later.
 func (i *Inspector) Connect(ctx context.Context) error {
-	conn, err := i.db.Conn(ctx)
-	if err != nil {
+	if err := i.monitor.PingContext(ctx); err != nil {
 		return fmt.Errorf("connect to inspect sessions: %w", err)
 	}
-	return errors.Join(i.Ping(ctx), conn.Close())
+	return i.Ping(ctx)
 }
 
 // Inspect calls f and returns the result of f. The function must query the server through the
@@ -101,7 +108,7 @@ func Inspect[T any](ctx context.Context, i *Inspector, f func(context.Context) (
 func (i *Inspector) waits(ctx context.Context) (waits bool) {
 	ctx, cancel := context.WithTimeout(ctx, inspectionTimeout)
 	defer cancel()
-	sessions, err := table.Records[map[string]string](ctx, i.db, "SHOW PROCESSLIST")
+	sessions, err := table.Records[map[string]string](ctx, i.monitor, "SHOW PROCESSLIST")
 	for _, s := range sessions {
 		waits = waits || s["user"] == AgentUser && (s["state"] == "Waiting for acl cache lock" || s["state"] == "Waiting for table flush")
 	}
@@ -115,12 +122,31 @@ func (i *Inspector) SessionVariables(ctx context.Context, connection uint32, nam
 	if err := i.QueryRow(ctx, "find session", fmt.Sprintf("SELECT PS_THREAD_ID(%d)", connection), &thread); err != nil {
 		return nil, err
 	}
-	values, err := readVariables(ctx, i.db,
-		fmt.Sprintf("SELECT VARIABLE_NAME, VARIABLE_VALUE FROM performance_schema.variables_by_thread WHERE THREAD_ID = %d AND VARIABLE_NAME", thread), names)
+	values, err := threadVariables(ctx, i.db, thread, names...)
 	if err == nil && len(values) == 0 {
 		err = fmt.Errorf("read variables: connection %d has ended", connection)
 	}
 	return values, err
+}
+
+// threadVariables returns the named session variables of another thread, or all of them if no name is
+// given.
+//
+// While the server lists these variables, it holds mutexes that the thread needs to commit, and it can
+// wait for the privilege cache. An account statement holds that cache until it has committed, possibly
+// after the inspected thread. The server does not detect this deadlock, so the query has a short time
+// limit and is repeated.
+func threadVariables(ctx context.Context, db *sql.DB, thread uint64, names ...string) (map[string]string, error) {
+	const minLimit, maxLimit = 50 * time.Millisecond, 400 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	for limit := minLimit; ; limit = min(2*limit, maxLimit) {
+		values, err := readVariables(ctx, db, fmt.Sprintf("SELECT /*+ MAX_EXECUTION_TIME(%d) */ VARIABLE_NAME, VARIABLE_VALUE "+
+			"FROM performance_schema.variables_by_thread WHERE THREAD_ID = %d AND VARIABLE_NAME", limit.Milliseconds(), thread), names)
+		if !wire.HasCode(err, wire.CodeQueryTimeout) {
+			return values, err
+		}
+	}
 }
 
 // GlobalVariables returns the global values of the named variables, which are the values that a new

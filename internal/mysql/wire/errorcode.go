@@ -16,6 +16,7 @@ const (
 	CodeNoSuchTable          = 1146
 	CodeLockWaitTimeout      = 1205
 	CodePrivilegeNeeded      = 1227
+	CodeQueryTimeout         = 3024 // max_execution_time was exceeded
 	CodeCannotConvert        = 3854 // a string cannot be converted to another character set
 )
 

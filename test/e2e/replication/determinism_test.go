@@ -296,7 +296,7 @@ func timeZonesDuringGrants(t *testing.T, c *drill.Cluster) {
 	write := later + "INSERT INTO t (at) VALUES ('2026-01-02 01:00'); COMMIT"
 	execAll(t, ctx, conn, "CREATE USER grantee", "CREATE TABLE t (id SERIAL, at TIMESTAMP, day DATE AS (DATE(at)) STORED)", "SET time_zone = '+08:00'", write)
 	stop := concurrently(t, ctx, c, "granted", "GRANT SELECT ON granted.* TO grantee; REVOKE SELECT ON granted.* FROM grantee")
-	for range 50 {
+	for range 100 {
 		execAll(t, ctx, conn, write)
 	}
 	stop()
