@@ -37,6 +37,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/proxy/freshness"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/recovery/diskcopy"
 	"github.com/phxsql/phxsql/internal/recovery/undo"
@@ -112,6 +113,8 @@ type Agent struct {
 	sessions  *sessions.Clients
 	readers   *binlogReaders
 	virtualIP *virtualip.Keeper
+	staleness *freshness.Monitor
+	forwarder *readForwarder
 
 	// Failover and switchover.
 	loop        *control.Control

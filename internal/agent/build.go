@@ -239,6 +239,13 @@ func (a *Agent) buildProxy() (*gates, error) {
 	a.frontend.configureProxy(&po)
 	po.Fresh, po.SettleGTIDs = freshness.New(a.group, a.journal, a.db).Wait, a.db.Batches.Settle
 	po.Credentials, po.Writable = a.frontend.serveCredentials(), func() bool { return g.term() != paxos.Ballot{} }
+	a.staleness, a.forwarder = freshness.NewMonitor(a.group, a.appliedThrough), newReadForwarder(a)
+	po.Staleness = func() time.Duration {
+		if g.allows() { // the master has every acknowledged write
+			return 0
+		}
+		return a.staleness.Staleness()
+	}
 	po.HurryGTIDs = a.db.Batches.Ledger().Hurry
 	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.db.Tables, a.db.AwaitExecuted)
 	a.programs = newPrograms(a)
@@ -250,6 +257,14 @@ func (a *Agent) buildProxy() (*gates, error) {
 	a.proxy, g.proxy = p, p
 	a.sessions = sessions.New(a.cfg.Node.ID, p, a.db.Server, a.peers)
 	return g, nil
+}
+
+// appliedThrough returns a log position through which the running server has applied everything.
+func (a *Agent) appliedThrough() paxos.Instance {
+	if s := a.loop.Last(); s != nil {
+		return s.Applied
+	}
+	return 0
 }
 
 // buildControlLoop builds the loop that decides on the server's role.

@@ -110,7 +110,8 @@ func (g *gates) OpenReads() {
 	g.proxy.SetLocal(true, "")
 }
 
-func (g *gates) CloseReads(reason string) { go g.proxy.SetLocal(false, reason) }
+// CloseReads ends the sessions that the read-only port has on the local server, and admits no new ones.
+func (g *gates) CloseReads(reason string) { g.proxy.SetLocal(false, reason) }
 
 // RouteTo routes new sessions to the master.
 func (g *gates) RouteTo(r decide.Route) {

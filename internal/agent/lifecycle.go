@@ -123,6 +123,7 @@ func (a *Agent) start() {
 		)
 		t.start(
 			a.programs.Run,
+			a.staleness.Run,
 			a.db.protectGTIDs,
 			newAlterAnnouncer(a).Run,
 			func(ctx context.Context) { a.canaries.WatchCommits(ctx, localCommits{a.db, a.tail, a.gateOpen}, a.log) },
@@ -143,7 +144,7 @@ func (a *Agent) start() {
 		func(context.Context) error { return a.proxy.ServeRW(a.listeners.rw) },
 		func(context.Context) error { return a.proxy.ServeRO(a.listeners.ro) },
 	)
-	t.start(a.virtualIP.Run, a.preference.Run)
+	t.start(a.virtualIP.Run, a.preference.Run, a.forwarder.Run)
 	t.startCritical(func(ctx context.Context) error { return a.admin.Serve(ctx, a.listeners.admin) })
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/proxy/freshness"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
@@ -59,6 +60,9 @@ func (m *nodeMetrics) gatherer() prometheus.Gatherer {
 		{"phxsql_sessions_migrated_total", "Sessions of this node's clients that continued on another master.", nil},
 		{"phxsql_sessions_not_migrated_total", "Sessions of this node's clients that were closed because they could not migrate.", []string{"reason"}},
 		{"phxsql_client_bytes_total", "Bytes received from and sent to clients.", []string{"port", "direction"}},
+		{"phxsql_read_port_staleness_seconds", "Upper bound on the age of this node's data.", nil},
+		{"phxsql_read_port_forwarding", "1 while the read-only port forwards new sessions to another member.", nil},
+		{"phxsql_read_port_forward_failures_total", "Sessions of the read-only port that another member did not accept.", nil},
 		{"phxsql_reader_behind_bytes", "Size of the binary log after the position of a registered reader.", []string{"reader"}},
 		{"phxsql_reader_reads", "1 while the registered reader is connected to any member.", []string{"reader"}},
 		{"phxsql_relay_transactions_total", "Transactions that this node has sent to its own mysqld to apply.", nil},
@@ -102,6 +106,7 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 		send("phxsql_client_bytes_total", prometheus.CounterValue, float64(s.FromClient), port, "in")
 		send("phxsql_client_bytes_total", prometheus.CounterValue, float64(s.ToClient), port, "out")
 	}
+	collectReadPort(stats.Reads, send)
 	send("phxsql_sessions_migrated_total", prometheus.CounterValue, float64(stats.RW.Migrated))
 	for i, reason := range state.Reasons {
 		send("phxsql_sessions_not_migrated_total", prometheus.CounterValue, float64(stats.RW.NotMigrated[i]), string(reason))
@@ -135,4 +140,17 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 			send(c.metric, c.kind, v)
 		}
 	}
+}
+
+// collectReadPort sends the metrics of the read-only port's data and route.
+func collectReadPort(s proxy.ReadStats, send func(name string, kind prometheus.ValueType, v float64, labels ...string)) {
+	if s.Staleness != freshness.Unknown {
+		send("phxsql_read_port_staleness_seconds", prometheus.GaugeValue, s.Staleness.Seconds())
+	}
+	forwarding := 0.0
+	if s.Forwarding {
+		forwarding = 1
+	}
+	send("phxsql_read_port_forwarding", prometheus.GaugeValue, forwarding)
+	send("phxsql_read_port_forward_failures_total", prometheus.CounterValue, float64(s.ForwardFailures))
 }

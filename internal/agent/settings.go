@@ -84,6 +84,7 @@ func (a *Agent) applySettings(c *config.Config) {
 	if r, err := proxy.ParseReads(c.Proxy.Reads); err == nil { // validated when the configuration was loaded
 		a.proxy.SetReads(r)
 	}
+	a.proxy.SetMaxStaleness(c.ReadPort.MaxStaleness.D())
 	a.frontend.applySettings(a.proxy, c)
 	a.virtualIP.Wake()
 	a.rebuild.SetRate(int64(c.Copy.Rate))

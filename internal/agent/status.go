@@ -109,7 +109,7 @@ func (a *Agent) member() api.MemberStatus {
 	m.Problems, m.Notices = append(m.Problems, a.frontend.problems()...), a.frontend.notices
 	m.Problems = append(m.Problems, fullTextProblems(a.db.FullText.Unrepaired())...)
 	problems, notices := a.virtualIP.Problems()
-	m.Problems, m.Notices = append(m.Problems, problems...), slices.Concat(m.Notices, notices, a.preference.Notices())
+	m.Problems, m.Notices = append(m.Problems, problems...), slices.Concat(m.Notices, notices, a.preference.Notices(), a.forwarder.Notices())
 	m.Problems = append(m.Problems, a.addresses.Problems()...)
 	m.Problems = append(m.Problems, a.settings.Problems(s.Serves())...)
 	if s.Seen.Executed != nil {

@@ -20,6 +20,7 @@ type testClient struct {
 	tb    testing.TB
 	conn  net.Conn
 	nonce []byte
+	id    uint32 // the connection ID from the greeting
 	// noFullAuth is set for a client that refuses full authentication without TLS.
 	noFullAuth bool
 	caps       uint32 // capability flags that the client sets in addition to testCaps
@@ -34,7 +35,7 @@ func (c *testClient) logIn(user, password string) {
 	if !ok {
 		c.tb.Fatalf("greeting: %q", p)
 	}
-	c.nonce = g.Nonce
+	c.nonce, c.id = g.Nonce, g.Connection
 	r := binary.LittleEndian.AppendUint32(nil, testCaps|c.caps)
 	r = append(append(r, 0, 0, 0, 1, 45), make([]byte, 23)...)
 	r = append(append(r, user...), 0)

@@ -33,13 +33,11 @@ func (s *session) connect() ([]byte, bool) {
 			"connections from this address must begin with a PROXY protocol header (proxy.trusted_proxies)")})
 		return nil, false
 	}
+	if !s.port.rw {
+		return s.connectReads(hold)
+	}
 	for {
-		w := s.port.routeFor(s.forwarded())
-		if !s.awaitedHop && (w.route.Kind == RouteRemote || s.port.maybeMember(s.socket.RemoteAddr())) {
-			if s.awaitedHop = true; s.awaitHeader(hopHeaderTimeout) {
-				continue
-			}
-		}
+		w := s.resolveRoute(false)
 		err := errors.New(w.route.Reason)
 		if w.route.Kind != RouteNone {
 			var first []byte
@@ -55,8 +53,8 @@ func (s *session) connect() ([]byte, bool) {
 			return nil, false
 		}
 		left := time.Until(limit)
-		if full := errors.Is(err, errServerFull); full || !s.port.rw || left <= 0 {
-			s.refuse(err, s.port.rw && !full, hold)
+		if full := errors.Is(err, errServerFull); full || left <= 0 {
+			s.refuse(err, !full, hold)
 			return nil, false
 		}
 		if !waiting {
@@ -70,6 +68,18 @@ func (s *session) connect() ([]byte, bool) {
 			return nil, false
 		}
 	}
+}
+
+// resolveRoute returns the session's route, which is never remote if localOnly is true. If the route
+// depends on a hop header, resolveRoute first waits briefly for one.
+func (s *session) resolveRoute(localOnly bool) resolvedRoute {
+	w := s.port.routeFor(localOnly || s.forwarded())
+	if !s.awaitedHop && (w.route.Kind == RouteRemote || s.port.maybeMember(s.socket.RemoteAddr())) {
+		if s.awaitedHop = true; s.awaitHeader(hopHeaderTimeout) {
+			return s.resolveRoute(localOnly)
+		}
+	}
+	return w
 }
 
 // refuse ends a session that could not be connected to a server, and reports err to the client.
@@ -160,6 +170,8 @@ func (s *session) tryConnect(w resolvedRoute, limit time.Time) ([]byte, error) {
 	}
 	if err == nil && s.port.rw {
 		err = s.port.ids.register(s, first, w)
+	} else if err == nil && w.route.isRemote() {
+		err = refusalIn(first)
 	}
 	if err == nil {
 		s.migration.checkEpoch(w)

@@ -181,6 +181,17 @@ func (l *connectionIDs) replaceHandshakeID(s *session, greeting []byte) {
 	l.issued++
 	id := firstHandshakeID + l.issued%firstHandshakeID
 	l.add(s, id)
+	setGreetingID(greeting, id)
+}
+
+// repeatHandshakeID writes the session's handshake ID, if it has one, into a copy of its greeting.
+func (l *connectionIDs) repeatHandshakeID(s *session, greeting []byte) {
+	if ids := l.of(s); !s.port.rw && len(ids) > 0 {
+		setGreetingID(greeting, ids[len(ids)-1])
+	}
+}
+
+func setGreetingID(greeting []byte, id uint32) {
 	_, afterVersion, _ := bytes.Cut(greeting[wire.HeaderSize:], []byte{0})
 	binary.LittleEndian.PutUint32(afterVersion, id)
 }

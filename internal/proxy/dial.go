@@ -24,8 +24,11 @@ func (pt *port) dial(ctx context.Context, r Route, from netip.AddrPort) (net.Con
 		return pt.proxy.dialServer(ctx, d, from)
 	}
 	c, err := socket.DialFirst(ctx, &d, strings.Split(r.Addr, ",")...)
-	if err != nil {
+	switch {
+	case err != nil && pt.rw:
 		return nil, fmt.Errorf("connect to the master: %w", err)
+	case err != nil:
+		return nil, fmt.Errorf("connect to a member: %w", err)
 	}
 	return pt.proxy.watch(c), nil
 }

@@ -106,6 +106,9 @@ func (d *dispatcher) submit(packet []byte) bool {
 // returns errDetached, the command was neither forwarded nor answered.
 func (d *dispatcher) dispatch(draining bool) error {
 	s, c, payload := d.s, &d.command, d.packet[wire.HeaderSize:]
+	if s.relaysReads() {
+		return d.forward(payload, nil)
+	}
 	if s.hop.Version >= header.Notices || len(payload) == 0 || s.handshake.Phase == protocol.PhaseOpaque {
 		return d.relay(payload)
 	}

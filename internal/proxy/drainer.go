@@ -118,6 +118,9 @@ func (d *drainer) responded() {
 // resource, and has no pending command.
 func (d *drainer) closable() bool {
 	s, st := d.s, &d.s.dispatcher.state
+	if s.relaysReads() { // only the target tracks the session's state
+		return s.conversation.Status()&wire.StatusInTransaction == 0 && s.inbound.quiet()
+	}
 	return !st.InTransaction() && st.Holds() == nil && s.inbound.quiet()
 }
 

@@ -54,13 +54,15 @@ type readPolicy struct {
 	// direct is set if that command was a SET statement, and ran no stored program with side
 	// effects.
 	changed, direct bool
+	hasLocked       bool // the session has locked tables; see readPolicy.limitStaleness
 }
 
 // await waits until the local server's data is fresh enough for command c. For an opaque session
-// (TLS passthrough), c is nil. Any error is a *wire.Error that must be sent to the client.
+// (TLS passthrough), c is nil. Any error other than errDetached is a *wire.Error that must be sent
+// to the client.
 func (p *readPolicy) await(s *session, c *state.Command) error {
 	opt := &s.port.proxy.opt
-	if s.port.rw || opt.Fresh == nil {
+	if s.port.rw || opt.Fresh == nil || s.relaysReads() {
 		return nil
 	}
 	if c == nil { // any command of an opaque session may have assigned @phxsql_reads
@@ -77,7 +79,12 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 			reads, err = Reads{Wait: true}, nil
 		}
 	}
-	if err == nil && reads.Wait {
+	if c != nil && !reads.Wait && p.isDefault() {
+		err := p.limitStaleness(s, c)
+		p.changed = p.changed && err == nil
+		return err
+	}
+	if err == nil && reads.Wait && (reads.Lag == 0 || opt.Staleness() >= reads.Lag) {
 		socket.Leave(s.socket)
 		ctx, cancel := s.context(s.port.proxy.limits.Load().hold)
 		defer cancel()
@@ -158,10 +165,10 @@ func (p *readPolicy) refresh(s *session) {
 	}
 	value, known := s.dispatcher.state.UserVariable(statement.ReadPolicyVariable)
 	if known && p.direct {
-		*p = readPolicy{value: value}
+		*p = readPolicy{value: value, hasLocked: p.hasLocked}
 		return
 	}
-	*p = readPolicy{value: readsFresh}
+	*p = readPolicy{value: readsFresh, hasLocked: p.hasLocked}
 	if inspector := s.port.proxy.opt.Inspector; inspector != nil {
 		socket.Leave(s.socket)
 		ctx, cancel := s.context(inspectTimeout)
@@ -172,8 +179,13 @@ func (p *readPolicy) refresh(s *session) {
 	}
 }
 
+// isDefault reports whether the session has no requirement of its own.
+func (p *readPolicy) isDefault() bool {
+	return p.value == "" || strings.EqualFold(p.value, "null") || strings.EqualFold(p.value, "default")
+}
+
 func (p *readPolicy) current(proxy *Proxy) (Reads, error) {
-	if p.value == "" || strings.EqualFold(p.value, "null") || strings.EqualFold(p.value, "default") {
+	if p.isDefault() {
 		return *proxy.reads.Load(), nil
 	}
 	r, err := ParseReads(p.value)

@@ -134,6 +134,8 @@ func (in *inbound) identify(o origin) {
 	}
 	s.port.stats.hops.Add(1)
 	switch {
+	case s.servesForwardedReads() && s.port.proxy.refusesForwardedReads():
+		s.stop(ending{kind: endRefused, failure: refusal(s.port.name, "its data is stale", 0)})
 	case s.target.isRemote() && s.server != nil:
 		s.stop(ending{kind: endRefused})
 	case s.target.isRemote() && s.attempt != nil:

@@ -61,7 +61,7 @@ func (p *Proxy) expectKill(k Kill) (known []Client) {
 			continue
 		}
 		s.mu.Lock()
-		if !s.hopped() && s.ending == nil {
+		if (!s.hopped() || s.servesForwardedReads()) && s.ending == nil {
 			s.kill.expect(k)
 			if current := s.handshake.Greeting.Connection; current != k.ID {
 				known = append(known, Client{
@@ -190,7 +190,7 @@ func (x *Exchange) kill(ctx context.Context, k Kill) error {
 		return refusal
 	case !ok:
 		return ambiguousID(k.ID)
-	case local:
+	case local, target.Port == p.ro.name && target.Via == p.opt.Node && target.Connection != k.ID: // this node has assigned the handshake ID
 		text := "KILL "
 		if k.Query {
 			text = "KILL QUERY "

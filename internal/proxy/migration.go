@@ -181,11 +181,15 @@ func (m *migration) serverClosed() {
 
 var errLoginLost = &state.Obstacle{Reason: state.Authentication, Detail: "the connection to the master was lost during the login"}
 
-// handleDrainMarker handles the marker message that ends a drained session. Only masters that run
-// an earlier release send this marker. It means that any unanswered command was not executed. The
-// caller holds mu, and must write the last response to the client afterward.
+// handleDrainMarker handles the marker message that ends a drained session. Only read-only ports,
+// and masters that run an earlier release, send this marker. It means that any unanswered command was
+// not executed. The caller holds mu, and must write the last response to the client afterward.
 func (m *migration) handleDrainMarker() {
 	s, c := m.s, &m.s.conversation
+	if s.relaysReads() {
+		s.conclude(ending{kind: endDrained, failure: notExecuted("the member that served it is shutting down")})
+		return
+	}
 	if !m.applies() || c.ClientBusy() && (!c.Unanswered() || len(s.dispatcher.packet) > wire.MaxPayload) || c.Streaming() {
 		s.conclude(ending{kind: endDrained, failure: notExecuted("the master is changing")})
 		return

@@ -11,6 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/credential"
 	"github.com/phxsql/phxsql/internal/proxy/authcache"
+	"github.com/phxsql/phxsql/internal/proxy/freshness"
 	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
@@ -53,6 +54,10 @@ type Options struct {
 	// call. A nonzero lag allows the server's data to be stale by up to that duration. If Fresh is
 	// nil, reads never wait.
 	Fresh func(ctx context.Context, lag time.Duration) error
+	// Staleness returns an upper bound on the staleness of the local server's data, or
+	// freshness.Unknown. It is called for each read on the read-only port, and must be cheap. If it is
+	// nil, the staleness is unknown.
+	Staleness func() time.Duration
 	// SettleGTIDs, if set, waits until a follower's GTID set has no gaps from batched apply. It is
 	// called before a statement that reads that set.
 	SettleGTIDs func(ctx context.Context) error
@@ -229,6 +234,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Programs == nil {
 		o.Programs = programs.New(programs.Source{CatchUp: func(context.Context) error { return errors.ErrUnsupported }})
+	}
+	if o.Staleness == nil {
+		o.Staleness = func() time.Duration { return freshness.Unknown }
 	}
 	if o.Gate == nil {
 		o.Gate = func() bool { return true }

@@ -76,12 +76,16 @@ func (pt *port) routeFor(forwarded bool) resolvedRoute {
 		w.route = None("this node is shutting down")
 	case pt.drain.Load() != nil:
 		w.route = None("a switchover is in progress")
+	case forwarded && w.route.isRemote() && !pt.rw:
+		w.route, _ = pt.proxy.localReads()
 	case forwarded && w.route.isRemote():
 		w.route = None("the connection was forwarded to this node, which is not the master")
 	case pt.rw && w.route.Kind == RouteLocal && !pt.proxy.opt.Gate():
 		w.route, w.poll = None("this node has no valid lease"), true
 	case w.route.Kind == RouteRemote:
-		w.hop, w.passesTLS = pt.proxy.opt.Peer(w.route.Addr)
+		if w.hop, w.passesTLS = pt.proxy.opt.Peer(w.route.Addr); !pt.rw {
+			w.hop = header.Markers // with later versions, the target would leave the session's state to this node
+		}
 	}
 	return w
 }

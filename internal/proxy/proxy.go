@@ -30,6 +30,9 @@ type Proxy struct {
 	nextLoop    atomic.Uint32               // round-robin counter for loops
 
 	reads           atomic.Pointer[Reads]
+	maxStaleness    atomic.Int64 // a time.Duration; see SetMaxStaleness
+	readRoute       readRoute
+	forwardFailures atomic.Uint64
 	requireTLS      atomic.Bool
 	clientAddresses atomic.Bool
 
@@ -50,6 +53,7 @@ func New(opt Options) (*Proxy, error) {
 	p.SetReads(Reads{})
 	p.rw = newPort(p, "rw", true)
 	p.ro = newPort(p, "ro", false)
+	p.readRoute.local = p.ro.route
 	for range max(1, runtime.NumCPU()/2) { // leave the other half of the CPUs to mysqld and the rest of the node
 		l, err := socket.NewLoop()
 		if err != nil {
@@ -122,26 +126,14 @@ func (p *Proxy) serve(pt *port, ln net.Listener) error {
 // current servers.
 func (p *Proxy) SetRoute(r Route) { p.rw.setRoute(r) }
 
-// SetLocal sets whether the local server may serve the read-only port. If the first argument is
-// false, the port's open sessions end, and new connections get an error with the given reason.
-func (p *Proxy) SetLocal(ok bool, reason string) {
-	if ok {
-		p.ro.setRoute(Local())
-		return
-	}
-	p.ro.setRoute(None(reason))
-	p.cut(p.ro, reason)
-}
-
 // Cut ends all open sessions of the read-write port and returns their number. A client that is
 // waiting for a response gets an error packet, unless part of the response has already been sent or
 // the session is opaque (TLS passthrough). All other sessions are closed without an error packet.
 // Connections that are waiting for a route keep waiting.
 //
 // No data that is read from the server after Cut is called ever reaches a client.
-func (p *Proxy) Cut(reason string) int { return p.cut(p.rw, reason) }
-
-func (p *Proxy) cut(pt *port, reason string) int {
+func (p *Proxy) Cut(reason string) int {
+	pt := p.rw
 	var cut []*session
 	for _, s := range pt.all() {
 		if s.cut(reason) {

@@ -9,11 +9,11 @@ type RouteKind uint8
 const (
 	RouteNone    RouteKind = iota // no target at present
 	RouteLocal                    // to the local server
-	RouteRemote                   // to another member's read-write port
+	RouteRemote                   // to the same port of another member
 	RouteOutside                  // to a server outside the cluster; the proxy does not parse the traffic
 )
 
-// Route is the target of the read-write port.
+// Route is the target of a port's new sessions.
 type Route struct {
 	Kind   RouteKind
 	Addr   string // host:port of the target, for RouteRemote and RouteOutside; see Outside
@@ -23,7 +23,7 @@ type Route struct {
 // Local returns the route to the local server, which the master's node uses.
 func Local() Route { return Route{Kind: RouteLocal} }
 
-// Remote returns the route to the master's read-write port.
+// Remote returns the route to another member's port. For the read-write port, that member is the master.
 func Remote(addr string) Route { return Route{Kind: RouteRemote, Addr: addr} }
 
 // Outside returns the route for use while the cluster replicates from an external server. Traffic

@@ -201,6 +201,11 @@ func (s *session) context(limit time.Duration) (context.Context, context.CancelF
 func (s *session) cut(reason string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.disconnect(reason)
+}
+
+// disconnect is like session.cut, but the caller holds mu.
+func (s *session) disconnect(reason string) bool {
 	switch {
 	case s.server == nil && s.attempt != nil:
 		s.attempt()
@@ -219,7 +224,7 @@ func (s *session) routeChanged(r Route) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch server := s.server; {
-	case s.target.sameTarget(r):
+	case s.target.sameTarget(r), !s.port.rw:
 	case server == nil && s.attempt != nil:
 		s.attempt()
 	case server == nil, r.Kind == RouteNone:

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
@@ -9,6 +10,14 @@ import (
 // Stats holds the counters of both ports since the proxy started.
 type Stats struct {
 	RW, RO PortStats
+	Reads  ReadStats
+}
+
+// ReadStats describes the data and the route of the read-only port.
+type ReadStats struct {
+	Staleness       time.Duration // see Options.Staleness
+	Forwarding      bool          // new sessions go to another member
+	ForwardFailures uint64        // sessions that this member did not accept
 }
 
 // PortStats holds the counters of one port.
@@ -71,5 +80,6 @@ func (c *portCounters) snapshot() PortStats {
 
 // Stats returns a snapshot of the counters.
 func (p *Proxy) Stats() Stats {
-	return Stats{RW: p.rw.stats.snapshot(), RO: p.ro.stats.snapshot()}
+	reads := ReadStats{Staleness: p.opt.Staleness(), Forwarding: p.ReadsForwardedTo() != "", ForwardFailures: p.forwardFailures.Load()}
+	return Stats{RW: p.rw.stats.snapshot(), RO: p.ro.stats.snapshot(), Reads: reads}
 }

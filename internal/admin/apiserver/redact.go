@@ -26,8 +26,8 @@ var (
 		"data_disk_fails", "data_disk_full", "data_stalled", "disk_low", "diverged", "duplicate_node", "engine_stalled", "history_conflict",
 		"id_taken", "joining", "log_disk_full", "log_fills_disk", "log_large", "log_stalled", "lost_state", "member_alive",
 		"member_unreachable", "mixed_vendors", "no_leader", "no_lease", "no_master", "other_cluster", "other_secret", "paused",
-		"reader_lost", "removed", "replication_stands", "secret_changes", "time_zone_missing", "tls_passthrough", "too_many_members", "unreachable",
-		"writes_refused", "wrong_cluster", "wrong_key", "wrong_log", "wrong_secret", "wrong_series",
+		"reader_lost", "reads_forwarded", "removed", "replication_stands", "secret_changes", "time_zone_missing", "tls_passthrough",
+		"too_many_members", "unreachable", "writes_refused", "wrong_cluster", "wrong_key", "wrong_log", "wrong_secret", "wrong_series",
 		"master_pinned", "virtual_ip_conflict", "virtual_ip_differs", "virtual_ip_unassigned", "virtual_ip_unusable", "zone_majority", "zone_unknown",
 	}
 	publicKinds  = []events.Kind{events.Repaired, events.Outvoted, events.ReaderLost, events.VirtualIPAcquired}

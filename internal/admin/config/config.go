@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/textfile"
+	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -32,6 +33,7 @@ type Config struct {
 	Flow             Flow             `toml:"flow"`
 	Replication      Replication      `toml:"replication"`
 	Proxy            Proxy            `toml:"proxy"`
+	ReadPort         ReadPort         `toml:"read_port"`
 	Switchover       Switchover       `toml:"switchover"`
 	Audit            Audit            `toml:"audit"`
 	Backup           Backup           `toml:"backup"`
@@ -103,7 +105,7 @@ type Node struct {
 // Addresses are the node's four ports, each host:port.
 type Addresses struct {
 	RW    string `toml:"rw"`    // MySQL clients; forwards to the master
-	RO    string `toml:"ro"`    // MySQL clients; forwards to the local mysqld
+	RO    string `toml:"ro"`    // MySQL clients; normally forwards to the local mysqld
 	Peer  string `toml:"peer"`  // connections from other members
 	Admin string `toml:"admin"` // the admin API
 }
@@ -318,6 +320,7 @@ func Default() Config {
 		Flow:        Flow{MaxLag: Duration(5 * time.Second)},
 		Replication: Replication{BatchedApply: true, ConcurrentAlter: true, GroupCommit: true},
 		Proxy:       Proxy{MaxConnections: 4000, ConnectTimeout: Duration(10 * time.Second), Reads: "any", KeepPasswords: true},
+		ReadPort:    ReadPort{Forward: ForwardStale, MaxStaleness: Duration(proxy.DefaultMaxStaleness)},
 		Switchover:  Switchover{Limit: Duration(15 * time.Second), Drain: Duration(2 * time.Second)},
 		Audit:       Audit{Enabled: true, Interval: Duration(time.Hour), Rate: 5000, VerifyRate: 50000, MaxRate: 500000},
 		Backup:      Backup{Keep: Duration(7 * 24 * time.Hour), Interval: Duration(24 * time.Hour), Verify: Duration(24 * time.Hour)},

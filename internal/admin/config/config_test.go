@@ -108,6 +108,7 @@ func TestLoadReadsFullConfiguration(t *testing.T) {
 		Flow:             Flow{MaxLag: Duration(8 * time.Second)},
 		Proxy: Proxy{MaxConnections: 100, ConnectTimeout: Duration(90 * time.Second), Reads: "500ms", RequireTLS: true,
 			LogClients: true, TLSCert: "/certs/door.pem", TLSKey: "/certs/door.key", TLSClientCA: "/certs/clients.pem"},
+		ReadPort:   ReadPort{Forward: ForwardMaster, MaxStaleness: Duration(time.Minute)},
 		Switchover: Switchover{Limit: Duration(20 * time.Second), Drain: Duration(5 * time.Second)},
 		Audit:      Audit{Interval: Duration(30 * time.Minute), Rate: 700, VerifyRate: 7000, MaxRate: 70000},
 		Backup: Backup{

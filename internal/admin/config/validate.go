@@ -96,6 +96,7 @@ func (c *Config) checkShared(k *checker) {
 		fmt.Sprintf("is %v, must be between 2s and 10m, or 0s for no limit", c.Flow.MaxLag), "")
 	_, err = c.Proxy.VirtualAddress()
 	k.add(err == nil, VirtualIPKey, fmt.Sprint(err), "use an unused address of the members' network, without a prefix length or a port")
+	c.ReadPort.check(k)
 	c.Switchover.checkPreference(k)
 	k.between("switchover.limit", c.Switchover.Limit, time.Second, 10*time.Minute)
 	if !k.bad["switchover.limit"] {

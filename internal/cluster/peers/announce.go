@@ -88,7 +88,8 @@ type Announcement struct {
 	// DrainNotices is set if the sender supports version 4 of the hop header, which precedes a
 	// session that one member forwards to another.
 	DrainNotices bool `json:"drain_notices,omitempty"`
-	// ReadHops is set if the sender's read-only port accepts a hop header.
+	// ReadHops is set if the sender's read-only port accepts a hop header, and obeys the settings
+	// of the section read_port.
 	ReadHops bool `json:"read_hops,omitempty"`
 	// ConvertsGrants is set if the sender protects the mysql schema without partial revokes, and
 	// turns partial_revokes off where the log says so.

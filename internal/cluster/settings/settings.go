@@ -461,6 +461,14 @@ func (sh *Shared) checkOptions(req api.SettingsRequest) error {
 			return err
 		}
 	}
+	for _, key := range []string{config.ForwardKey, config.MaxStalenessKey} {
+		if _, set := req.Set[key]; !set {
+			continue
+		}
+		if err := sh.refuseOld("does not follow "+key, func(an peers.Announcement) bool { return an.ReadHops }); err != nil {
+			return err
+		}
+	}
 	for _, key := range accessRestrictionKeys {
 		if _, set := req.Set[key]; !set {
 			continue

@@ -42,6 +42,11 @@ type Node struct {
 	pipe     *logPipe // feeds the log file; nil if unused
 }
 
+// ownReads makes a node's read-only port always show that node's data, which the checks rely on. These
+// are environment variables because earlier releases ignore them, but would reject the keys in a file.
+// A cluster-wide setting overrides them.
+var ownReads = []string{"PHXSQL_READ_PORT_FORWARD=never", "PHXSQL_READ_PORT_MAX_STALENESS=0s"}
+
 // Start starts the node's agent.
 func (n *Node) Start() error { return n.run("server", "--config", n.ConfigFile) }
 
@@ -78,7 +83,7 @@ func (n *Node) run(args ...string) error {
 		return fmt.Errorf("start node %d: it is already running", n.ID)
 	}
 	c := n.cluster
-	cmd := launch.Command{Program: c.opt.Program, Args: args, Env: slices.Clone(n.Env), LogFile: n.LogFile}
+	cmd := launch.Command{Program: c.opt.Program, Args: args, Env: slices.Concat(ownReads, n.Env), LogFile: n.LogFile}
 	if c.opt.Clocks {
 		cmd.Env = append(cmd.Env, host.EnvSkew+"="+n.clock.path)
 	}

@@ -95,6 +95,7 @@ func TestWhyCommandExplainsFailovers(t *testing.T) {
 	} else {
 		t.Logf("\n%s", text)
 	}
+	t.Run("read-only port", func(t *testing.T) { readPortUnderFaults(t, c) }) // reuses the cluster
 }
 
 // awaitFailoverReport waits until every node reports the failover from the old master, and the

@@ -1,0 +1,39 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// ReadPort configures what the read-only port does when the node's data is stale or unavailable.
+type ReadPort struct {
+	// Forward says when new sessions go to another member: ForwardNever, ForwardStale or ForwardMaster.
+	Forward string `toml:"forward" scope:"cluster"`
+	// MaxStaleness limits the staleness of reads that have no other requirement; 0 is no limit.
+	MaxStaleness Duration `toml:"max_staleness" scope:"cluster"`
+}
+
+// ForwardKey and MaxStalenessKey are the keys of the fields of ReadPort.
+const (
+	ForwardKey      = "read_port.forward"
+	MaxStalenessKey = "read_port.max_staleness"
+)
+
+// The values of ReadPort.Forward.
+const (
+	ForwardNever  = "never"
+	ForwardStale  = "stale"  // while the node's data is stale or unavailable
+	ForwardMaster = "master" // as with ForwardStale, and also while the node is the master
+)
+
+// minMaxStaleness is the lowest ReadPort.MaxStaleness. The measured staleness of a healthy follower
+// reaches about 1.5 seconds, and forwarding begins at half of the limit.
+const minMaxStaleness = 5 * time.Second
+
+func (r *ReadPort) check(k *checker) {
+	k.add(slices.Contains([]string{ForwardNever, ForwardStale, ForwardMaster}, r.Forward), ForwardKey,
+		fmt.Sprintf("is %q, must be %s, %s or %s", r.Forward, ForwardNever, ForwardStale, ForwardMaster), "")
+	k.add(r.MaxStaleness == 0 || r.MaxStaleness.D() >= minMaxStaleness && r.MaxStaleness.D() <= time.Hour, MaxStalenessKey,
+		fmt.Sprintf("is %v, must be between %v and 1h, or 0s for no limit", r.MaxStaleness, minMaxStaleness), "for a lower limit, set proxy.reads")
+}

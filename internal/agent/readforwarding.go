@@ -1,0 +1,218 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+const (
+	// chooseReadTargetEvery is how often a readForwarder reviews its choice.
+	chooseReadTargetEvery = 100 * time.Millisecond
+	// readProbeLifetime is how long the result of a probe of a member's read-only port is reused.
+	readProbeLifetime = 2 * time.Second
+)
+
+// readForwarder chooses the member to which the read-only port forwards new sessions. It keeps that
+// member for as long as no member has a better readTier, so that a client's connections usually reach
+// the same server.
+type readForwarder struct {
+	a      *Agent
+	log    *slog.Logger
+	choice atomic.Pointer[readChoice] // nil while the port does not forward
+
+	// Only Run uses the following fields.
+	probes   map[paxos.NodeID]readProbe
+	used     map[string]paxos.NodeID // the members that may have forwarded sessions, by address
+	failures uint64                  // the last value of proxy.ReadStats.ForwardFailures
+}
+
+// readChoice is where the read-only port forwards to, and why.
+type readChoice struct {
+	readTarget
+	reason string
+}
+
+// readTarget is a member to which the read-only port may forward.
+type readTarget struct {
+	id   paxos.NodeID
+	addr string
+	tier readTier
+}
+
+// readTier orders the targets; the lowest is preferred.
+type readTier uint8
+
+const (
+	tierSameZone readTier = iota // a current follower in this node's zone
+	tierFollower                 // any other current follower
+	tierMaster
+	tierSilent // a member without a recent announcement, whose client port may still be reachable
+)
+
+// readProbe is the result of the last probe of a member's read-only port.
+type readProbe struct {
+	at time.Time
+	ok bool
+}
+
+func newReadForwarder(a *Agent) *readForwarder {
+	return &readForwarder{a: a, log: a.component("proxy"), probes: map[paxos.NodeID]readProbe{}, used: map[string]paxos.NodeID{}}
+}
+
+// Run keeps the route of the read-only port up to date until ctx ends.
+func (f *readForwarder) Run(ctx context.Context) {
+	for range retry.Every(ctx, chooseReadTargetEvery) {
+		next, addr := f.choose(ctx), ""
+		if reason, _ := f.need(); reason == "" { // the need can have ended during a probe
+			next = nil
+		}
+		if next != nil {
+			addr, f.used[next.addr] = next.addr, next.id
+		}
+		f.a.proxy.ForwardReads(addr)
+		switch old := f.choice.Swap(next); {
+		case next != nil && (old == nil || old.id != next.id):
+			f.log.Info("read-only port forwards", telemetry.KeyMember, uint64(next.id), telemetry.KeyReason, next.reason)
+		case next == nil && old != nil:
+			f.log.Info("read-only port no longer forwards")
+		}
+		f.cutLost(ctx)
+	}
+}
+
+// need returns why the port should forward, and the last tier that it may use. The reason is "" if the
+// port should not forward.
+func (f *readForwarder) need() (reason string, last readTier) {
+	a := f.a
+	mode, s := a.settings.Now().ReadPort.Forward, a.loop.Last()
+	if mode == config.ForwardNever || s == nil || a.stopping.Load() {
+		return "", 0
+	}
+	if reason := a.proxy.WhyUnfitForReads(); reason != "" {
+		return reason, tierSilent
+	}
+	if mode == config.ForwardMaster && s.Serves() {
+		return "it is the master", tierFollower
+	}
+	return "", 0
+}
+
+// choose returns the best target that accepts sessions, or nil if there is none or no need for one.
+func (f *readForwarder) choose(ctx context.Context) *readChoice {
+	reason, last := f.need()
+	if reason == "" {
+		return nil
+	}
+	var current readTarget
+	if c := f.choice.Load(); c != nil {
+		current = c.readTarget
+	}
+	// An announcement does not show whether the member's client port is reachable, so a target is probed
+	// before its first use, and after a session has failed to reach it.
+	if failures := f.a.proxy.Stats().Reads.ForwardFailures; failures != f.failures {
+		f.failures = failures
+		delete(f.probes, current.id)
+	}
+	for _, t := range orderReadTargets(f.targets(), f.a.cfg.Node.ID, current.id) {
+		if t.tier <= last && (t == current && t.tier != tierSilent && f.probes[t.id].ok || f.accepts(ctx, t.id, t.addr)) {
+			return &readChoice{t, reason}
+		}
+	}
+	return nil
+}
+
+// targets lists the other members that may be able to serve forwarded sessions.
+func (f *readForwarder) targets() (targets []readTarget) {
+	a := f.a
+	members := a.group.Leader().Members
+	if _, ok := members.Find(a.cfg.Node.ID); !ok {
+		return nil
+	}
+	for _, s := range a.peers.ReadServers() {
+		t := readTarget{s.ID, s.ROAddr, tierFollower}
+		if m := &s.Announcement.Member; m.Master {
+			t.tier = tierMaster
+		} else if m.Zone == a.cfg.Node.Zone {
+			t.tier = tierSameZone
+		}
+		if !s.Self && s.Announcement.ReadHops {
+			targets = append(targets, t)
+		}
+	}
+	for _, m := range members.List {
+		listed := slices.ContainsFunc(targets, func(t readTarget) bool { return t.id == m.ID })
+		if an, _, ok := a.peers.Get(m.ID, time.Now()); ok && an.ReadHops && !listed && m.Role != paxos.Witness && f.silent(m.ID) {
+			targets = append(targets, readTarget{m.ID, a.peers.Reachable(m.ID, an.Member.ROAddr), tierSilent})
+		}
+	}
+	return targets
+}
+
+// silent reports whether this node's agent has lost contact with another member.
+func (f *readForwarder) silent(id paxos.NodeID) bool {
+	_, alive := f.a.peers.Alive(id)
+	return id != f.a.cfg.Node.ID && (!alive || !f.a.peers.Reaches(id))
+}
+
+// orderReadTargets sorts targets by preference. Within a tier, the current target comes first. The
+// others follow in cyclic order of their IDs, beginning after this node's, so that different nodes choose
+// different targets.
+func orderReadTargets(targets []readTarget, self, current paxos.NodeID) []readTarget {
+	distance := func(t readTarget) paxos.NodeID {
+		if t.id == current {
+			return 0
+		}
+		return t.id - self // wraps around for lower IDs
+	}
+	slices.SortFunc(targets, func(a, b readTarget) int {
+		return cmp.Or(cmp.Compare(a.tier, b.tier), cmp.Compare(distance(a), distance(b)))
+	})
+	return targets
+}
+
+// accepts reports whether a member's read-only port accepts forwarded sessions.
+func (f *readForwarder) accepts(ctx context.Context, id paxos.NodeID, addr string) bool {
+	if p, ok := f.probes[id]; ok && time.Since(p.at) < readProbeLifetime {
+		return p.ok
+	}
+	err := f.a.proxy.ProbeReads(ctx, addr)
+	if last, probed := f.probes[id]; err != nil && (last.ok || !probed) {
+		f.log.Warn("cannot forward to a read-only port", telemetry.KeyMember, uint64(id), telemetry.KeyAddr, addr, telemetry.KeyError, err)
+	}
+	f.probes[id] = readProbe{time.Now(), err == nil}
+	return err == nil
+}
+
+// cutLost ends the forwarded sessions of members that are silent and fail a probe. The clients of a
+// member that hangs or is partitioned would otherwise wait for many minutes.
+func (f *readForwarder) cutLost(ctx context.Context) {
+	for addr, id := range f.used {
+		if f.silent(id) && !f.accepts(ctx, id, addr) {
+			f.a.proxy.CutForwardedReads(addr, fmt.Sprintf("member %d, which served it, is unreachable", id))
+			delete(f.used, addr)
+		}
+	}
+}
+
+// Notices reports that the read-only port forwards, unless that is because the node is a witness.
+func (f *readForwarder) Notices() []api.Problem {
+	c := f.choice.Load()
+	if c == nil || f.a.witness() {
+		return nil
+	}
+	return []api.Problem{{
+		Name: "reads_forwarded", Reason: fmt.Sprintf("its read-only port forwards new sessions to member %d: %s", c.id, c.reason),
+		Hint: "see " + config.ForwardKey,
+	}}
+}

@@ -1,0 +1,86 @@
+package freshness
+
+import (
+	"context"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// Unknown is the staleness of a server that is not known to have been current at any time.
+const Unknown = time.Duration(math.MaxInt64)
+
+const (
+	// sampleEvery is how often a Monitor asks for the read index.
+	sampleEvery = 500 * time.Millisecond
+	// maxSamples limits the samples that the server has not reached, to those of one hour. At the
+	// limit, the oldest is dropped, which can only overstate the staleness.
+	maxSamples = int(time.Hour / sampleEvery)
+)
+
+// Monitor measures in the background how stale the local server's data is, so that a read with a
+// generous bound need not wait. Unlike Reads, it sends nothing to the server, and does not require the
+// server to catch up: a server that is always 3 seconds behind has a staleness of about 3 seconds.
+type Monitor struct {
+	log     Log
+	applied func() paxos.Instance
+
+	pending []sample // the samples that the server has not reached, oldest first; used only by Run
+	reached atomic.Pointer[sample]
+}
+
+// sample states that every write that was acknowledged before a time is at or before a log position.
+type sample struct {
+	at      time.Time
+	through paxos.Instance
+}
+
+// NewMonitor returns a Monitor. The function applied returns a log position through which the server
+// has applied everything. That position must drop when the server restarts or its data is replaced.
+func NewMonitor(log Log, applied func() paxos.Instance) *Monitor {
+	return &Monitor{log: log, applied: applied}
+}
+
+// Staleness returns a duration d such that the server has every write that was acknowledged more than
+// d ago, or Unknown. It is cheap, and safe for concurrent use.
+func (m *Monitor) Staleness() time.Duration {
+	s := m.reached.Load()
+	if s == nil || m.applied() < s.through {
+		return Unknown
+	}
+	return time.Since(s.at)
+}
+
+// Run takes samples until ctx ends.
+func (m *Monitor) Run(ctx context.Context) {
+	for range retry.Every(ctx, sampleEvery) {
+		m.takeSample(ctx)
+		m.advance()
+	}
+}
+
+// takeSample adds a sample, unless no leader confirms the read index in time.
+func (m *Monitor) takeSample(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
+	defer cancel()
+	began := time.Now()
+	if i, err := m.log.ReadIndex(ctx); err == nil {
+		m.pending = append(m.pending[max(0, len(m.pending)+1-maxSamples):], sample{began, i})
+	}
+}
+
+// advance publishes the newest sample that the server has reached.
+func (m *Monitor) advance() {
+	applied := m.applied()
+	for i, s := range slices.Backward(m.pending) {
+		if s.through <= applied {
+			m.reached.Store(&s)
+			m.pending = slices.Delete(m.pending, 0, i+1)
+			return
+		}
+	}
+}

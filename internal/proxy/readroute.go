@@ -1,0 +1,180 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/header"
+)
+
+// The read-only port can forward new sessions to the read-only port of another member. That member does
+// everything that it does for its own clients: it checks freshness, refuses writes, and assigns the
+// handshake ID. This node only relays. An open session stays on its server when the route changes.
+
+// readRoute holds the two inputs from which the route of the read-only port follows.
+type readRoute struct {
+	mu      sync.Mutex
+	local   Route     // Local, or None with the reason why the local server is unavailable
+	opened  time.Time // when the local server last became available
+	forward string    // the read-only port to which new sessions go; "" for the local server
+}
+
+// SetLocal sets whether the local server may serve the read-only port. If the first argument is
+// false, the port's sessions on that server end. New connections then get an error with the given
+// reason, unless they are forwarded. When the server becomes available, forwarding ends. SetLocal
+// does not block.
+func (p *Proxy) SetLocal(ok bool, reason string) {
+	p.changeReadRoute(func(r *readRoute) {
+		switch {
+		case !ok:
+			r.local = None(reason)
+		case r.local.Kind != RouteLocal:
+			r.local, r.opened, r.forward = Local(), time.Now(), ""
+		}
+	})
+	if !ok {
+		p.cutReads(Local(), reason)
+	}
+}
+
+// ForwardReads makes the read-only port forward new sessions to the read-only port of the member at
+// addr. A session that this member does not accept uses the local server, if that is available. An
+// empty address ends the forwarding.
+func (p *Proxy) ForwardReads(addr string) {
+	p.changeReadRoute(func(r *readRoute) { r.forward = addr })
+}
+
+func (p *Proxy) changeReadRoute(change func(*readRoute)) {
+	r := &p.readRoute
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	before := r.local
+	if change(r); r.forward == "" {
+		p.ro.setRoute(r.local)
+		return
+	}
+	if p.ro.setRoute(Remote(r.forward)); r.local != before { // the route of sessions that are not forwarded has changed
+		p.ro.mu.Lock()
+		defer p.ro.mu.Unlock()
+		p.ro.signal()
+	}
+}
+
+// ReadsForwardedTo returns the address to which the read-only port forwards new sessions, or "".
+func (p *Proxy) ReadsForwardedTo() string {
+	p.ro.mu.Lock()
+	defer p.ro.mu.Unlock()
+	return p.ro.route.Addr
+}
+
+// localReads returns the read-only port's route to the local server, and for how long that server has
+// been available.
+func (p *Proxy) localReads() (Route, time.Duration) {
+	r := &p.readRoute
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.local, time.Since(r.opened)
+}
+
+// connectReads is the part of session.connect for the read-only port, which does not wait for a route.
+// If the member that the port forwards to fails or refuses, the session uses the local server.
+func (s *session) connectReads(hold time.Duration) ([]byte, bool) {
+	p := s.port.proxy
+	for localOnly, limit := false, time.Now().Add(hold); ; {
+		w := s.resolveRoute(localOnly)
+		if w.route.Kind == RouteNone {
+			s.refuse(errors.New(w.route.Reason), false, hold)
+			return nil, false
+		}
+		timeout := hold
+		if w.route.isRemote() {
+			timeout = p.opt.DialLimit
+		}
+		first, err := s.tryConnect(w, time.Now().Add(timeout))
+		select {
+		case <-s.done:
+			return first, err == nil
+		default:
+		}
+		switch {
+		case err == nil:
+			return first, true
+		case errors.Is(err, errInterrupted) && time.Now().Before(limit):
+		case w.route.isRemote():
+			localOnly = true
+			p.forwardFailures.Add(1)
+			p.log.Debug("session not forwarded", "port", s.port.name, "client", s.addr(), "err", err)
+		default:
+			s.refuse(err, false, hold)
+			return nil, false
+		}
+	}
+}
+
+// CutForwardedReads ends the sessions that the read-only port has forwarded to addr.
+func (p *Proxy) CutForwardedReads(addr, reason string) { p.cutReads(Remote(addr), reason) }
+
+// cutReads ends the read-only port's sessions on the given target, and does not wait for them.
+func (p *Proxy) cutReads(target Route, reason string) {
+	n := 0
+	for _, s := range p.ro.all() {
+		if s.cutFrom(target, reason) {
+			n++
+		}
+	}
+	if n > 0 {
+		p.log.Info("sessions closed", "port", p.ro.name, "sessions", n, "reason", reason)
+	}
+}
+
+// cutFrom is like session.cut, but only affects a session that has the given target.
+func (s *session) cutFrom(target Route, reason string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.target.sameTarget(target) && s.disconnect(reason)
+}
+
+// relaysReads reports whether this node forwards the session from its read-only port.
+func (s *session) relaysReads() bool { return !s.port.rw && s.target.Kind == RouteRemote }
+
+// servesForwardedReads reports whether another member's read-only port has forwarded the session to
+// this node. The caller holds mu.
+func (s *session) servesForwardedReads() bool { return !s.port.rw && s.hop.Version == header.Markers }
+
+// ProbeReads checks that the member at addr accepts a forwarded session on its read-only port. A member
+// refuses if its server is unavailable or its data is stale, so the result does not depend on the
+// connection between the agents. The member's server counts the probe as an aborted connection.
+func (p *Proxy) ProbeReads(ctx context.Context, addr string) error {
+	ctx, cancel := context.WithTimeout(ctx, p.opt.DialLimit)
+	defer cancel()
+	w := resolvedRoute{route: Remote(addr), hop: header.Markers}
+	conn, err := p.ro.dial(ctx, w.route, netip.AddrPort{})
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(past) })()
+	down := newConnReader(conn)
+	defer down.release()
+	first, err := w.greet(conn, down, p.hopHeader(addrPort(conn.LocalAddr()), conn), p.opt.ProofFor)
+	if err != nil {
+		return err
+	}
+	return refusalIn(first)
+}
+
+// refusalIn returns an error if a member has sent an error packet in place of the greeting.
+func refusalIn(first []byte) error {
+	if len(first) <= wire.HeaderSize || first[wire.HeaderSize] != wire.MarkERR {
+		return nil
+	}
+	if e, ok := wire.ParseError(first[wire.HeaderSize:]); ok {
+		return fmt.Errorf("the member has refused the session: %s", e.Message)
+	}
+	return errors.New("the member has refused the session")
+}

@@ -1,0 +1,115 @@
+package proxy
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/freshness"
+	"github.com/phxsql/phxsql/internal/proxy/state"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+)
+
+// DefaultMaxStaleness is the default of the setting that SetMaxStaleness applies.
+const DefaultMaxStaleness = 30 * time.Second
+
+const (
+	// measureGrace is how long after its start the local server is used although its data counts as
+	// stale. The first measurement of the staleness takes less time.
+	measureGrace = 3 * time.Second
+	// minStaleWait is how long a read waits for data that exceeds the staleness limit. Only a server that
+	// has just started is given longer, because other stale data rarely becomes current within seconds.
+	minStaleWait = time.Second
+)
+
+// SetMaxStaleness limits the staleness of reads on the read-only port, for sessions that have not set
+// @phxsql_reads. Zero means no limit.
+func (p *Proxy) SetMaxStaleness(d time.Duration) { p.maxStaleness.Store(int64(d)) }
+
+// staleAfter returns the staleness from which new sessions are better served by another member. It is
+// below the limit, so that a session does not begin on a server that is about to refuse its reads.
+func (p *Proxy) staleAfter() time.Duration {
+	if limit := time.Duration(p.maxStaleness.Load()); limit > 0 {
+		return min(limit, DefaultMaxStaleness) / 2
+	}
+	return DefaultMaxStaleness / 2
+}
+
+// refusesForwardedReads reports whether the local data is too stale for a session that another member
+// forwards, so that this member finds a better target.
+func (p *Proxy) refusesForwardedReads() bool {
+	return p.opt.Fresh != nil && p.opt.Staleness() >= p.staleAfter()
+}
+
+// WhyUnfitForReads returns why new sessions of the read-only port should not use the local server, or
+// "" if they should.
+func (p *Proxy) WhyUnfitForReads() string {
+	local, available := p.localReads()
+	threshold := p.staleAfter()
+	if p.ReadsForwardedTo() != "" { // a lower threshold keeps the route from alternating
+		threshold = threshold * 2 / 3
+	}
+	switch {
+	case local.Kind != RouteLocal:
+		return local.Reason
+	case available >= measureGrace && p.opt.Staleness() >= threshold:
+		return "its data is stale"
+	}
+	return ""
+}
+
+// describeStaleness describes the local server's data for an error message.
+func describeStaleness(d time.Duration) string {
+	if d == freshness.Unknown {
+		return "this node has not confirmed since its server started that its data is current"
+	}
+	return fmt.Sprintf("this node's data can be %v old", d.Round(time.Second))
+}
+
+// limitStaleness applies the limit of SetMaxStaleness to a command that reads data. It does not
+// interrupt what a session has begun, so that dumps complete: a transaction is checked only at its
+// start, and a session that has locked tables is exempt, because its own locks can stop replication.
+//
+// If another member can serve the client, limitStaleness ends the session and returns errDetached, so
+// that a connection pool reconnects. Any other error is a *wire.Error.
+func (r *readPolicy) limitStaleness(s *session, c *state.Command) error {
+	p := s.port.proxy
+	limit := time.Duration(p.maxStaleness.Load())
+	if limit > 0 && !r.hasLocked && p.opt.Staleness() >= limit && !c.Analysis.Has(statement.Kill) {
+		if err := awaitStaleness(s, limit); err != nil {
+			return err
+		}
+	}
+	r.hasLocked = r.hasLocked || c.Analysis.Has(statement.LockTables, statement.FlushWithLock)
+	return nil
+}
+
+// awaitStaleness is the part of readPolicy.limitStaleness that runs if the data may exceed the limit.
+func awaitStaleness(s *session, limit time.Duration) error {
+	p := s.port.proxy
+	s.mu.Lock()
+	inTransaction, forwarded := s.conversation.Status()&wire.StatusInTransaction != 0, s.servesForwardedReads()
+	s.mu.Unlock()
+	if inTransaction {
+		return nil
+	}
+	socket.Leave(s.socket)
+	if p.ReadsForwardedTo() == "" && p.catchesUp(s, limit) {
+		return nil
+	}
+	problem := fmt.Sprintf("%s, and read_port.max_staleness is %v", describeStaleness(p.opt.Staleness()), limit)
+	if (forwarded || p.ReadsForwardedTo() != "") && s.dispatcher.state.Holds() == nil {
+		s.finish(ending{kind: endCut, failure: failure(codeShutdown, stateLost, problem+": the statement was not executed; connect again")})
+		return errDetached
+	}
+	return new(failure(codeTimeout, stateGeneral, problem+"; to read it anyway, run SET @phxsql_reads = 'any'"))
+}
+
+// catchesUp waits briefly for the local server, and reports whether its data is then within the limit.
+func (p *Proxy) catchesUp(s *session, limit time.Duration) bool {
+	_, available := p.localReads()
+	ctx, cancel := s.context(max(minStaleWait, p.limits.Load().hold-available))
+	defer cancel()
+	return p.opt.Fresh(ctx, limit) == nil || p.opt.Staleness() < limit
+}
