@@ -122,7 +122,7 @@ func noMaster(st api.Status) api.Problem {
 		since = "for " + api.RoundedTime(time.Duration(*s))
 	}
 	p.Reason = "no member has accepted writes " + since +
-		": clients of the read-write ports wait, and are refused after a timeout; the read-only ports remain available"
+		": clients of the read-write ports wait, and are refused after a timeout; the read-only ports serve data within read_port.max_staleness"
 	p.Hint = outageHint(st.Outage, st.Members)
 	if _, waits := noEligibleMember(st.Members); waits {
 		p.Reason, p.Hint = "no member has accepted writes "+since, "see no_eligible_member"

@@ -206,35 +206,51 @@ func execAll(ctx context.Context, t Target, addr string, statements []string) er
 	return nil
 }
 
-// master returns the index of the master, which is the node that serves connections to the
-// read-write ports.
-func (s *Stage) master(ctx context.Context) (int, error) {
+// serverAt returns the UUID of the server that a port leads to.
+func (s *Stage) serverAt(ctx context.Context, addr string) (string, error) {
 	const who = "SELECT VARIABLE_VALUE FROM performance_schema.global_variables WHERE VARIABLE_NAME = 'server_uuid'" // @@server_uuid is the cluster's
-	ask := func(addr string) (string, error) {
-		short, cancel := context.WithTimeout(ctx, registerTimeout)
-		defer cancel()
-		db, err := s.Open(addr, "")
-		if err != nil {
-			return "", err
-		}
-		defer db.Close()
-		lines, err := query(short, db, who)
-		if err != nil {
-			return "", err
-		}
-		return lines[0], nil
+	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
+	defer cancel()
+	db, err := s.Open(addr, "")
+	if err != nil {
+		return "", err
 	}
+	defer db.Close()
+	lines, err := query(ctx, db, who)
+	if err != nil {
+		return "", err
+	}
+	return lines[0], nil
+}
+
+// ownServers returns the index of each node by the UUID of its server, and the errors of the nodes that
+// do not respond. The map is nil while a read-only port forwards to another node, because the drill
+// could then not tell the nodes apart.
+func (s *Stage) ownServers(ctx context.Context) (map[string]int, error) {
 	var errs []error
 	own := map[string]int{}
 	for i, n := range s.Nodes {
-		id, err := ask(n.RO)
-		errs = append(errs, err)
-		if err == nil {
+		id, err := s.serverAt(ctx, n.RO)
+		if other, ok := own[id]; ok {
+			return nil, fmt.Errorf("the read-only ports of %s and %s lead to the same server; see read_port.forward", s.Nodes[other].Name, n.Name)
+		}
+		if errs = append(errs, err); err == nil {
 			own[id] = i
 		}
 	}
+	return own, errors.Join(errs...)
+}
+
+// master returns the index of the master, which is the node that serves connections to the
+// read-write ports.
+func (s *Stage) master(ctx context.Context) (int, error) {
+	own, err := s.ownServers(ctx)
+	if own == nil {
+		return 0, fmt.Errorf("find the master: %w", err)
+	}
+	errs := []error{err}
 	for _, n := range s.Nodes {
-		id, err := ask(n.RW)
+		id, err := s.serverAt(ctx, n.RW)
 		if i, ok := own[id]; err == nil && ok {
 			return i, nil
 		}

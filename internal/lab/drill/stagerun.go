@@ -161,6 +161,9 @@ func (s *Stage) caughtUp(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
+	if err := Eventually(ctx, func() error { _, err := s.ownServers(ctx); return err }); err != nil {
+		return fmt.Errorf("wait until each read-only port leads to its own server: %w", err)
+	}
 	for _, n := range s.Nodes {
 		err := Eventually(ctx, func() error {
 			db, err := s.Open(n.RO, "")
