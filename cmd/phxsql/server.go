@@ -62,6 +62,9 @@ func serve(ctx context.Context, path string, cfg config.Config, io stdio) error 
 	if err := proc.Relax(self.program); err != nil {
 		log.Debug("timer slack not set; CPU usage is slightly higher", "error", err)
 	}
+	if err := proc.WithholdCapabilities(); err != nil {
+		log.Warn("short-lived child processes inherit the node's capabilities", telemetry.KeyError, err, telemetry.KeyHint, "build with CGO_ENABLED=0")
+	}
 	sd := systemd.Find()
 	defer context.AfterFunc(ctx, func() { sd.Notify(log, "STOPPING=1") })()
 	go proc.Adapt(ctx)

@@ -35,7 +35,7 @@ func spawn(cmd *exec.Cmd) (*process, error) {
 	go func() {
 		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
 		proc.Tighten()
-		proc.WithholdCapabilities()
+		_ = proc.WithholdCapabilities() // for a build with cgo, in which the call at startup covers only one thread
 		if err := cmd.Start(); err != nil {
 			started <- err
 			return

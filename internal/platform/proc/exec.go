@@ -21,7 +21,8 @@ func currentParentDeathSignal() (signal int32) {
 
 // Exec replaces this process like syscall.Exec, but preserves its parent-death signal. syscall.Exec
 // loses that setting unless the caller happens to run on the main thread, and the new program would
-// then outlive its parent.
+// then outlive its parent. The new program also gets the capabilities that WithholdCapabilities has
+// withheld.
 func Exec(program string, args, env []string) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -29,6 +30,9 @@ func Exec(program string, args, env []string) error {
 		if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(parentDeathSignal), 0, 0, 0); err != nil {
 			return fmt.Errorf("set parent-death signal: %w", err)
 		}
+	}
+	if err := restoreCapabilities(); err != nil {
+		return err
 	}
 	return syscall.Exec(program, args, env)
 }
