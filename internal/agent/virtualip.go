@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
@@ -15,6 +16,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hostaddr"
 	"github.com/phxsql/phxsql/paxos"
 )
+
+// disconnectTimeout limits how long the notification of its clients can delay a move of the virtual IP.
+const disconnectTimeout = 250 * time.Millisecond
 
 // newVirtualIP builds the component that manages the cluster's virtual IP address.
 func newVirtualIP(a *Agent) *virtualip.Keeper {
@@ -39,6 +43,11 @@ func newVirtualIP(a *Agent) *virtualip.Keeper {
 			return res, err
 		},
 		Find: func(address netip.Addr) (virtualip.Interface, error) { return hostaddr.Find(address) },
+		Disconnect: func(address netip.Addr) {
+			ctx, cancel := context.WithTimeout(context.Background(), disconnectTimeout)
+			defer cancel()
+			a.proxy.Disconnect(ctx, address, "this node has given up the virtual IP")
+		},
 		Acquired: func(address netip.Addr, previous paxos.NodeID) {
 			a.events.Record(events.Event{Kind: events.VirtualIPAcquired, Peer: previous, Reason: address.String()})
 		},

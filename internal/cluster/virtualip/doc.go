@@ -14,4 +14,5 @@
 //   - A member does not add the address while another machine responds to it. This covers a former
 //     holder whose kernel is late in removing the address.
 //   - A holder that can serve its clients keeps the address while it is in use.
+//   - A former holder ends the sessions on the address, which would otherwise keep their locks.
 package virtualip

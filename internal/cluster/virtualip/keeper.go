@@ -52,6 +52,8 @@ type Options struct {
 	Find func(netip.Addr) (Interface, error)
 	// Listen makes the client ports accept connections to an address, until stop is called.
 	Listen func(context.Context, netip.Addr) (stop func(), err error)
+	// Disconnect ends the client sessions on an address.
+	Disconnect func(netip.Addr)
 	// Acquired is called when this node has added the address. The previous holder can be zero.
 	Acquired func(address netip.Addr, previous paxos.NodeID)
 	Logger   *slog.Logger
@@ -73,6 +75,7 @@ type Keeper struct {
 	notBefore     time.Time // the earliest time of the next campaign
 	seq           uint64
 	term          *term // nil unless this node has the lease
+	stranded      bool  // this node has removed the address, and sessions on it may remain
 
 	mu        sync.Mutex
 	voter     voter
@@ -144,6 +147,9 @@ func (k *Keeper) step(ctx context.Context) time.Time {
 	}
 	v, next := k.o.View(), now.Add(renewEvery)
 	k.inspect(ctx, v, now)
+	if k.stranded && k.lastHolder() != k.o.Self {
+		k.disconnect()
+	}
 	if k.term != nil {
 		if reason := k.reasonToResign(v, now); reason != "" {
 			k.resign(ctx, v, reason)
@@ -169,6 +175,9 @@ func (k *Keeper) step(ctx context.Context) time.Time {
 func (k *Keeper) configure(ctx context.Context, address netip.Addr, reason string) {
 	if k.term != nil {
 		k.resign(ctx, k.o.View(), reason)
+	}
+	if k.stranded {
+		k.disconnect()
 	}
 	if k.stopListening != nil {
 		k.stopListening()
@@ -268,13 +277,11 @@ func (k *Keeper) acquire(v View) error {
 	if owner != nil || time.Now().After(t.expires) {
 		return nil
 	}
-	t.holding, t.nextProbe = true, time.Now().Add(announceEvery)
+	t.holding, t.nextProbe, k.stranded = true, time.Now().Add(announceEvery), false
 	if err := k.renew(v); err != nil {
 		return err
 	}
-	k.mu.Lock()
-	previous := k.voter.holder
-	k.mu.Unlock()
+	previous := k.lastHolder()
 	k.o.Logger.Info("virtual IP acquired", telemetry.KeyAddr, k.address.String(), telemetry.KeyName, fmt.Sprint(t.link), telemetry.KeyFrom, uint64(previous))
 	k.o.Acquired(k.address, previous)
 	return nil
@@ -312,18 +319,24 @@ func (k *Keeper) renew(v View) error {
 	return err
 }
 
-// resign removes the address, and returns the lease.
+// resign removes the address, ends its sessions, and returns the lease. If the lease has only
+// expired, the sessions stay until another member has the address.
 func (k *Keeper) resign(ctx context.Context, v View, reason string) {
 	t := k.term
 	k.term = nil
 	k.setOwner(nil, 0)
+	interrupted := k.link != nil && time.Now().After(t.expires) && k.o.Address() == k.address
 	if t.holding {
+		if !interrupted {
+			k.disconnect() // the clients can be notified only while the machine has the address
+		}
+		k.stranded = true // clients can connect until the address is removed
 		if err := t.link.Remove(); err != nil {
 			k.o.Logger.Warn("virtual IP not removed; it expires instead", telemetry.KeyAddr, k.address.String(), telemetry.KeyError, err)
 		}
 		k.o.Logger.Info("virtual IP released", telemetry.KeyAddr, k.address.String(), telemetry.KeyReason, reason)
 	}
-	if k.link != nil && time.Now().After(t.expires) && k.o.Address() == k.address {
+	if interrupted {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		if k.voter.holder == k.o.Self {
@@ -333,4 +346,17 @@ func (k *Keeper) resign(ctx context.Context, v View, reason string) {
 	}
 	next, _ := k.successor(v)
 	k.ask(ctx, v, Request{Successor: next})
+}
+
+// disconnect ends the sessions on the address.
+func (k *Keeper) disconnect() {
+	k.stranded = false
+	k.o.Disconnect(k.address)
+}
+
+// lastHolder returns the last member that had the address, as far as this node knows.
+func (k *Keeper) lastHolder() paxos.NodeID {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.voter.holder
 }

@@ -49,6 +49,8 @@ type machine struct {
 	isolated   bool
 	unrouted   bool
 	oldRelease bool
+	sessions   bool // clients are connected to the address
+	notified   bool // the sessions were ended while the machine had the address
 }
 
 // process is one run of a node, and its Interface.
@@ -101,8 +103,11 @@ func (s *simulation) start(id paxos.NodeID) {
 			})
 			return v
 		},
-		Find:     func(netip.Addr) (_ Interface, err error) { p.run(func() { err = m.unusable }); return p, err },
-		Listen:   func(context.Context, netip.Addr) (func(), error) { return func() {}, nil },
+		Find:   func(netip.Addr) (_ Interface, err error) { p.run(func() { err = m.unusable }); return p, err },
+		Listen: func(context.Context, netip.Addr) (func(), error) { return func() {}, nil },
+		Disconnect: func(netip.Addr) {
+			p.run(func() { m.sessions, m.notified = false, m.notified || m.sessions && time.Now().Before(m.expires) })
+		},
 		Acquired: func(netip.Addr, paxos.NodeID) { p.run(func() { s.acquired++ }) },
 	})
 	s.with(func() { m.process = p })
@@ -273,6 +278,37 @@ func TestHolderPassesAddressOnIfItCannotServe(t *testing.T) {
 		s.expectProblems(3, "unusable")
 		s.machines[2].process.keeper.Leave()
 		s.expect(200*time.Millisecond, 1)
+	})
+}
+
+func TestFormerHolderEndsItsSessions(t *testing.T) {
+	simulate(t, voters(3), func(s *simulation) {
+		expectSessions := func(id paxos.NodeID, open, notified bool) {
+			s.t.Helper()
+			var got machine
+			if s.with(func() { got = *s.machines[id] }); got.sessions != open || got.notified != notified {
+				s.t.Fatalf("member %d: sessions are open: %v, clients were notified: %v", id, got.sessions, got.notified)
+			}
+		}
+		s.with(func() { s.machines[1].unusable = hostaddr.ErrNoNetwork })
+		s.expect(3*time.Second, 3)
+		s.with(func() { s.machines[3].sessions, s.machines[1].isolated, s.machines[2].isolated = true, true, true })
+		s.expect(3 * time.Second)
+		expectSessions(3, true, false) // they can continue if this member gets the address back
+		s.with(func() { s.machines[1].isolated, s.machines[2].isolated, s.machines[3].isolated = false, false, true })
+		s.expect(5*time.Second, 2)
+		s.with(func() { s.machines[3].isolated = false })
+		s.expect(2*time.Second, 2)
+		expectSessions(3, false, false)
+
+		s.with(func() {
+			s.machines[2].sessions = true
+			for _, m := range s.machines {
+				m.address = netip.Addr{}
+			}
+		})
+		s.expect(time.Second)
+		expectSessions(2, false, true)
 	})
 }
 

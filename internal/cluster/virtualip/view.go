@@ -36,7 +36,7 @@ func (v View) lifetime() time.Duration {
 
 func (v View) grant() time.Duration { return v.lifetime() + expiryMargin }
 
-// candidates returns the reachable members that have client ports, the best holder first. Sessions
+// candidates returns the reachable members that have data, the best holder first. Sessions
 // survive the loss of the master only on another machine, so the order is the reverse of the order
 // in which the members would become the master.
 func (v View) candidates() []paxos.NodeID {

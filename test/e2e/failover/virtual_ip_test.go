@@ -38,8 +38,17 @@ func startWithVirtualIP(t *testing.T) virtualIP {
 	ip := netip.MustParseAddrPort(c.Nodes[0].RW).Addr().As4()
 	ip[3] = 100
 	v := virtualIP{c, t, netip.AddrFrom4(ip).String()}
-	v.run("config", "set", "proxy.virtual_ip", v.ip)
+	v.set("proxy.virtual_ip", v.ip)
 	return v
+}
+
+// set changes cluster-wide settings. It repeats the command, which fails during a change of master.
+func (v virtualIP) set(pairs ...string) {
+	v.t.Helper()
+	testenv.EventuallyNil(v.t, "the settings change", func() error {
+		_, err := v.Run(v.t.Context(), append([]string{"config", "set"}, pairs...)...)
+		return err
+	})
 }
 
 func (v virtualIP) run(args ...string) string {
@@ -91,10 +100,12 @@ func (v virtualIP) open(addr string) *sql.DB {
 	cfg, err := mysql.ParseDSN(v.DSN(v.at(addr), ""))
 	fixture.NoError(v.t, err)
 	cfg.TLS, cfg.Timeout, cfg.ReadTimeout = &tls.Config{RootCAs: x509.NewCertPool(), ServerName: v.ip}, 2*time.Second, 15*time.Second
-	for _, n := range v.Nodes {
-		authority, _ := os.ReadFile(filepath.Join(fixture.MysqldDir(n), "data", "ca.pem")) // not every node has the file
-		cfg.TLS.RootCAs.AppendCertsFromPEM(authority)
-	}
+	testenv.Eventually(v.t, "a node has written the cluster's CA", func() bool {
+		return slices.ContainsFunc(v.Nodes, func(n *drill.Node) bool {
+			authority, _ := os.ReadFile(filepath.Join(fixture.MysqldDir(n), "data", "ca.pem"))
+			return cfg.TLS.RootCAs.AppendCertsFromPEM(authority)
+		})
+	})
 	connector, err := mysql.NewConnector(cfg)
 	fixture.NoError(v.t, err)
 	db := sql.OpenDB(connector)
@@ -137,12 +148,39 @@ func TestVirtualIPAndPreferredZone(t *testing.T) {
 	})
 
 	fixture.AwaitServing(t, v.Cluster)
-	testenv.EventuallyNil(t, "the settings change", func() error {
-		_, err := v.Run(t.Context(), "config", "set", "switchover.prefer_zone", "east", "switchover.return_after", "3s", "proxy.virtual_ip", "")
-		return err
-	})
+	v.set("switchover.prefer_zone", "east", "switchover.return_after", "3s", "proxy.virtual_ip", "")
 	v.awaitMaster(holder)
 	testenv.Eventually(t, "no node has the address", func() bool { return v.holders() == nil })
+}
+
+// releasesLocks checks that a session on the address loses its lock long before TCP keepalive would
+// end it.
+func (v virtualIP) releasesLocks(t *testing.T) {
+	for name, move := range map[string]func(*drill.Node){
+		"pause": func(holder *drill.Node) {
+			fixture.NoError(t, holder.Pause())
+			v.awaitHolder(holder)
+			fixture.NoError(t, holder.Resume())
+		},
+		"unset": func(*drill.Node) { v.run("config", "unset", "proxy.virtual_ip") },
+	} {
+		fixture.NoError(t, v.Heal())
+		fixture.AwaitServing(t, v.Cluster)
+		v.set("proxy.virtual_ip", v.ip)
+		holder := v.awaitHolder(nil)
+		session, err := v.open(holder.RW).Conn(t.Context())
+		fixture.NoError(t, err)
+		_, err = session.ExecContext(t.Context(), "DO GET_LOCK(?, 0)", name)
+		fixture.NoError(t, err)
+		move(holder)
+		var acquired bool
+		other := fixture.OpenAs(t, fixture.OtherNode(v.Cluster, holder).RW, v.User, v.Password)
+		if err := other.QueryRowContext(t.Context(), "SELECT GET_LOCK(?, 10)", name).Scan(&acquired); err != nil || !acquired {
+			t.Errorf("%s: the lock is still held: %v", name, err)
+		}
+		session.Close()
+	}
+	v.set("proxy.virtual_ip", v.ip)
 }
 
 func TestVirtualIPMoves(t *testing.T) {
@@ -151,7 +189,13 @@ func TestVirtualIPMoves(t *testing.T) {
 	}
 	v := startWithVirtualIP(t)
 	t.Run("session survives the loss of the master", func(t *testing.T) {
-		holder, master := v.awaitHolder(nil), fixture.Master(t, v.Cluster, t.Context())
+		var holder, master *drill.Node
+		testenv.Eventually(t, "a follower has the address", func() bool {
+			list := v.holders() // does not connect, because an address that is in use does not move
+			master = fixture.Master(t, v.Cluster, t.Context())
+			return len(list) == 1 && list[0] != master
+		})
+		holder = v.awaitHolder(master)
 		session, err := v.open(holder.RW).Conn(t.Context())
 		fixture.NoError(t, err)
 		defer session.Close()
@@ -164,6 +208,7 @@ func TestVirtualIPMoves(t *testing.T) {
 			t.Errorf("the session has %d: %v", kept, err)
 		}
 	})
+	t.Run("former holder releases the locks of its sessions", v.releasesLocks)
 	for name, fault := range map[string]func(*drill.Node) error{
 		"kill": (*drill.Node).KillAll, "freeze": (*drill.Node).Pause, "partition": (*drill.Node).Isolate,
 		"stop": func(n *drill.Node) error { return n.Stop(context.Background()) },
@@ -183,6 +228,9 @@ func TestVirtualIPMoves(t *testing.T) {
 		}
 		slices.Sort(took)
 		t.Logf("%s: a new holder greets clients after %v (median), %v (maximum)", name, took[len(took)/2], took[len(took)-1])
+		if took[len(took)/2] > 2*time.Second {
+			t.Errorf("%s: the median exceeds 2 s", name)
+		}
 	}
 	t.Run("switchover by name pins the master", func(t *testing.T) {
 		fixture.NoError(t, v.Heal())
