@@ -51,8 +51,9 @@ func image(t *testing.T) string {
 
 // machine is a container that has booted systemd. Its changes to the image are kept in memory.
 type machine struct {
-	name string
-	init int // PID of the container's systemd, as seen from the host
+	name       string
+	clientAddr string // address in the client network
+	init       int    // PID of the container's systemd, as seen from the host
 }
 
 // boot starts the machines db1 to dbN in a network without a default route. Each bind mount has the
@@ -70,13 +71,16 @@ func boot(t *testing.T, n int, binds ...string) []*machine {
 	}
 	var machines []*machine
 	for i := 1; i <= n; i++ {
-		m := &machine{name: fmt.Sprint("db", i)}
+		m := &machine{name: fmt.Sprint("db", i), clientAddr: lab.ClientAddr(i)}
 		args := append([]string{
 			"systemd-nspawn", "--boot", "--quiet", "--register=no", "--keep-unit",
 			"--volatile=overlay", "--link-journal=no", "--resolv-conf=off", "--timezone=off",
 			"--system-call-filter=pidfd_getfd", // nodes use it to pass client addresses to mysqld
 			"--directory=" + image(t), fmt.Sprintf("--machine=phxsql-%d-%s", os.Getpid(), m.name), "--hostname=" + m.name,
 		}, binds...)
+		if i < n { // the last machine is like a container that may not configure its network
+			args = append(args, "--capability=CAP_NET_ADMIN")
+		}
 		m.start(t, args, func(start func() error) error { return lab.Within(i, start) })
 		machines = append(machines, m)
 	}

@@ -1,6 +1,6 @@
 // Package systemd installs the deb package in systemd-nspawn containers. In those containers, it
-// runs the commands from the manual's installation, membership and upgrade pages. See 'make
-// test-systemd'.
+// runs the commands from the manual's installation, virtual IP, membership and upgrade pages. See
+// 'make test-systemd'.
 package systemd
 
 import (
@@ -65,6 +65,7 @@ func TestDocumentedProceduresWorkUnderSystemd(t *testing.T) {
 	}{
 		{"install", c.install},
 		{"repeat setup", c.repeatSetup},
+		{"virtual IP", c.virtualIP},
 		{"stop on SIGHUP", c.hangUp},
 		{"reopen a moved log", c.moveLog},
 		{"keep the series", c.keepSeries},
