@@ -26,7 +26,8 @@ func joinCommand(io stdio) *cobra.Command {
 		Long: `Add this machine to an existing cluster and run its node until SIGTERM or Ctrl-C. The
 configuration must have a node.id that the cluster has never used and an empty node.data_dir.
 Create the token with 'phxsql token create' on a member. It is exchanged for the cluster secret,
-which is written to cluster.secret_file. Without a token, that file must already exist.
+which is written to cluster.secret_file. Without a token, that file must already exist. If the
+cluster uses zones, set node.zone too.
 
 The node joins as a learner, obtains the data, catches up, is verified against the master and
 then takes its role. Progress is shown on standard output and by 'phxsql status' on any member.

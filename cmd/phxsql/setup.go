@@ -55,6 +55,7 @@ creates the cluster. To join an existing cluster, give the address of a member a
 	f.StringVar(&o.Tarball, "tarball", "", "file with a vendor's binary tarball of MySQL, to install instead of a download")
 	f.StringVar(&o.BufferPool, "buffer-pool", "", "InnoDB buffer pool size, such as 8GiB (default: half of the memory)")
 	f.StringVar(&o.DataDir, "data-dir", "", "data directory of the node (default "+config.Default().Node.DataDir+")")
+	f.StringVar(&o.Zone, "zone", "", "failure domain of this machine, such as a rack or an availability zone")
 	f.StringVar(&o.Join.Config, "config", config.PackagedFile, "configuration file to write")
 	f.StringVar(&o.User, "user", "phxsql", "system user that runs the node; created if it does not exist")
 	f.BoolVar(&o.NoStart, "no-start", false, "do not start the service")

@@ -67,6 +67,7 @@ func TestChart(t *testing.T) {
 		"bootstrap.create=auto":               `PHXSQL_BOOTSTRAP_CREATE_UNTIL: "2`,
 		"bootstrap.create=true":               `PHXSQL_BOOTSTRAP_CREATE_UNTIL: ""`,
 
+		"zoneLabel=topology.kubernetes.io/zone":           "metadata.labels['topology.kubernetes.io/zone']",
 		"backup.staging.size=50Gi":                        "PHXSQL_BACKUP_STAGING_DIR",
 		"backup.staging=null,backup.webIdentity=null":     "kind: StatefulSet",
 		"backup.webIdentity.stsEndpoint=https://sts.test": "serviceAccountToken: {path: token",

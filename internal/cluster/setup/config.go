@@ -26,6 +26,9 @@ func (o *Options) nodeConfig(members []api.InitMember, hardware machine) (string
 	if o.DataDir != "" {
 		set["node.data_dir"] = strconv.Quote(o.DataDir)
 	}
+	if o.Zone != "" {
+		set["node.zone"] = strconv.Quote(o.Zone)
+	}
 	if o.Engine != "" {
 		set["engine.basedir"] = strconv.Quote(o.Engine)
 	}
@@ -69,6 +72,16 @@ func (o *Options) existingConfig() (found bool, err error) {
 			"remove it if it is no longer needed, or omit --id")
 	}
 	return true, err
+}
+
+// checkZone returns an error if --zone would have no effect, because setup keeps an existing file
+// with another zone.
+func (o *Options) checkZone() error {
+	if c, err := config.Load(o.Join.Config); err == nil && o.Zone != "" && c.Node.Zone != o.Zone {
+		return hint.Usage(fmt.Sprintf("%s already exists, and its node.zone is %q, not %q", o.Join.Config, c.Node.Zone, o.Zone),
+			"change node.zone in that file and restart the node, or omit --zone")
+	}
+	return nil
 }
 
 // renumberConfig writes the new node ID into the existing configuration file. It applies only if

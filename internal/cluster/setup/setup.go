@@ -29,6 +29,7 @@ type Options struct {
 	Tarball    string
 	BufferPool string
 	DataDir    string
+	Zone       string
 	NoStart    bool
 
 	// Prompt asks the user for a missing value. It is nil if there is no terminal.

@@ -60,7 +60,7 @@ func TestSetupWritesAConfiguration(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := Options{ID: 2, BufferPool: "1GiB", DataDir: "/srv/phx"}
+	o := Options{ID: 2, BufferPool: "1GiB", DataDir: "/srv/phx", Zone: "east"}
 	text, err := o.nodeConfig(members, machine{})
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +70,7 @@ func TestSetupWritesAConfiguration(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := config.Default()
-	want.Node.ID, want.Node.DataDir = 2, "/srv/phx"
+	want.Node.ID, want.Node.DataDir, want.Node.Zone = 2, "/srv/phx", "east"
 	want.Engine.BufferPoolSize, want.Advertise.Host, want.Listen.Peer = 1<<30, "db2", ":4308"
 	want.Engine.Options = got.Engine.Options
 	if a, b := got, want; a.Node != b.Node || a.Listen != b.Listen || a.Advertise != b.Advertise ||
@@ -80,7 +80,11 @@ func TestSetupWritesAConfiguration(t *testing.T) {
 	if strings.Count(text, "#") != strings.Count(config.Sample, "#") {
 		t.Error("comments are lost")
 	}
-	o.BufferPool = "much"
+	o.Zone = "rack 1"
+	if _, err := o.nodeConfig(members, machine{}); err == nil {
+		t.Error("an invalid zone was accepted")
+	}
+	o.Zone, o.BufferPool = "", "much"
 	if _, err := o.nodeConfig(members, machine{}); err == nil {
 		t.Error("an invalid size was accepted")
 	}
@@ -143,6 +147,10 @@ func TestSetupKeepsExistingConfiguration(t *testing.T) {
 	}
 	if found, err := o.existingConfig(); !found || err != nil {
 		t.Errorf("the same node's: %v, %v", found, err)
+	}
+	o.Zone = "east"
+	if err := (&setup{Options: &o}).writeConfig(t.Context()); !hint.IsUsage(err) {
+		t.Errorf("another zone's: %v", err)
 	}
 	o.ID = 3
 	if _, err := o.existingConfig(); !hint.IsUsage(err) {

@@ -97,6 +97,9 @@ func (s *setup) asUser(ctx context.Context, args ...string) *exec.Cmd {
 }
 
 func (s *setup) writeConfig(context.Context) error {
+	if err := s.checkZone(); err != nil {
+		return err
+	}
 	if replaced, err := s.renumberConfig(); replaced || err != nil {
 		return err
 	}

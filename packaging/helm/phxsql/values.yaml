@@ -86,6 +86,10 @@ spread:
   nodes: DoNotSchedule
   zones: ScheduleAnyway
 
+# Label of the pods that becomes node.zone. Kubernetes 1.35 and later copy
+# topology.kubernetes.io/zone from the node. If empty, the members have no zones.
+zoneLabel: ""
+
 disruptionBudget:
   enabled: true
 

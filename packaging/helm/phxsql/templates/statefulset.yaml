@@ -71,6 +71,10 @@ spec:
             {{- end }}
           env:
             {{- include "phxsql.env" . | trim | nindent 12 }}
+            {{- with .Values.zoneLabel }}
+            - name: PHXSQL_NODE_ZONE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['{{ . }}']"}}
+            {{- end }}
             {{- if $identity.stsEndpoint }}
             - {name: AWS_ENDPOINT_URL_STS, value: {{ quote $identity.stsEndpoint }}}
             - {name: AWS_ROLE_ARN, value: {{ $identity.roleArn | default "" | quote }}}
