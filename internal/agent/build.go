@@ -237,7 +237,8 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.ShownTables = proxy.RowEditor{Edit: sqladmin.Unhidden, Warning: sqladmin.UnhiddenWarning}
 	po.Members, po.Evicting = sessions.Members{Peers: a.peers}, a.db.evicting.Load
 	a.frontend.configureProxy(&po)
-	po.Fresh, po.SettleGTIDs = freshness.New(a.group, a.journal, a.db).Wait, a.db.Batches.Settle
+	reads := freshness.New(a.group, a.journal, a.db)
+	po.Fresh, po.SettleGTIDs = reads.Wait, a.db.Batches.Settle
 	po.Credentials, po.Writable = a.frontend.serveCredentials(), func() bool { return g.term() != paxos.Ballot{} }
 	a.staleness, a.forwarder = freshness.NewMonitor(a.group, a.appliedThrough), newReadForwarder(a)
 	po.Staleness = func() time.Duration {
@@ -249,7 +250,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.HurryGTIDs = a.db.Batches.Ledger().Hurry
 	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.db.Tables, a.db.AwaitExecuted)
 	a.programs = newPrograms(a)
-	po.Programs, po.Guard = a.programs, a.inputs
+	po.Programs, po.Guard, po.Split = a.programs, a.inputs, splitOptions(a, reads)
 	p, err := proxy.New(po)
 	if err != nil {
 		return nil, err

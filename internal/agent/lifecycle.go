@@ -144,6 +144,9 @@ func (a *Agent) start() {
 		func(context.Context) error { return a.proxy.ServeRW(a.listeners.rw) },
 		func(context.Context) error { return a.proxy.ServeRO(a.listeners.ro) },
 	)
+	if a.listeners.split != nil {
+		t.startCritical(func(context.Context) error { return a.proxy.ServeSplit(a.listeners.split) })
+	}
 	t.start(a.virtualIP.Run, a.preference.Run, a.forwarder.Run)
 	t.startCritical(func(ctx context.Context) error { return a.admin.Serve(ctx, a.listeners.admin) })
 }

@@ -43,6 +43,9 @@ type dispatcher struct {
 	guard      guardState
 	globals    preparedGlobals
 	bound      boundStatements
+	// locksTables is set while the session may hold write locks from LOCK TABLES; see tableLocks.
+	locksTables bool
+	applied     uint64 // for a link, the result of the last Cluster.CatchUp
 }
 
 // maxIdleBuffer is the largest command buffer that an idle session keeps.
@@ -51,6 +54,7 @@ const maxIdleBuffer = 1 << 10
 // loggedIn resets the dispatcher after a login. The caller holds mu.
 func (d *dispatcher) loggedIn() {
 	d.last, d.reads = 0, readPolicy{}
+	d.s.split.dropLink()
 	d.state.LoggedIn(&d.s.handshake, d.s.port.proxy.opt.Trackers)
 }
 
@@ -106,6 +110,9 @@ func (d *dispatcher) submit(packet []byte) bool {
 // returns errDetached, the command was neither forwarded nor answered.
 func (d *dispatcher) dispatch(draining bool) error {
 	s, c, payload := d.s, &d.command, d.packet[wire.HeaderSize:]
+	if s.isLink() {
+		return d.serveLink(payload)
+	}
 	if s.relaysReads() {
 		return d.forward(payload, nil)
 	}
@@ -123,6 +130,9 @@ func (d *dispatcher) dispatch(draining bool) error {
 		if err := s.migration.handOff(); err != nil {
 			return err
 		}
+	}
+	if answered, err := d.offload(c); answered || err != nil {
+		return err
 	}
 	err := c.Admit(d, s.port.proxy.opt.Programs)
 	if shortened, ok := errors.AsType[*state.Shortened](err); ok {
@@ -210,6 +220,7 @@ func (d *dispatcher) relay(payload []byte) error {
 // original payload.
 func (d *dispatcher) forward(payload []byte, o protocol.Observer) error {
 	s, packet, code := d.s, d.packet, byte(0)
+	d.watchTableLocks(payload)
 	if len(payload) > 0 {
 		if code = payload[0]; &payload[0] != &packet[wire.HeaderSize] {
 			packet = wire.AppendPacket(nil, packet[3], payload)

@@ -1,6 +1,7 @@
 // Package proxy serves a node's client ports: the read-write port, which routes to the master, and
-// the read-only port, which routes to the local server. The proxy is not a connection pool, a query
-// router or a cache. Only the server decides whether a login succeeds.
+// the read-only port, which routes to the local server. The optional splitting port is a read-write
+// port whose queries can run on followers. The proxy is not a connection pool or a cache.
+// Only the server decides whether a login succeeds.
 //
 // A client sees either what a single server would have shown it, or an error or a closed connection
 // that correctly reflects what happened. The following invariants guarantee this:

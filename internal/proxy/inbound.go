@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"net"
@@ -223,6 +224,7 @@ func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	// would pass compressed control messages on to its client.
 	h.PassCompression = s.hopped()
 	h.Track = s.port.rw && s.port.proxy.opt.Inspector != nil && s.hop.Version < header.Notices
+	h.Split = s.split.enabled
 	step, err := h.FromClient(packet)
 	if _, compressed := s.client.(*wire.Compressed); h.Compression != 0 && !compressed {
 		s.client = wire.NewCompressed(s.client, h.Compression)
@@ -230,7 +232,7 @@ func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	server, user := s.server, h.Login.User
 	s.mu.Unlock()
 	if err == nil && !step.StartTLS {
-		err = s.admitLogin(user, packet[3]+1)
+		err = cmp.Or(s.admitLogin(user, packet[3]+1), s.admitLink())
 	}
 	if step.StartTLS {
 		socket.Leave(s.socket)
@@ -259,10 +261,14 @@ func (in *inbound) closed(err error) {
 	in.eof = err == nil || errors.Is(err, io.EOF)
 	half, ok := s.server.(halfCloser)
 	ok = ok && in.eof && s.migration.stage == attached
+	server, quits := s.server, s.isLink() && s.dispatcher.ready()
 	s.mu.Unlock()
 	if !ok {
 		s.finish(ending{kind: endClosed})
 		return
+	}
+	if quits { // a link is closed without COM_QUIT, which the server would count as an aborted connection
+		_, _ = server.Write(wire.AppendPacket(nil, 0, []byte{wire.ComQuit}))
 	}
 	in.loginDone()
 	_ = half.CloseWrite()

@@ -32,6 +32,7 @@ type Kill struct {
 	Query    bool // KILL QUERY
 	ReadOnly bool // the statement was received on the read-only port
 	Failed   bool // the statement was announced earlier, but has been denied
+	Done     bool // the master has executed the KILL QUERY that was announced earlier
 	Indirect bool // the target is unknown, and the other fields are zero; see announceIndirectKill
 }
 
@@ -42,7 +43,7 @@ type Kill struct {
 // server. It also returns the session that has this ID on the local server, if the KILL may be meant
 // for that session although it was sent to another server.
 func (p *Proxy) ExpectKill(k Kill) []Client {
-	if k.Indirect {
+	if k.Indirect || k.Done {
 		return p.expectKill(k)
 	}
 	return append(p.expectKill(k), slices.DeleteFunc(p.Clients(), func(c Client) bool {
@@ -54,6 +55,10 @@ func (p *Proxy) ExpectKill(k Kill) []Client {
 func (p *Proxy) expectKill(k Kill) (known []Client) {
 	if k.Indirect {
 		return p.expectIndirectKill()
+	}
+	if k.Done {
+		p.killOnFollower(k.ID)
+		return nil
 	}
 	for _, pt := range []*port{p.rw, p.ro} {
 		s := pt.ids.find(k.ID)
@@ -196,6 +201,9 @@ func (x *Exchange) kill(ctx context.Context, k Kill) error {
 			text = "KILL QUERY "
 		}
 		_, _, err := x.Query(fmt.Sprint(text, target.Connection))
+		if err == nil && k.Query && p.opt.Split.Cluster != nil && p.rw.routeFor(false).route.Kind == RouteLocal {
+			go p.AnnounceKill(context.WithoutCancel(ctx), Kill{ID: target.Connection, Query: true, Done: true}) // the query may be on a follower
+		}
 		return err
 	case target.Port != p.ro.name || target.Via == p.opt.Node || target.Connection == k.ID: // only a handshake ID is unique in the cluster
 		return new(failure(codeNoSession, stateGeneral, fmt.Sprintf("the session with connection ID %d is not on this server", k.ID)+sessionsRemedy))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -85,6 +86,8 @@ func (m *migration) detach() {
 	_ = s.server.Close()
 	s.server, s.conversation, s.position, s.drainer.closing = nil, protocol.Conversation{}, 0, nil
 	s.kill.listed = false
+	s.split.dropLink()
+	s.port.proxy.tableLocks.release(s, math.MaxUint64)
 	m.enter(detached)
 }
 

@@ -48,6 +48,8 @@ type Options struct {
 	// Outcomes determines the outcome of commands whose master was lost. If Outcomes is nil, the
 	// outcome of these commands is reported as unknown.
 	Outcomes Outcomes
+	// Split configures the splitting port; see ServeSplit.
+	Split SplitOptions
 	// Guard, if set, sees commands before they are sent to the local server.
 	Guard Guard
 	// Fresh waits until the local server has applied every write that was acknowledged before the

@@ -190,6 +190,9 @@ func (s *session) authenticated(step protocol.Step) {
 // appendMessages appends the control messages that a forwarding member receives after a response.
 // The caller holds mu.
 func (s *session) appendMessages(b []byte) []byte {
+	if s.isLink() {
+		return b
+	}
 	if s.hop.Version >= header.Positions && s.port.proxy.opt.Outcomes != nil && !s.dispatcher.peerOpaque {
 		b = protocol.AppendPosition(b, s.position)
 	}

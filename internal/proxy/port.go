@@ -188,7 +188,8 @@ func (pt *port) serve(ln net.Listener) error {
 		c, err := ln.Accept()
 		switch {
 		case err == nil:
-			pt.accept(c)
+			_, splits := ln.(splitListener)
+			pt.accept(c, splits)
 		case errors.Is(err, net.ErrClosed):
 			return nil
 		default:
@@ -202,12 +203,13 @@ func (pt *port) serve(ln net.Listener) error {
 	}
 }
 
-func (pt *port) accept(c net.Conn) {
+func (pt *port) accept(c net.Conn, splits bool) {
 	pt.stats.accepted.Add(1)
 	if tcp, ok := c.(*net.TCPConn); ok {
 		_ = tcp.SetKeepAliveConfig(keepAlive)
 	}
 	s := newSession(pt, c)
+	s.split.enabled = splits
 	err := pt.add(s)
 	switch {
 	case err == nil:

@@ -24,6 +24,8 @@ type Proxy struct {
 	limits      atomic.Pointer[limits]
 	inspections inspections
 	credentials credentials
+	balancer    balancer
+	tableLocks  tableLocks
 	tlsAccounts sharedQueries[string, bool] // shares concurrent calls of Options.NeedsTLS for the same user name
 	spareUsers  sharedQueries[string, bool] // does the same for Options.MayUseSpare
 	loops       []*socket.Loop              // event loops, assigned to connections round-robin
@@ -49,6 +51,7 @@ func New(opt Options) (*Proxy, error) {
 	opt = opt.withDefaults()
 	p := &Proxy{opt: opt, log: opt.Logger, done: make(chan struct{}), listeners: map[net.Listener]struct{}{}}
 	p.inspections.inspector, p.inspections.log, p.inspections.queries.pause = opt.Inspector, opt.Logger, pauseAfterInspection
+	p.balancer.cluster = opt.Split.Cluster
 	p.SetLimits(opt.MaxSessions, opt.HoldLimit)
 	p.SetReads(Reads{})
 	p.rw = newPort(p, "rw", true)
@@ -124,7 +127,12 @@ func (p *Proxy) serve(pt *port, ln net.Listener) error {
 // If r names a master (Local or Remote), open sessions that have a different target migrate or end.
 // A running Drain ends too, but DrainAll continues. If r is None, open sessions stay on their
 // current servers.
-func (p *Proxy) SetRoute(r Route) { p.rw.setRoute(r) }
+func (p *Proxy) SetRoute(r Route) {
+	if r.Kind == RouteLocal {
+		p.closeLinks()
+	}
+	p.rw.setRoute(r)
+}
 
 // Cut ends all open sessions of the read-write port and returns their number. A client that is
 // waiting for a response gets an error packet, unless part of the response has already been sent or

@@ -130,29 +130,7 @@ func (m *migration) logIn(greeting []byte) error {
 	}
 	_ = server.SetDeadline(time.Now().Add(s.port.proxy.opt.LoginLimit))
 	s.mu.Unlock()
-	digest, err := m.checkCredentials(password)
-	if err != nil {
-		return err
-	}
-	// Reads are not buffered, because the session takes over the socket afterward.
-	conn := client.New(&readAhead{server, greeting}, client.Options{
-		MaxPacket: protocol.MaxLoginPacket, Secure: s.target.Kind == RouteLocal && !h.OverTCP, NativeDigest: digest,
-	})
-	g, err := conn.ReadGreeting()
-	if err != nil {
-		return err
-	}
-	if missing := h.Caps &^ (g.Capabilities | wire.CapSSL); missing != 0 {
-		return fmt.Errorf("capabilities %#x are missing: %w", missing, client.ErrProtocol)
-	}
-	if login.Answer = wire.Scramble(password, g.Nonce); digest != nil {
-		login.Plugin, login.Answer = wire.NativePassword, wire.NativeScramble(digest, g.Nonce)
-	}
-	secured, err := m.secure(conn, server, &login)
-	if err != nil {
-		return err
-	}
-	ok, err := conn.Authenticate(&login, password, g.Nonce)
+	g, secured, ok, err := s.logInAt(s.target, server, greeting, login, password)
 	if err != nil {
 		return err
 	}
@@ -170,13 +148,41 @@ func (m *migration) logIn(greeting []byte) error {
 	return nil
 }
 
-// secure starts TLS with the new server if the session needs it, and returns the connection to use.
-func (m *migration) secure(conn *client.Conn, server net.Conn, login *wire.Login) (net.Conn, error) {
-	s := m.s
+// logInAt logs in on behalf of the client at the server of route r, which has sent the given greeting.
+// It returns the connection to use from then on, and the server's OK packet.
+func (s *session) logInAt(r Route, server net.Conn, greeting []byte, login wire.Login, password string) (wire.Greeting, net.Conn, []byte, error) {
+	h := &s.handshake
+	digest, err := s.migration.checkCredentials(password)
+	if err != nil {
+		return wire.Greeting{}, nil, nil, err
+	}
+	// Reads are not buffered, because the caller takes over the socket afterward.
+	conn := client.New(&readAhead{server, greeting}, client.Options{
+		MaxPacket: protocol.MaxLoginPacket, Secure: r.Kind == RouteLocal && !h.OverTCP, NativeDigest: digest,
+	})
+	g, err := conn.ReadGreeting()
+	if err != nil {
+		return g, nil, nil, err
+	}
+	if missing := h.Caps &^ (g.Capabilities | wire.CapSSL); missing != 0 {
+		return g, nil, nil, fmt.Errorf("capabilities %#x are missing: %w", missing, client.ErrProtocol)
+	}
+	if login.Answer = wire.Scramble(password, g.Nonce); digest != nil {
+		login.Plugin, login.Answer = wire.NativePassword, wire.NativeScramble(digest, g.Nonce)
+	}
+	if server, err = s.secure(r, conn, server, &login); err != nil {
+		return g, nil, nil, err
+	}
+	ok, err := conn.Authenticate(&login, password, g.Nonce)
+	return g, server, ok, err
+}
+
+// secure starts TLS with the server of route r if the session needs it, and returns the connection to use.
+func (s *session) secure(r Route, conn *client.Conn, server net.Conn, login *wire.Login) (net.Conn, error) {
 	if !s.handshake.Secure {
 		return server, nil
 	}
-	config, err := s.port.proxy.innerTLS(s.target, wire.AppendPacket(nil, 1, login.Append(nil)), s.certificate)
+	config, err := s.port.proxy.innerTLS(r, wire.AppendPacket(nil, 1, login.Append(nil)), s.certificate)
 	if config == nil || err != nil {
 		return server, err
 	}

@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"crypto/x509"
+	"math"
 	"net"
 	"net/netip"
 	"sync"
@@ -63,6 +64,7 @@ type session struct {
 	dispatcher   dispatcher
 	migration    migration
 	drainer      drainer
+	split        splitState
 }
 
 // endKind classifies why a session ended, for the statistics.
@@ -177,6 +179,7 @@ func (s *session) interrupt() {
 	if s.attempt != nil {
 		s.attempt()
 	}
+	s.split.dropLink()
 	_ = s.client.SetDeadline(past)
 	if s.server != nil {
 		_ = s.server.SetDeadline(past)
@@ -266,11 +269,13 @@ func (s *session) end() {
 	s.mu.Lock()
 	why, server := *s.ending, s.server
 	reportEnd(s, why)
+	s.split.dropLink()
 	s.mu.Unlock()
 	if server != nil {
 		_ = server.Close()
 	}
 	<-s.inbound.stopped
+	s.port.proxy.tableLocks.release(s, math.MaxUint64)
 	skipped := s.inbound.skipLongCommand()
 	s.mu.Lock()
 	s.ending.closing = true

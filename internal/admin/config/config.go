@@ -102,12 +102,13 @@ type Node struct {
 	DataDir string `toml:"data_dir"`
 }
 
-// Addresses are the node's four ports, each host:port.
+// Addresses are the node's ports, each host:port.
 type Addresses struct {
 	RW    string `toml:"rw"`    // MySQL clients; forwards to the master
 	RO    string `toml:"ro"`    // MySQL clients; normally forwards to the local mysqld
 	Peer  string `toml:"peer"`  // connections from other members
 	Admin string `toml:"admin"` // the admin API
+	Split string `toml:"split"` // MySQL clients; like RW, but runs queries on followers; empty if the port is off
 }
 
 // Advertise holds the addresses at which clients and other members reach the node. They are needed
@@ -408,6 +409,7 @@ func (c *Config) Advertised() (Addresses, error) {
 		RO:    pick(c.Listen.RO, c.Advertise.RO),
 		Peer:  pick(c.Listen.Peer, c.Advertise.Peer),
 		Admin: pick(c.Listen.Admin, c.Advertise.Admin),
+		Split: pick(c.Listen.Split, ""),
 	}
 	if err != nil {
 		return Addresses{}, fmt.Errorf("get the host name: %w", err)

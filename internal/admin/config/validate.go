@@ -140,11 +140,11 @@ func (c *Config) checkAddresses(k *checker) {
 		}
 		for _, b := range seen {
 			k.add(!collide(a.addr, b.addr), a.key, fmt.Sprintf("is %q, which conflicts with %s", a.addr, b.key),
-				"use a different port for each of the four listeners")
+				"use a different port for each listener")
 		}
 		seen = append(seen, a)
 	}
-	for _, a := range (Addresses{c.Advertise.RW, c.Advertise.RO, c.Advertise.Peer, c.Advertise.Admin}).named("advertise.") {
+	for _, a := range (Addresses{RW: c.Advertise.RW, RO: c.Advertise.RO, Peer: c.Advertise.Peer, Admin: c.Advertise.Admin}).named("advertise.") {
 		if a.addr == "" {
 			continue
 		}
@@ -162,7 +162,11 @@ func (c *Config) checkAddresses(k *checker) {
 type namedAddress struct{ key, addr string }
 
 func (a Addresses) named(prefix string) []namedAddress {
-	return []namedAddress{{prefix + "rw", a.RW}, {prefix + "ro", a.RO}, {prefix + "peer", a.Peer}, {prefix + "admin", a.Admin}}
+	all := []namedAddress{{prefix + "rw", a.RW}, {prefix + "ro", a.RO}, {prefix + "peer", a.Peer}, {prefix + "admin", a.Admin}}
+	if a.Split != "" {
+		all = append(all, namedAddress{prefix + "split", a.Split})
+	}
+	return all
 }
 
 // collide reports whether two listen addresses conflict, so that one machine cannot listen on both.

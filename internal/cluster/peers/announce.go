@@ -91,6 +91,8 @@ type Announcement struct {
 	// ReadHops is set if the sender's read-only port accepts a hop header, and obeys the settings
 	// of the section read_port.
 	ReadHops bool `json:"read_hops,omitempty"`
+	// Links is set if the sender supports version 5 of the hop header, and confirms reads as the master.
+	Links bool `json:"links,omitempty"`
 	// ConvertsGrants is set if the sender protects the mysql schema without partial revokes, and
 	// turns partial_revokes off where the log says so.
 	ConvertsGrants bool `json:"converts_grants,omitempty"`

@@ -148,3 +148,11 @@ func (r *Reads) runRound() error {
 	r.freshAsOf, r.through, r.pid = began, through, pid
 	return nil
 }
+
+// Applied returns a log position that the local server has applied. After Wait without a lag, the
+// position covers every write that was acknowledged before that call.
+func (r *Reads) Applied() uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return uint64(r.through)
+}

@@ -25,7 +25,7 @@ import (
 //	14  length of the rest u16, big-endian
 //	16  client address, own address (4 or 16 bytes each), client port u16, own port u16
 //	    field type u8 = 0xe5, length u16 = 65
-//	    version u8 = 1 to 4 | node u64 | time i64, ms since 1970 | nonce 16 bytes | MAC 32 bytes
+//	    version u8 = 1 to 5 | node u64 | time i64, ms since 1970 | nonce 16 bytes | MAC 32 bytes
 //
 // All integers are big-endian. The MAC is HMAC-SHA256, keyed by a secret that the two members
 // share, of a fixed label and everything before the MAC.
@@ -55,6 +55,9 @@ const (
 	Markers                      // a marker before the greeting, and a marker that ends a drained session
 	Positions                    // the log position after each response
 	Notices                      // drain notices, which ask the forwarding member to migrate the session
+	// Reads marks the connection on which a session of the splitting port runs queries on a follower.
+	// It is not a later version of Notices: it has no messages except the marker before the greeting.
+	Reads
 )
 
 // Hop is the header of a connection that one member forwards to another.
@@ -171,8 +174,8 @@ func checkHop(b []byte, proofsOf func(node uint64) [][]byte) (Hop, error) {
 		return Hop{}, fmt.Errorf("read hop: no proof of membership: %w", ErrRefused)
 	}
 	field := b[at+3:]
-	if v := Version(field[0]); v < Plain || v > Notices {
-		return Hop{}, fmt.Errorf("read hop: version %d of the proof, want %d to %d: %w", field[0], Plain, Notices, ErrRefused)
+	if v := Version(field[0]); v < Plain || v > Reads {
+		return Hop{}, fmt.Errorf("read hop: version %d of the proof, want %d to %d: %w", field[0], Plain, Reads, ErrRefused)
 	}
 	end := len(b) - sha256.Size
 	be := binary.BigEndian

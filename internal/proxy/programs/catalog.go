@@ -169,7 +169,7 @@ func (c *Catalog) EffectsSince(ctx context.Context, used *statement.NameSet, sin
 		return 0, fmt.Errorf("read the log: %w", err)
 	}
 	for ctx.Err() == nil {
-		if effects, complete := c.effectsSince(used, since); complete {
+		if effects, complete := c.KnownEffectsSince(used, since); complete {
 			return effects, nil
 		}
 		_ = retry.Sleep(ctx, minPause) // ignore the error, because the loop checks the context
@@ -177,7 +177,9 @@ func (c *Catalog) EffectsSince(ctx context.Context, used *statement.NameSet, sin
 	return 0, fmt.Errorf("load stored programs: %w", ctx.Err())
 }
 
-func (c *Catalog) effectsSince(used *statement.NameSet, since time.Time) (effects statement.Effects, complete bool) {
+// KnownEffectsSince is like EffectsSince, but does not wait. The second result is false if the catalog
+// may be missing some programs.
+func (c *Catalog) KnownEffectsSince(used *statement.NameSet, since time.Time) (effects statement.Effects, complete bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for name, schemas := range c.current() {

@@ -20,7 +20,7 @@ func TestCatalogTracksSideEffectsOfStoredPrograms(t *testing.T) {
 		t.Helper()
 		var used statement.NameSet
 		used.Add(statement.NameOf(schema), statement.NameOf(name))
-		if got, complete := c.effectsSince(&used, time.Unix(since, 0)); got != want || complete != wantComplete {
+		if got, complete := c.KnownEffectsSince(&used, time.Unix(since, 0)); got != want || complete != wantComplete {
 			t.Errorf("%s.%s since %d: effects %d, complete %v", schema, name, since, got, complete)
 		}
 	}

@@ -11,6 +11,14 @@ import (
 // proxy which resources a forwarded session holds. The response is one packet.
 const ComInspect = 0xf0
 
+// ComFresh and ComConfirm are the command codes that surround a query on a connection with the hop
+// version header.Reads. The follower's proxy responds to each with an OK packet; see
+// docs/format/proxy.md.
+const (
+	ComFresh   = 0xf2
+	ComConfirm = 0xf3
+)
+
 // HasResponse reports whether the server responds to a command.
 func HasResponse(code byte) bool {
 	return code != wire.ComQuit && code != wire.ComStmtLongData && code != wire.ComStmtClose

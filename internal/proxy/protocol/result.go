@@ -74,6 +74,17 @@ func WithWarnings(payload []byte, count uint16) []byte {
 	return r.Append(nil)
 }
 
+// WithStatus returns a copy of an OK or EOF packet in which the flags that mask selects have been
+// replaced. It returns other packets unchanged.
+func WithStatus(payload []byte, mask, status uint16) []byte {
+	var r Result
+	if !r.parse(payload) {
+		return payload
+	}
+	r.Status = r.Status&^mask | status
+	return r.Append(nil)
+}
+
 // Tracker identifies a session tracker (enum_session_state_type).
 type Tracker byte
 

@@ -24,6 +24,9 @@ type lastResult struct {
 	// found. FOUND_ROWS() does not return this count yet, but may return it after a later
 	// statement.
 	strayRows bool
+	// elsewhere is set if the last statement ran on a follower, and the server does not have its values
+	// yet; see Session.CatchUp.
+	elsewhere bool
 
 	// conditions holds the rows that the proxy adds to the result of SHOW WARNINGS. These rows are
 	// warnings from a former server, and notices about rewritten statements. The flag captured is
@@ -124,7 +127,7 @@ func (l *lastResult) capture(server server) error {
 // abandon is called when the session has left its server. It marks as lost all values that the
 // proxy had not read from that server.
 func (l *lastResult) abandon() {
-	if l.strayRows {
+	if l.elsewhere = false; l.strayRows {
 		l.unknown |= statement.ReadsFoundRows
 	}
 	if l.lost, l.unknown = l.lost|l.unknown, 0; l.lost&statement.ReadsInsertID != 0 {

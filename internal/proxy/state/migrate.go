@@ -24,6 +24,9 @@ var errInTransaction = &Obstacle{Transaction, "it had an open transaction"}
 // transaction state unknown, Settle first asks the server.
 func (s *Session) Settle(conn Conn) error {
 	t := &s.tx
+	if err := s.CatchUp(conn); err != nil {
+		return err
+	}
 	if err := s.Track(conn); err != nil || t.aborted {
 		return err
 	}
@@ -111,7 +114,7 @@ func (s *Session) Restore(conn Conn) error {
 	server := server{conn, s.caps}
 	e := &environment{server: server}
 	s.last.abandon()
-	s.trackers.deferred = nil
+	s.trackers.deferred, s.split = nil, splitting{}
 	for _, step := range []func() error{
 		func() error { return s.restoreResetSchema(e) },
 		func() error { return s.restoreConnection(server) },

@@ -72,6 +72,7 @@ func (c *Command) recordRowCount(r *protocol.Result, kind statement.Kind) {
 func (c *Command) Prepared(id uint32, parameters int, warnings uint16) uint32 {
 	s := c.session
 	p := &prepared{id: id, parameters: parameters, settings: s.settings, analysis: statement.Unknown, notices: c.notices}
+	p.generation = s.split.generation
 	if len(c.payload) < wire.MaxPayload {
 		p.text = string(c.payload[1:])
 		p.analysis = c.analyze(new(statement.Analysis), p.text, false)
@@ -94,7 +95,9 @@ func (c *Command) Done(code uint16) {
 	}
 	switch command := c.Code(); {
 	case c.prepared != nil && (command == wire.ComStmtExecute || command == wire.ComStmtReset):
-		s.prepared.clearLongData(c.prepared)
+		if s.prepared.clearLongData(c.prepared); command == wire.ComStmtExecute && code == 0 {
+			c.prepared.generation = s.split.generation
+		}
 	case code != 0:
 	case command == wire.ComSetOption && len(c.payload) > 1:
 		s.multi = c.payload[1] == 0
@@ -216,6 +219,7 @@ func (c *Command) record(st *statement.Statement, result outcome, in *settings) 
 	s := c.session
 	s.unknown |= st.Effects&hidden | s.held.apply(st, result, in)
 	s.tx.apply(st, result)
+	s.split.snapshot.apply(st, result, s.tx.active())
 	s.last.apply(st, result)
 	for _, a := range st.Assigned {
 		if result != succeeded {

@@ -38,6 +38,8 @@ type prepared struct {
 	longSize   int
 	overflow   bool // some long data was not kept, because it exceeded maxSize
 	cursor     bool
+
+	portability
 }
 
 // preparedStatements holds a session's prepared statements. The statement IDs that the client knows

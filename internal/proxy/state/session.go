@@ -31,6 +31,7 @@ type Session struct {
 	tx       transaction
 	last     lastResult
 	rewriter rewrite.Session
+	split    splitting
 
 	schemaChanged bool // the default schema has changed since the login or the last reset
 	// forcedReadOnly is set while the proxy, and not the client, has enabled transaction_read_only.
@@ -52,6 +53,7 @@ type connection struct {
 	multi     bool   // multiple statements are enabled
 	wasReset  bool
 	tracked   bool
+	splits    bool // the session's queries may run on followers
 	defaults  TrackerSettings
 }
 
@@ -69,6 +71,7 @@ func (s *Session) LoggedIn(h *protocol.Handshake, defaults TrackerSettings) {
 	}
 	s.connection = connection{
 		caps: h.Caps, version: sqltext.ParseVersion(h.Greeting.Version), collation: h.Login.Collation, multi: multi, tracked: h.Track, defaults: defaults,
+		splits: h.Split,
 	}
 	s.role, s.used, s.since, s.tx.status = role{}, statement.NameSet{}, time.Now(), h.Status
 	s.reset(h.Schema)
@@ -99,9 +102,9 @@ func (s *Session) Variable(name string) (string, bool) {
 }
 
 // Status returns the status flags that describe the session rather than a statement.
-func (s *Session) Status() uint16 {
-	return s.tx.status & (wire.StatusInTransaction | wire.StatusReadOnlyTransaction | wire.StatusAutocommit | wire.StatusNoBackslashEscapes)
-}
+func (s *Session) Status() uint16 { return s.tx.status & sessionStatus }
+
+const sessionStatus = wire.StatusInTransaction | wire.StatusReadOnlyTransaction | wire.StatusAutocommit | wire.StatusNoBackslashEscapes
 
 // InTransaction reports whether a transaction may be open.
 func (s *Session) InTransaction() bool { return s.tx.open() }

@@ -254,7 +254,11 @@ func (s *Session) Track(conn Conn) error {
 }
 
 func (s *Session) enableTrackers(server server) error {
-	r, err := server.query("SET " + enableTrackers + ", " + reportSettings)
+	assignments := enableTrackers + ", " + reportSettings
+	if s.splits {
+		assignments += reportQuerySettings
+	}
+	r, err := server.query("SET " + assignments)
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,8 @@ func (s *Statement) describe(t sqltext.Tokens) {
 		}
 	case "set":
 		s.describeSet(t)
+	case "begin", "start":
+		s.Begins = t.Is(0, "begin") || t.Is(1, "transaction")
 	case "commit":
 		s.Kind, s.Effects = Commit, 0
 	case "rollback":

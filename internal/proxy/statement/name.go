@@ -75,6 +75,14 @@ func (s *NameSet) Has(n Name) bool {
 	return found || s.full
 }
 
+// Size returns a number that changes whenever the set grows.
+func (s *NameSet) Size() int {
+	if s.full {
+		return maxNames + 1
+	}
+	return len(s.sorted)
+}
+
 // Empty reports whether the set contains no name.
 func (s *NameSet) Empty() bool { return len(s.sorted) == 0 && !s.full }
 

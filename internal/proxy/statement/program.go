@@ -51,6 +51,9 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 			writer.Name = CallName(d.Kind == ddl.Procedure, name.Name)
 		}
 		writer.Effects, writer.Uses = writesOfProgram(text, mode, d.Next)
+		if d.Kind != ddl.Procedure {
+			writer.Effects |= portabilityOf(d.Kind == ddl.View, text, mode, d.Next)
+		}
 		defined = append(defined, writer)
 	}
 	return defined, true

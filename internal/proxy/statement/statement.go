@@ -52,6 +52,10 @@ const (
 	// string that begins with that word.
 	Kills
 	QuotesKill
+	// NeedsMaster marks a stored function, and a view that is not portable; see Read. HidesTables
+	// marks every view. Both appear only in the effects of the programs that Read.Names refers to.
+	NeedsMaster
+	HidesTables
 
 	// All is the set of effects that an unknown text is assumed to have.
 	All = SetsReadPolicy - 1
@@ -118,6 +122,8 @@ type Statement struct {
 	Name string
 	// Source is the SQL text that a PREPARE statement prepares, if that text is a literal.
 	Source Assignment
+	// Begins is set for BEGIN and START TRANSACTION.
+	Begins bool
 	// Joins is set for an UPDATE or DELETE that may name several tables.
 	Joins bool
 	// Tokens holds the tokens of a CREATE, ALTER, RENAME, GRANT, REVOKE or XA statement. For a

@@ -64,6 +64,7 @@ type Journal struct {
 	listen   Listener         // may be nil
 	await    func(gtid.GTID)  // called for the next valid transaction; may be nil
 	observe  func(Statement)  // called for each valid statement; may be nil
+	record   Recorder         // called for each valid transaction; may be nil
 	changed  notify.Broadcast // signaled whenever the journal advances
 
 	openXA
@@ -119,6 +120,26 @@ func (j *Journal) OnStatement(f func(Statement)) {
 	j.observe = f
 }
 
+// Recorder receives the events of each valid transaction, and the instance that completes it. The events
+// are nil for a transaction that spans several entries, and for instances that the journal has skipped.
+// Like a Listener, it must not block or call the journal. It must not retain the events.
+type Recorder func(instance uint64, events []byte)
+
+// OnTransaction arranges for f to be called for each transaction from now on. The first call stands for
+// all earlier instances.
+func (j *Journal) OnTransaction(f Recorder) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.record = f
+	j.recordTransaction(j.next-1, nil)
+}
+
+func (j *Journal) recordTransaction(i paxos.Instance, events []byte) {
+	if j.record != nil {
+		j.record(uint64(i), events)
+	}
+}
+
 // begin resets the journal to a base. The caller holds mu, or has exclusive access.
 func (j *Journal) begin(b Base) {
 	j.next, j.fold, j.members = max(b.Next, 1), fold{epoch: b.Epoch}, b.Members
@@ -157,6 +178,7 @@ func (j *Journal) Rebase(b Base, install func() error) error {
 	if b.Next > j.next {
 		j.begin(b)
 		j.Statements.skipped()
+		j.recordTransaction(j.next-1, nil)
 		j.failed = nil
 	}
 	return nil
@@ -279,9 +301,11 @@ func (j *Journal) apply(i paxos.Instance, v *entry.Value) {
 						j.observe(s)
 					}
 				}
+				j.recordTransaction(i, rest[:n])
 				rest = rest[n:]
 			} else {
 				j.Statements.lastChunk()
+				j.recordTransaction(i, nil)
 			}
 			j.counts.Transactions++
 			j.counts.Bytes += v.Txns[k].Size

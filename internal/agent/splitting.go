@@ -1,0 +1,108 @@
+package agent
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/proxy/changes"
+	"github.com/phxsql/phxsql/internal/proxy/freshness"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// callConfirm is the peer call behind freshness.Confirmer. It takes a log position.
+const callConfirm = "confirm_committed"
+
+// splitCluster implements proxy.Cluster.
+type splitCluster struct {
+	*freshness.Confirmer
+	agent   *Agent
+	reads   *freshness.Reads
+	readers atomic.Pointer[readerList]
+}
+
+// readerList is the result of splitCluster.Readers for one result of peers.ReadServers.
+type readerList struct {
+	first     *peers.ReadServer
+	master    uint64
+	followers []proxy.Follower
+}
+
+// splitOptions returns the proxy's options for splitting ports. Every node serves the splitting ports of
+// the others, but only a node that has such a port tracks changes.
+func splitOptions(a *Agent, reads *freshness.Reads) proxy.SplitOptions {
+	c := &splitCluster{agent: a, reads: reads, Confirmer: &freshness.Confirmer{
+		Chosen: func() uint64 { return uint64(a.group.Chosen()) },
+		Ask: func(ctx context.Context, through uint64) (confirmation freshness.Confirmation, err error) {
+			err = a.peers.AskMaster(ctx, callConfirm, through, &confirmation)
+			return confirmation, err
+		},
+	}}
+	peers.Handle(a.peers, callConfirm, c.confirmCommitted)
+	if a.cfg.Listen.Split == "" {
+		return proxy.SplitOptions{Cluster: c}
+	}
+	index := changes.New(func(ctx context.Context) (map[string][]string, error) {
+		if err := a.db.AwaitExecuted(ctx, a.journal.Executed().String()); err != nil {
+			return nil, err
+		}
+		return a.db.Tables.UnloggedCascades(ctx)
+	})
+	a.journal.OnTransaction(index.Record)
+	return proxy.SplitOptions{Cluster: c, Changes: index, Catalog: a.programs}
+}
+
+// confirmCommitted waits, on the master, until its server has committed the log through a position.
+func (c *splitCluster) confirmCommitted(ctx context.Context, _ paxos.NodeID, through uint64) (freshness.Confirmation, error) {
+	a := c.agent
+	err := c.Observe(ctx, through)
+	if err == nil {
+		err = a.db.AwaitExecuted(ctx, a.journal.Executed().String())
+	}
+	if err == nil && !a.serves() {
+		err = peers.NotMaster()
+	}
+	return freshness.Confirmation{Through: through, LockedUntil: a.proxy.TablesLockedUntil()}, err
+}
+
+// Readers implements proxy.Cluster. A member takes part only if it can parse its clients' statements,
+// which it cannot with TLS passthrough.
+func (c *splitCluster) Readers() (master uint64, followers []proxy.Follower) {
+	servers := c.agent.peers.ReadServers()
+	if len(servers) == 0 {
+		return 0, nil
+	}
+	if l := c.readers.Load(); l != nil && l.first == &servers[0] {
+		return l.master, l.followers
+	}
+	l, confirms := &readerList{first: &servers[0]}, false
+	for _, s := range servers {
+		switch able := s.Announcement.Links && s.Announcement.EndsTLS; {
+		case s.Announcement.Member.State == api.StateMaster:
+			l.master, confirms = uint64(s.ID), able
+		case able:
+			l.followers = append(l.followers, proxy.Follower{ID: uint64(s.ID), Addr: s.ROAddr})
+		}
+	}
+	if !confirms {
+		l.followers = nil
+	}
+	c.readers.Store(l)
+	return l.master, l.followers
+}
+
+// CatchUp implements proxy.Cluster.
+func (c *splitCluster) CatchUp(ctx context.Context) (applied uint64, err error) {
+	err = c.reads.Wait(ctx, 0)
+	return c.reads.Applied(), err
+}
+
+// Observe implements proxy.Cluster.
+func (c *splitCluster) Observe(ctx context.Context, through uint64) error {
+	if journal := c.agent.journal; uint64(journal.Through()) < through {
+		return journal.WaitThrough(ctx, paxos.Instance(through))
+	}
+	return nil
+}

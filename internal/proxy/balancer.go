@@ -1,0 +1,123 @@
+package proxy
+
+import (
+	"maps"
+	"runtime"
+	"sync"
+	"time"
+)
+
+const (
+	// After a failure, a follower gets no queries for a time that doubles from minPenalty to maxPenalty.
+	minPenalty = 250 * time.Millisecond
+	maxPenalty = 4 * time.Second
+	// minLinkAge is how long a session keeps a link before it may move to a less used follower.
+	minLinkAge = time.Second
+)
+
+// balancer distributes the queries of this node's splitting port. A session keeps its follower as long as
+// the followers have about the same number of links. The master takes a portable query only if that
+// follower is saturated and the master is running fewer of them.
+type balancer struct {
+	cluster Cluster
+
+	mu      sync.Mutex
+	members map[uint64]*memberLoad
+	reads   map[uint64]uint64 // the number of queries that each member has answered
+}
+
+// memberLoad is this node's use of one member.
+type memberLoad struct {
+	links, running int
+	penalty        time.Duration
+	avoidUntil     time.Time
+}
+
+// load returns the entry of a member. The caller holds mu.
+func (b *balancer) load(id uint64) *memberLoad {
+	if b.members[id] == nil {
+		if b.members == nil {
+			b.members, b.reads = map[uint64]*memberLoad{}, map[uint64]uint64{}
+		}
+		b.members[id] = &memberLoad{}
+	}
+	return b.members[id]
+}
+
+// choose returns the follower for a query, given the session's link or nil. It returns false if the master
+// should run the query.
+func (b *balancer) choose(current *link) (chosen Follower, ok bool) {
+	master, followers := b.cluster.Readers()
+	now := time.Now()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var best *memberLoad
+	var lowest int
+	for _, f := range followers {
+		m := b.load(f.ID)
+		cost := m.links + m.running
+		if current != nil {
+			cost = m.links
+		}
+		if current != nil && current.member == f.ID {
+			if cost -= 2; now.Sub(current.opened) < minLinkAge {
+				cost = -1
+			}
+		}
+		if !now.Before(m.avoidUntil) && (best == nil || cost < lowest || cost == lowest && current != nil && current.member != f.ID) {
+			chosen, best, lowest = f, m, cost
+		}
+	}
+	// This node's number of processors stands in for the follower's.
+	if best == nil || best.running >= runtime.GOMAXPROCS(0) && b.load(master).running < best.running {
+		return Follower{}, false
+	}
+	best.running++
+	return chosen, true
+}
+
+// finish records the end of a query for which choose has returned a follower.
+func (b *balancer) finish(id uint64, answered, failed bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	m := b.load(id)
+	switch m.running--; {
+	case answered:
+		b.reads[id]++
+		m.penalty = 0
+	case failed && !time.Now().Before(m.avoidUntil):
+		m.penalty = min(max(2*m.penalty, minPenalty), maxPenalty)
+		m.avoidUntil = time.Now().Add(m.penalty)
+	}
+}
+
+// useMaster records a query on the master. The returned function must be called at its end.
+func (b *balancer) useMaster() (done func()) {
+	master, _ := b.cluster.Readers()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	m := b.load(master)
+	if m.running++; master != 0 {
+		b.reads[master]++
+	}
+	return func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		m.running--
+	}
+}
+
+// addLinks changes the number of links to a follower.
+func (b *balancer) addLinks(id uint64, n int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.load(id).links += n
+}
+
+// SplitReads returns the number of queries of this node's splitting port that each member has answered
+// since the proxy started, by member ID.
+func (p *Proxy) SplitReads() map[uint64]uint64 {
+	p.balancer.mu.Lock()
+	defer p.balancer.mu.Unlock()
+	return maps.Clone(p.balancer.reads)
+}

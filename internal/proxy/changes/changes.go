@@ -1,0 +1,113 @@
+// Package changes records where in the log each table was last changed. A query whose tables have not
+// changed since a transaction's snapshot returns the same rows on any current server as in that
+// snapshot.
+//
+// Tables are identified by the hash of their name without the schema. Whatever the index cannot
+// attribute to tables counts as a change of all tables.
+package changes
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+)
+
+const (
+	// maxTables limits the tables in the index. At the limit, all tables count as changed.
+	maxTables = 100_000
+	// loadTimeout limits one call of the function that lists cascades.
+	loadTimeout = time.Minute
+)
+
+// Cascades returns, for each parent table, the child tables whose changes by foreign key actions are
+// not logged. The names have the form schema.table. The result must reflect all statements that were
+// passed to Index.Record before the call.
+type Cascades func(ctx context.Context) (map[string][]string, error)
+
+// Index is the record of changes. It is safe for concurrent use.
+type Index struct {
+	cascades   Cascades
+	generation atomic.Uint64
+
+	mu       sync.Mutex
+	tables   map[statement.Name]uint64 // the position of each table's last change
+	all      uint64                    // the position of the last change that may concern any table
+	children map[statement.Name]bool   // the result of cascades
+	listedAt uint64                    // the generation for which children is valid
+	listing  bool
+}
+
+// New returns an empty index. The first call of Record must have no events, and stands for the
+// earlier log.
+func New(cascades Cascades) *Index {
+	return &Index{cascades: cascades, tables: map[statement.Name]uint64{}}
+}
+
+// Record adds a transaction at a log position. The events are nil if they are not available.
+// Transactions must be recorded in log order.
+func (x *Index) Record(position uint64, events []byte) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	attributed := false
+	for event := range binlog.LeadingEvents(events) {
+		if m, ok := rowevent.ReadMapHead(event); ok {
+			x.tables[statement.NameOf(string(m.Name))], attributed = position, true
+		}
+	}
+	if events == nil || queryevent.IsStatement(events) {
+		x.generation.Add(1)
+		attributed = false
+	}
+	if !attributed || len(x.tables) > maxTables { // XA COMMIT and compressed transactions have no table maps
+		x.all = position
+		clear(x.tables)
+	}
+}
+
+// Generation returns a number that increases with each statement that may change definitions or
+// privileges.
+func (x *Index) Generation() uint64 { return x.generation.Load() }
+
+// Unchanged reports whether no table with one of the names has changed after a log position.
+func (x *Index) Unchanged(names []statement.Name, after uint64) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if generation := x.Generation(); x.listedAt != generation {
+		if !x.listing {
+			x.listing = true
+			go x.listChildren(generation)
+		}
+		return false
+	}
+	return x.all <= after && !slices.ContainsFunc(names, func(n statement.Name) bool { return x.tables[n] > after || x.children[n] })
+}
+
+// listChildren reads the tables that can change without a trace in the log. After a failure, the next
+// call of Unchanged tries again.
+func (x *Index) listChildren(generation uint64) {
+	ctx, cancel := context.WithTimeout(context.Background(), loadTimeout)
+	defer cancel()
+	cascades, err := x.cascades(ctx)
+	children := map[statement.Name]bool{}
+	for _, tables := range cascades {
+		for _, name := range tables {
+			for i := range len(name) {
+				if name[i] == '.' { // the schema's name can contain dots too
+					children[statement.NameOf(name[i+1:])] = true
+				}
+			}
+		}
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.listing = false; err == nil {
+		x.children, x.listedAt = children, generation
+	}
+}

@@ -1,0 +1,82 @@
+package freshness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+)
+
+// A follower can apply a transaction before the master's server has committed it. A client that saw
+// such a transaction could miss it in a later read on the master. The result of a read on a follower is
+// therefore withheld until the master has confirmed everything that the read can have seen.
+
+// Confirmation is the master's statement that its server has committed the log through a position.
+type Confirmation struct {
+	Through uint64 `json:"through"`
+	// LockedUntil is the last log position at which a session of the master held write locks from LOCK
+	// TABLES, or math.MaxUint64 while one does. Until then, the master hid committed rows from other
+	// sessions.
+	LockedUntil uint64 `json:"locked_until"`
+}
+
+// ErrLocked means that a read may have seen rows that the master was hiding; see Confirmation.
+var ErrLocked = errors.New("tables are locked on the master")
+
+// Confirmer obtains confirmations. Concurrent callers share one request, and no request is needed while
+// the log does not grow. It is safe for concurrent use.
+type Confirmer struct {
+	// Chosen returns the newest log position that this node knows to be chosen.
+	Chosen func() uint64
+	// Ask waits until the master has committed the log through a position.
+	Ask func(ctx context.Context, through uint64) (Confirmation, error)
+
+	mu      sync.Mutex
+	last    Confirmation
+	pending *round // the request in progress
+}
+
+// Confirm waits until the master has committed everything that this node's server can have applied, and
+// returns a log position that covers it. The parameter applied is a position that this node's server had
+// applied when the read began.
+func (c *Confirmer) Confirm(ctx context.Context, applied uint64) (through uint64, err error) {
+	through = c.Chosen()
+	for asked := false; ; asked = true {
+		c.mu.Lock()
+		last, request := c.last, c.pending
+		confirmed, locked := last.Through >= through, last.LockedUntil > applied
+		if request == nil && (!confirmed || locked && !asked) {
+			request = &round{done: make(chan struct{})}
+			c.pending = request
+			go c.ask(request)
+		}
+		c.mu.Unlock()
+		switch {
+		case confirmed && !locked:
+			return through, nil
+		case confirmed && asked:
+			return 0, ErrLocked
+		}
+		select {
+		case <-request.done:
+			err = request.err
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+		if err != nil {
+			return 0, fmt.Errorf("confirm a read: %w", err)
+		}
+	}
+}
+
+func (c *Confirmer) ask(request *round) {
+	ctx, cancel := context.WithTimeout(context.Background(), roundTimeout)
+	defer cancel()
+	confirmation, err := c.Ask(ctx, c.Chosen())
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if request.err, c.pending = err, nil; err == nil {
+		c.last = confirmation
+	}
+	close(request.done)
+}

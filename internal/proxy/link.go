@@ -1,0 +1,248 @@
+package proxy
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/header"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/state"
+)
+
+const (
+	// maxResultSize limits a follower's result, which the proxy holds until it is complete and confirmed.
+	maxResultSize = 4 << 20
+	// livenessInterval is how often a link checks, during a query, that its follower is still healthy.
+	livenessInterval = 100 * time.Millisecond
+)
+
+var errTooLarge = fmt.Errorf("its result is too large: %w", errUnsuitable)
+
+// link is the connection on which a session of the splitting port runs queries on a follower. It is
+// logged in with the client's account. Only the goroutine that has acquired the session's dispatcher uses
+// it, except for link.close.
+type link struct {
+	proxy      *Proxy
+	member     uint64
+	opened     time.Time
+	generation uint64   // the value of Changes.Generation before the login
+	socket     net.Conn // the TCP connection
+	// running is the link's connection ID on the follower while a query may be running there, and
+	// otherwise 0.
+	running atomic.Uint32
+
+	conn       net.Conn // the socket, or the TLS connection on top of it
+	connection uint32
+	caps       uint32
+	mirror     state.Mirror
+}
+
+// linkTo returns a link to a follower that has the settings for a query. A link is replaced after each
+// change of definitions, so that it never has privileges that its account has lost.
+func (d *dispatcher) linkTo(f Follower, o *state.Offload, generation uint64) (l *link, err error) {
+	s := d.s
+	s.mu.Lock()
+	if l = s.split.link; l != nil && (l.member != f.ID || l.generation != generation || !l.mirror.Serves(o) || !l.idle()) {
+		s.split.dropLink()
+		l = nil
+	}
+	s.mu.Unlock()
+	if l == nil {
+		if l, err = d.openLink(f, generation); err != nil {
+			return nil, err
+		}
+	}
+	if err := l.mirror.Update(l, o); err != nil {
+		if _, refused := errors.AsType[*wire.Error](err); refused {
+			s.split.exclude(o)
+			err = fmt.Errorf("%w: %s", errUnsuitable, err.Error())
+		}
+		return nil, err
+	}
+	return l, nil
+}
+
+// openLink connects to a follower, and logs in on behalf of the client.
+func (d *dispatcher) openLink(f Follower, generation uint64) (*link, error) {
+	s, p := d.s, d.s.port.proxy
+	dialer := net.Dialer{Timeout: followerTimeout, KeepAliveConfig: keepAlive}
+	conn, err := socket.DialFirst(context.Background(), &dialer, f.Addr)
+	if err != nil {
+		return nil, err
+	}
+	l := &link{proxy: p, member: f.ID, opened: time.Now(), generation: generation, socket: conn, conn: conn}
+	p.balancer.addLinks(f.ID, 1)
+	s.mu.Lock()
+	s.split.link = l
+	password, err := s.migration.password()
+	login, version, wanted := s.handshake.Relogin(), s.handshake.Greeting.Version, d.connected() && !s.split.killed
+	l.caps = s.handshake.Caps
+	s.mu.Unlock()
+	if err != nil || !wanted {
+		return nil, errUnsuitable
+	}
+	_ = conn.SetDeadline(time.Now().Add(2 * followerTimeout))
+	route, down := resolvedRoute{route: Remote(f.Addr), hop: header.Reads}, newConnReader(conn)
+	defer down.release()
+	greeting, err := route.greet(conn, down, p.hopHeader(s.from(), s.socket), p.opt.ProofFor)
+	if err != nil {
+		return nil, err
+	}
+	login.Capabilities &^= wire.CapSessionTrack
+	g, secured, _, err := s.logInAt(route.route, conn, bytes.Clone(greeting), login, password)
+	if _, obstacle := errors.AsType[*state.Obstacle](err); obstacle || loginRefused(err) { // this concerns the account, not the follower
+		return nil, &wire.Error{Code: codeUnknown, State: stateGeneral, Message: err.Error()}
+	}
+	if err != nil {
+		return nil, errors.New(err.Error()) // an error of the connection must not be taken for an error of the query
+	}
+	if g.Version != version {
+		return nil, fmt.Errorf("the follower runs MySQL %s, and the master %s", g.Version, version)
+	}
+	l.conn, l.connection = secured, g.Connection
+	return l, nil
+}
+
+// idle reports whether the follower has neither closed the link nor sent anything since the last query.
+func (l *link) idle() bool { return !unread(l.socket) && !newConnReader(l.socket).ended() }
+
+// close ends the link without blocking. A query that is still running is killed.
+func (l *link) close() {
+	p := l.proxy
+	p.balancer.addLinks(l.member, -1)
+	_ = l.socket.Close()
+	if id := l.running.Load(); id != 0 && p.opt.Members != nil {
+		go func() {
+			ctx, cancel := context.WithTimeout(context.Background(), membersTimeout)
+			defer cancel()
+			_ = p.opt.Members.Kill(ctx, l.member, Kill{ID: id}) // an unreachable follower runs the query to its end
+		}()
+	}
+}
+
+var linkReaders = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, chunkSize) }}
+
+// exchange sends commands in one write, and calls receive to read their responses.
+func (l *link) exchange(receive func(*bufio.Reader) error, payloads ...[]byte) error {
+	var packets []byte
+	for _, payload := range payloads {
+		if len(payload) >= wire.MaxPayload {
+			return errUnsuitable
+		}
+		packets = wire.AppendPacket(packets, 0, payload)
+	}
+	_ = l.socket.SetDeadline(time.Now().Add(followerTimeout))
+	if _, err := l.conn.Write(packets); err != nil {
+		return err
+	}
+	in := linkReaders.Get().(*bufio.Reader)
+	in.Reset(l.conn)
+	defer func() { in.Reset(nil); linkReaders.Put(in) }()
+	return receive(in)
+}
+
+// response reads the response to a command.
+func (l *link) response(in *bufio.Reader, code byte) (*protocol.Response, error) {
+	r, conversation := new(protocol.Response), protocol.NewConversation(l.caps, 0, false)
+	conversation.Begin(wire.AppendPacket(nil, 0, []byte{code}), nil, r)
+	var packet []byte
+	for size := 0; conversation.Pending(); {
+		head, err := in.Peek(wire.HeaderSize)
+		if err != nil {
+			return nil, err
+		}
+		n := wire.HeaderSize + wire.PayloadLen(head)
+		if size += n; size > maxResultSize || len(r.Rows) > state.MaxRows {
+			return nil, errTooLarge
+		}
+		packet = slices.Grow(packet[:0], n)[:n]
+		if _, err := io.ReadFull(in, packet); err != nil {
+			return nil, err
+		}
+		if _, _, err := conversation.FromServer(packet); err != nil {
+			return nil, err
+		}
+	}
+	return r, nil
+}
+
+// Do implements state.Conn.
+func (l *link) Do(payload []byte) (r *protocol.Response, err error) {
+	err = l.exchange(func(in *bufio.Reader) (err error) {
+		r, err = l.response(in, payload[0])
+		return err
+	}, payload)
+	return r, err
+}
+
+// query runs a query with fresh data. It returns the response, and a log position that the master has
+// committed and that covers everything that the query can have seen.
+func (l *link) query(o *state.Offload) (r *protocol.Response, through uint64, err error) {
+	payload, err := l.mirror.Command(l, o)
+	if err != nil {
+		return nil, 0, err
+	}
+	acknowledgement := func(in *bufio.Reader, code byte) (uint64, error) {
+		a, err := l.response(in, code)
+		if err == nil && a.Err != nil {
+			err = errors.New(a.Err.Message)
+		}
+		if err != nil {
+			return 0, err
+		}
+		return a.Result.AffectedRows, nil
+	}
+	l.running.Store(l.connection)
+	err = l.exchange(func(in *bufio.Reader) (err error) {
+		if _, err := acknowledgement(in, protocol.ComFresh); err != nil {
+			return err
+		}
+		stop := l.watch()
+		r, err = l.response(in, payload[0])
+		if stop(); err != nil {
+			return err
+		}
+		l.running.Store(0)
+		through, err = acknowledgement(in, protocol.ComConfirm)
+		return err
+	}, []byte{protocol.ComFresh}, payload, []byte{protocol.ComConfirm})
+	return r, through, err
+}
+
+// watch lets a query run for as long as its follower is healthy. The returned function restores the time
+// limit.
+func (l *link) watch() (stop func()) {
+	var mu sync.Mutex
+	var timer *time.Timer
+	stopped := false
+	_ = l.socket.SetDeadline(time.Now().Add(followerTimeout))
+	mu.Lock()
+	defer mu.Unlock()
+	timer = time.AfterFunc(livenessInterval, func() {
+		_, followers := l.proxy.opt.Split.Cluster.Readers()
+		mu.Lock()
+		defer mu.Unlock()
+		if !stopped && slices.ContainsFunc(followers, func(f Follower) bool { return f.ID == l.member }) {
+			_ = l.socket.SetDeadline(time.Now().Add(followerTimeout))
+			timer.Reset(livenessInterval)
+		}
+	})
+	return func() {
+		mu.Lock()
+		defer mu.Unlock()
+		stopped = true
+		timer.Stop()
+		_ = l.socket.SetDeadline(time.Now().Add(followerTimeout))
+	}
+}

@@ -1,0 +1,77 @@
+package proxy
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/header"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+)
+
+// This file is the follower's end of a link. The link is a session of the follower's read-only port. If
+// the follower cannot do what a link asks for, it closes the link.
+
+// catchUpTimeout is how long a follower may take to become current, or to get the master's confirmation.
+// It is shorter than followerTimeout, which also covers the network.
+const catchUpTimeout = 300 * time.Millisecond
+
+// anyPosition is the argument of Cluster.Confirm for a caller that has not read anything.
+const anyPosition = math.MaxUint64
+
+// isLink reports whether the session is another session's link.
+func (o *origin) isLink() bool { return o.hop.Version == header.Reads }
+
+// admitLink delays the login of a link until the local server has the current accounts.
+func (s *session) admitLink() error {
+	if !s.isLink() {
+		return nil
+	}
+	_, err := s.advanceLink(protocol.ComFresh)
+	return err
+}
+
+// advanceLink does the work of protocol.ComFresh or protocol.ComConfirm, and returns the resulting log
+// position.
+func (s *session) advanceLink(code byte) (position uint64, err error) {
+	cluster := s.port.proxy.opt.Split.Cluster
+	if cluster == nil || s.port.rw {
+		return 0, header.ErrRefused
+	}
+	socket.Leave(s.socket)
+	ctx, cancel := context.WithTimeout(context.Background(), catchUpTimeout)
+	defer cancel()
+	if code == protocol.ComConfirm {
+		return cluster.Confirm(ctx, s.dispatcher.applied)
+	}
+	s.dispatcher.applied, err = cluster.CatchUp(ctx)
+	return s.dispatcher.applied, err
+}
+
+// serveLink dispatches a command of a link.
+func (d *dispatcher) serveLink(payload []byte) error {
+	if len(payload) != 1 || payload[0] != protocol.ComFresh && payload[0] != protocol.ComConfirm {
+		return d.forward(payload, nil)
+	}
+	position, err := d.s.advanceLink(payload[0])
+	if err != nil {
+		d.s.port.proxy.log.Debug("link closed", "client", d.s.addr(), "err", err)
+		d.s.finish(ending{kind: endClosed})
+		return errDetached
+	}
+	return d.respond(wire.AppendPacket(nil, 1, (&protocol.Result{AffectedRows: position}).Append(nil)))
+}
+
+// closeLinks closes the links to this node, so that the sessions that migrate to a new master find free
+// connections there.
+func (p *Proxy) closeLinks() {
+	for _, s := range p.ro.all() {
+		s.mu.Lock()
+		if s.isLink() {
+			s.stop(ending{kind: endClosed})
+		}
+		s.mu.Unlock()
+	}
+}

@@ -1,0 +1,280 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"net"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/state"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+)
+
+// A session of the splitting port is a session of the read-write port that may run portable queries
+// (see statement.Read) on a follower. The client gets a follower's result only if all of this holds:
+//
+//   - Before the query, the follower had applied every write that was acknowledged when the query arrived.
+//   - After the query, the master had committed everything that the follower had applied.
+//   - The result is complete, and has no error and no warning.
+//   - No definition or privilege has changed since the query was analyzed and the link was opened.
+//   - In a transaction with a snapshot, none of the query's tables has changed since that snapshot.
+//
+// Otherwise the master runs the query, which is always correct.
+
+// Cluster connects the splitting port to the other members and to the log. Its methods must be safe for
+// concurrent use.
+type Cluster interface {
+	// Readers returns the master's ID, and the followers that may serve its reads. It is called for each
+	// query, and must be cheap.
+	Readers() (master uint64, followers []Follower)
+	// CatchUp waits until the local server has applied every write that was acknowledged before the
+	// call, and returns a log position that it has applied.
+	CatchUp(ctx context.Context) (applied uint64, err error)
+	// Confirm implements freshness.Confirmer.Confirm.
+	Confirm(ctx context.Context, applied uint64) (through uint64, err error)
+	// Observe waits until Options.Changes and Options.Catalog reflect the log through a position.
+	Observe(ctx context.Context, through uint64) error
+}
+
+// Follower is a member that serves reads. Addr is its read-only port.
+type Follower struct {
+	ID   uint64
+	Addr string
+}
+
+// Changes tells what has changed in the log; see changes.Index.
+type Changes interface {
+	Generation() uint64
+	Unchanged(names []statement.Name, after uint64) bool
+}
+
+// SplitOptions are the options of the splitting port.
+type SplitOptions struct {
+	// Cluster is needed to serve the splitting ports of any member. Changes and Catalog are needed for
+	// this node's own splitting port.
+	Cluster Cluster
+	Changes Changes
+	Catalog state.Catalog
+}
+
+// ServeSplit accepts clients of the splitting port. It returns nil when ln or the proxy is closed.
+func (p *Proxy) ServeSplit(ln net.Listener) error { return p.serve(p.rw, splitListener{ln}) }
+
+// splitListener marks the listener of the splitting port.
+type splitListener struct{ net.Listener }
+
+const (
+	// followerTimeout limits each step before and after a query on a follower.
+	followerTimeout = 500 * time.Millisecond
+	// A query that a follower could not answer runs on the master for exclusionTime. A session remembers
+	// up to maxExclusions such queries, and then forgets all.
+	exclusionTime = 10 * time.Second
+	maxExclusions = 64
+)
+
+// splitState is the part of a session that runs queries on followers.
+type splitState struct {
+	enabled bool // the client has connected to the splitting port
+
+	// The session's mu guards the following fields.
+	link    *link
+	running bool // a query is on its way to a follower, or is running there
+	killed  bool // KILL QUERY has ended that query
+
+	// The following fields belong to the goroutine that has acquired the dispatcher.
+	masterUsed time.Time            // when the last command was sent to the master
+	excluded   map[uint32]time.Time // by the result of shapeOf
+}
+
+// errUnsuitable means that a follower is healthy, but that the master must run the query.
+var errUnsuitable = errors.New("the query must run on the master")
+
+// offload tries to answer the current command through a follower. If it returns false without an error,
+// the session is ready for the command to be sent to the master.
+func (d *dispatcher) offload(c *state.Command) (answered bool, err error) {
+	p, split := d.s.port.proxy, &d.s.split
+	if !split.enabled || p.opt.Split.Changes == nil {
+		return false, nil
+	}
+	generation := p.opt.Split.Changes.Generation()
+	o := c.Offload(p.opt.Split.Catalog, generation)
+	if o != nil && time.Now().After(split.excluded[shapeOf(o)]) {
+		if answered, err = d.tryFollower(o, generation); answered || err != nil {
+			return answered, err
+		}
+	}
+	if split.masterUsed = time.Now(); !protocol.HasResponse(c.Code()) {
+		return false, nil
+	}
+	if err := d.state.CatchUp(d); err != nil {
+		return false, err
+	}
+	if o != nil {
+		go d.afterCommand(p.balancer.useMaster())
+	} else if c.Analysis.Kind() == statement.Select {
+		p.balancer.useMaster()()
+	}
+	return false, nil
+}
+
+// shapeOf returns a hash of a query without its literals.
+func shapeOf(o *state.Offload) (hash uint32) {
+	for _, name := range o.Names {
+		hash = 31*hash + uint32(name)
+	}
+	return hash
+}
+
+// tryFollower runs a query on a follower, and sends a valid result to the client.
+func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered bool, err error) {
+	s, split, p := d.s, &d.s.split, d.s.port.proxy
+	if o.InSnapshot && !o.NeedsBegin() && !p.opt.Split.Changes.Unchanged(o.Names, o.Floor()) {
+		return false, nil
+	}
+	follower, ok := d.chooseFollower()
+	if !ok {
+		return false, nil
+	}
+	socket.Leave(s.socket)
+	var r *protocol.Response
+	var foundRows uint64
+	failure := errUnsuitable
+	if ok, err = d.prepareMaster(o); ok {
+		r, foundRows, failure = d.runOn(follower, o, generation)
+	}
+	s.mu.Lock()
+	killed, connected, code := split.killed, d.connected(), d.command.Code()
+	split.running, split.killed, d.last = false, false, code
+	s.mu.Unlock()
+	refusal, refused := errors.AsType[*wire.Error](failure)
+	p.balancer.finish(follower.ID, failure == nil, failure != nil && !errors.Is(failure, errUnsuitable) && !refused && connected && !killed)
+	switch {
+	case err != nil:
+		return false, err
+	case !connected:
+		return false, errDetached
+	case failure == nil:
+		return true, d.respond(o.Finish(r, foundRows))
+	case killed:
+		refusal = &errKilled
+	case !refused || refusal.Code != errKilled.Code && refusal.Code != codeTimeout: // only an interrupted query must not run again
+		p.log.Debug("query not served by a follower", "member", follower.ID, "client", s.addr(), "err", failure)
+		if refused {
+			split.exclude(o)
+		}
+		return false, nil
+	}
+	if err := d.state.CatchUp(d); err != nil {
+		return false, err
+	}
+	return true, d.refuse(refusal, 1)
+}
+
+func (s *splitState) exclude(o *state.Offload) {
+	if s.excluded == nil || len(s.excluded) == maxExclusions {
+		s.excluded = map[uint32]time.Time{}
+	}
+	s.excluded[shapeOf(o)] = time.Now().Add(exclusionTime)
+}
+
+// chooseFollower selects the follower for a query, and marks the query as running. The caller must then
+// call balancer.finish.
+func (d *dispatcher) chooseFollower() (Follower, bool) {
+	s := d.s
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.kill.expected() { // a KILL that is under way finds the query only on the master
+		return Follower{}, false
+	}
+	if s.split.link == nil {
+		if _, err := s.migration.password(); err != nil {
+			return Follower{}, false
+		}
+	}
+	follower, ok := s.port.proxy.balancer.choose(s.split.link)
+	s.split.running = ok
+	return follower, ok
+}
+
+// prepareMaster brings the master's session into the state that it would have while running the query.
+// It returns false if the master must run the query after all.
+func (d *dispatcher) prepareMaster(o *state.Offload) (bool, error) {
+	s, opt := d.s, &d.s.port.proxy.opt.Split
+	if !o.NeedsBegin() {
+		sent, err := d.state.KeepAlive(d, time.Since(s.split.masterUsed))
+		if sent {
+			s.split.masterUsed = time.Now()
+		}
+		return err == nil, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), followerTimeout)
+	defer cancel()
+	floor, err := opt.Cluster.Confirm(ctx, anyPosition)
+	if err != nil || o.InSnapshot && !opt.Changes.Unchanged(o.Names, floor) {
+		return false, nil //nolint:nilerr // the master runs the query instead
+	}
+	s.split.masterUsed = time.Now()
+	return o.Begin(d, floor)
+}
+
+// runOn runs a query on a follower, and checks that the result is valid. It returns a *wire.Error if the
+// follower has refused the query, and errUnsuitable if the result must not be used.
+func (d *dispatcher) runOn(follower Follower, o *state.Offload, generation uint64) (r *protocol.Response, foundRows uint64, err error) {
+	s, opt := d.s, &d.s.port.proxy.opt.Split
+	l, err := d.linkTo(follower, o, generation)
+	var through uint64
+	if err == nil {
+		r, through, err = l.query(o)
+	}
+	if err == nil && r.Err == nil {
+		foundRows, err = o.FoundRows(l, r)
+	}
+	if errors.Is(err, errTooLarge) || err == nil && (r.Result.Warnings > 0 || foundRows > state.MaxRows) {
+		s.split.exclude(o)
+	}
+	if err != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if l != nil { // after a failure, the connection ID may belong to another session
+			l.running.Store(0)
+		}
+		s.split.dropLink()
+		return nil, 0, err
+	}
+	if r.Err != nil {
+		return nil, 0, r.Err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), followerTimeout)
+	defer cancel()
+	if r.Result.Warnings > 0 || foundRows > state.MaxRows || opt.Cluster.Observe(ctx, through) != nil ||
+		opt.Changes.Generation() != generation || o.InSnapshot && !opt.Changes.Unchanged(o.Names, o.Floor()) {
+		return nil, 0, errUnsuitable
+	}
+	return r, foundRows, nil
+}
+
+// dropLink closes the session's link, and ends any query on it. The caller holds the session's mu.
+func (s *splitState) dropLink() {
+	if s.link != nil {
+		s.link.close()
+		s.link = nil
+	}
+}
+
+// killOnFollower ends the query that a session is running on a follower, after the master has executed
+// KILL QUERY for the session's connection ID.
+func (p *Proxy) killOnFollower(id uint32) {
+	s := p.rw.ids.find(id)
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.split.running && s.handshake.Greeting.Connection == id {
+		s.split.killed = true
+		s.split.dropLink()
+	}
+}

@@ -1,0 +1,142 @@
+package state
+
+import (
+	"encoding/binary"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+)
+
+// profile is the part of a session's state that its connection to a follower reproduces. It is
+// immutable.
+type profile struct {
+	settings  *settings
+	role      string
+	wasReset  bool
+	portable  bool     // false if the settings keep all queries on the master
+	variables []string // the names of the variables that are reproduced
+	// assignments sets those variables, and key identifies the whole profile.
+	assignments, key string
+}
+
+// followerSettings are the assignments that make a follower run each query as a transaction of its own.
+const followerSettings = "autocommit = ON, transaction_read_only = ON, transaction_isolation = 'REPEATABLE-READ', " +
+	trackVariables + " = '', " + trackTransaction + " = OFF"
+
+func profileOf(s *Session) *profile {
+	p := &profile{settings: s.settings, role: s.role.argument, wasReset: s.wasReset, portable: !statement.IsSystemSchema(s.settings.schema)}
+	var assignments []string
+	for _, v := range s.settings.variables {
+		switch v.name {
+		case "autocommit", "completion_type", "transaction_isolation", "transaction_read_only", "wait_timeout":
+			continue
+		case "sql_auto_is_null", "profiling":
+			p.portable = p.portable && v.value == "OFF"
+		case "timestamp", "insert_id", "gtid_next", "optimizer_trace", "session_track_gtids", "character_set_database", "collation_database":
+			p.portable = false
+		}
+		p.variables, assignments = append(p.variables, v.name), append(assignments, v.assignment())
+	}
+	if s.settings.results != "" {
+		p.variables = append(p.variables, "character_set_results")
+	}
+	p.assignments = strings.Join(append(assignments, followerSettings), ", ")
+	slices.Sort(assignments) // drivers repeat the same assignments, which changes only their order
+	p.key = strings.Join(append(assignments, s.settings.schema, s.settings.results, s.settings.forPreparing(), p.role), "\x00")
+	return p
+}
+
+// Mirror is the state of a session's connection to a follower. The zero value describes a connection
+// that has just logged in without a default schema.
+type Mirror struct {
+	profile    *profile
+	schema     string
+	statements map[string]uint32 // the IDs of prepared statements, by parameter types and text
+}
+
+// maxMirroredStatements limits the prepared statements of a Mirror. At the limit, an arbitrary statement
+// is closed.
+const maxMirroredStatements = 128
+
+// Serves reports whether assignments can bring the connection into the state that a query needs.
+// Otherwise the query needs a new connection.
+func (m *Mirror) Serves(o *Offload) bool {
+	old, p := m.profile, o.profile
+	return old == nil || old == p || old.wasReset == p.wasReset && (old.role == "" || p.role != "") && (m.schema == "" || p.settings.schema != "") &&
+		!slices.ContainsFunc(old.variables, func(name string) bool { return !slices.Contains(p.variables, name) })
+}
+
+// Update gives the connection the session's settings. After an error, the connection must be closed.
+func (m *Mirror) Update(follower Conn, o *Offload) error {
+	s, p := o.command.session, o.profile
+	server := server{follower, s.caps}
+	if m.profile != nil && m.profile.key == p.key {
+		m.profile = p
+		return nil
+	}
+	e := &environment{server: server, schema: m.schema}
+	steps := []func() error{
+		func() error { return m.closeStatements(server, 0) },
+		func() error { return s.restoreIdentity(server) },
+		func() error { return e.enter(p.settings) },
+		func() error { return server.exec("SET " + p.assignments) },
+	}
+	if m.profile == nil {
+		steps = slices.Insert(steps, 0, func() error { return s.restoreConnection(server) })
+	}
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	m.profile, m.schema = p, e.schema
+	return nil
+}
+
+// closeStatements closes prepared statements until the given number remains.
+func (m *Mirror) closeStatements(server server, keep int) error {
+	for key, id := range m.statements {
+		if len(m.statements) <= keep {
+			break
+		}
+		delete(m.statements, key)
+		if _, err := server.do(binary.LittleEndian.AppendUint32([]byte{wire.ComStmtClose}, id)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Command returns the payload that runs the query on the follower. For a prepared statement, it first
+// prepares the statement there if necessary. The follower has one statement for each combination of
+// parameter types, because the server remembers types from one execution to the next.
+func (m *Mirror) Command(follower Conn, o *Offload) ([]byte, error) {
+	c := o.command
+	if c.Code() == wire.ComQuery {
+		return c.payload, nil
+	}
+	p, server := c.prepared, server{follower, c.session.caps}
+	key := string(o.types) + "\xff" + p.text
+	id, ok := m.statements[key]
+	if !ok {
+		if err := m.closeStatements(server, maxMirroredStatements-1); err != nil {
+			return nil, err
+		}
+		r, err := server.do(append([]byte{wire.ComStmtPrepare}, p.text...))
+		if err != nil {
+			return nil, err
+		}
+		if m.statements == nil {
+			m.statements = map[string]uint32{}
+		}
+		id, m.statements[key] = r.Statement, r.Statement
+	}
+	payload := protocol.WithStatementID(c.payload, id)
+	if b, _ := protocol.ParseBinding(payload, p.parameters, server.caps); p.parameters > 0 && b.Types == nil {
+		payload = b.WithTypes(payload, o.types)
+	}
+	return payload, nil
+}

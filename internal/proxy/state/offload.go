@@ -1,0 +1,303 @@
+package state
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+)
+
+// A session of the splitting port lives on the master. A query is offloaded to a follower only if it
+// changes nothing but ROW_COUNT(), FOUND_ROWS() and the diagnostics area. It runs there in autocommit
+// mode, even as a part of a read-only transaction. The master can therefore always run it instead.
+
+// reportQuerySettings extends reportSettings by the variables that affect the result of a portable
+// query. Their global values can change between the logins at the master and at a follower.
+var reportQuerySettings = func() (assignments string) {
+	for name := range strings.FieldsSeq(`time_zone lc_time_names default_week_format div_precision_increment group_concat_max_len
+		max_sort_length sql_select_limit sql_auto_is_null max_execution_time cte_max_recursion_depth windowing_use_high_precision
+		transaction_isolation transaction_read_only wait_timeout`) {
+		assignments += ", " + name + " = @@" + name
+	}
+	return assignments
+}()
+
+// Catalog reports what stored programs can do without waiting; see programs.Catalog.
+type Catalog interface {
+	Effects(names []statement.Name) (effects statement.Effects, complete bool)
+	KnownEffectsSince(used *statement.NameSet, since time.Time) (effects statement.Effects, complete bool)
+}
+
+// splitting is the state that only sessions of the splitting port need.
+type splitting struct {
+	generation uint64 // see Command.Offload
+	snapshot   snapshot
+	// called caches the effects of the stored programs that the session may have run. It is valid for
+	// one generation and one size of Session.used.
+	called           statement.Effects
+	calledGeneration uint64
+	calledNames      int
+	// profile caches the result of profileOf for the settings that it names.
+	profile *profile
+}
+
+// snapshot describes the consistent read view of the current transaction on the master.
+type snapshot struct {
+	// floor is a log position through which the snapshot contains all transactions. It is 0 unless
+	// Offload.Begin has established the snapshot.
+	floor uint64
+	// uncertain is set if a statement may have established the snapshot instead.
+	uncertain bool
+}
+
+// apply records a statement that the master has executed.
+func (n *snapshot) apply(st *statement.Statement, result outcome, inTransaction bool) {
+	switch {
+	case result != succeeded:
+		*n = snapshot{uncertain: true}
+	case !inTransaction, st.Begins, st.Kind == statement.Commit, st.Kind == statement.Rollback:
+		*n = snapshot{}
+	case st.Kind == statement.Other, st.Kind == statement.Call, st.Kind == statement.Compound, st.Kind == statement.XA: // it may have begun another transaction
+		*n = snapshot{uncertain: true}
+	case st.Effects&statement.ReadsData != 0:
+		n.uncertain = true
+	}
+}
+
+// portability is what a prepared statement remembers for Command.Offload.
+type portability struct {
+	read     *statement.Read
+	analyzed bool
+	// generation is that of the statement's last preparation or execution on the master. After a change
+	// of definitions, only the master knows whether to tell the client that the columns have changed.
+	generation uint64
+	agrees     *settings // session settings under which the statement would be prepared in the same way
+}
+
+// Offload is a client's query that may run on a follower.
+type Offload struct {
+	*statement.Read
+	// InSnapshot is set if the query must see the snapshot of a transaction. A follower's result is then
+	// valid only if the query's tables have not changed since Floor.
+	InSnapshot bool
+
+	command *Command
+	profile *profile
+	types   []byte // the parameter types of a prepared statement
+}
+
+// Offload returns nil unless the command may run on a follower. It must be called for every command of
+// a session of the splitting port. The generation must increase with each statement in the log that can
+// change definitions, and only after the catalog has observed that statement.
+func (c *Command) Offload(catalog Catalog, generation uint64) *Offload {
+	s := c.session
+	s.split.generation = generation
+	if kind := c.Analysis.Kind(); kind != statement.Select && kind != statement.Update || c.settings == nil || len(c.notices) > 0 {
+		return nil
+	}
+	o := &Offload{command: c}
+	if !o.joinsTransaction() || !s.mayOffload(catalog) || !o.analyze() {
+		return nil
+	}
+	effects, complete := catalog.Effects(o.Names)
+	if !complete || effects&statement.NeedsMaster != 0 || o.InSnapshot && effects&statement.HidesTables != 0 {
+		return nil
+	}
+	if p := s.split.profile; p == nil || p.settings != s.settings || p.role != s.role.argument {
+		s.split.profile = profileOf(s)
+	}
+	if o.profile = s.split.profile; !o.profile.portable {
+		return nil
+	}
+	return o
+}
+
+// joinsTransaction reports whether the session's transaction state allows a query on a follower, and
+// sets o.InSnapshot.
+func (o *Offload) joinsTransaction() bool {
+	s := o.command.session
+	t := &s.tx
+	isolation, _ := s.Variable("transaction_isolation")
+	readOnly, _ := s.Variable("transaction_read_only")
+	switch {
+	case t.aborted, t.mayHaveBegun, t.mayHaveEnded, t.mayBeRolledBack, t.redefined, t.untracked, t.changed, t.savepoints.unknown:
+		return false
+	case !t.active() && (t.characteristics != "" || t.open()): // the query would consume the characteristics of the next transaction
+		return false
+	case !t.active() && t.autocommit():
+		return isolation != "READ-UNCOMMITTED"
+	case t.active() && t.status&wire.StatusReadOnlyTransaction == 0, !t.active() && readOnly != "ON":
+		return false
+	case t.active() && s.trackers.pending && s.split.snapshot.floor == 0, strings.Contains(t.characteristics, "XA "):
+		return false
+	}
+	if _, level, ok := strings.Cut(t.characteristics, "ISOLATION LEVEL "); ok {
+		level, _, _ = strings.Cut(level, ";")
+		isolation = strings.ReplaceAll(level, " ", "-")
+	}
+	if isolation != "REPEATABLE-READ" {
+		return isolation == "READ-COMMITTED"
+	}
+	o.InSnapshot = true
+	return !t.active() || s.split.snapshot.floor != 0 || !s.split.snapshot.uncertain && !strings.Contains(t.characteristics, "SNAPSHOT")
+}
+
+// mayOffload reports whether the session has only state that a follower can reproduce, or that cannot
+// affect a portable query.
+func (s *Session) mayOffload(catalog Catalog) bool {
+	t, p := &s.trackers, &s.split
+	if s.Holds() != nil || t.check() != nil || t.overridden || t.deferred != nil || s.role.unknown ||
+		t.client.transaction || slices.Contains(t.client.variables, "*") || slices.Contains(t.client.variables, "statement_id") {
+		return false
+	}
+	if p.calledGeneration != p.generation || p.calledNames != s.used.Size() {
+		effects, complete := catalog.KnownEffectsSince(&s.used, s.since)
+		if !complete {
+			return false
+		}
+		p.called, p.calledGeneration, p.calledNames = effects, p.generation, s.used.Size()
+	}
+	return s.unexplained((s.unknown|p.called)&^(statement.SetsUserVariables|statement.PreparesStatements), "") == nil
+}
+
+// analyze reports whether the command is a portable query, and sets o.Read.
+func (o *Offload) analyze() bool {
+	const cursorFlags = 0x07
+	c, s := o.command, o.command.session
+	p := c.prepared
+	if c.Code() == wire.ComQuery {
+		o.Read = statement.ReadOf(c.Text, c.Mode)
+		return o.Read != nil
+	}
+	if p == nil || p.missing || p.overflow || p.longData != nil || p.generation != s.split.generation ||
+		len(c.payload) < 10 || len(c.payload) >= wire.MaxPayload/2 || c.payload[5]&cursorFlags != 0 {
+		return false
+	}
+	if !p.analyzed {
+		p.read, p.analyzed = statement.ReadOf(p.text, c.Mode), true
+	}
+	if p.read == nil {
+		return false
+	}
+	if p.agrees != s.settings && (p.settings.schema != s.settings.schema || p.settings.forPreparing() != s.settings.forPreparing()) {
+		return false
+	}
+	if o.Read, p.agrees = p.read, s.settings; p.parameters == 0 {
+		return true
+	}
+	b, ok := protocol.ParseBinding(c.payload, p.parameters, s.caps)
+	if o.types = b.Types; o.types == nil {
+		o.types = p.types
+	}
+	return ok && o.types != nil
+}
+
+// NeedsBegin reports whether Begin must be called before the query runs on a follower.
+func (o *Offload) NeedsBegin() bool {
+	s := o.command.session
+	return !s.tx.active() && !s.tx.autocommit() || o.InSnapshot && s.split.snapshot.floor == 0
+}
+
+// Floor returns the argument of the call of Begin that has established the transaction's snapshot.
+func (o *Offload) Floor() uint64 { return o.command.session.split.snapshot.floor }
+
+// Begin does on the master what the query would have done to the transaction: it starts the transaction
+// and establishes its snapshot. The master must have committed the log through the position floor. Begin
+// returns false if the query must run on the master after all.
+func (o *Offload) Begin(conn Conn, floor uint64) (bool, error) {
+	// Every account can read this view of an InnoDB table.
+	const consistentRead = selectClause + "1 FROM information_schema.character_sets LIMIT 1"
+	s := o.command.session
+	server := server{conn, s.caps}
+	if err := s.flush(server); err != nil {
+		return false, restoreFailed(err)
+	}
+	r, err := server.query(consistentRead)
+	s.last.elsewhere, s.last.lost = false, s.last.lost|statement.ReadsFoundRows
+	if refused(err) {
+		s.trackers.pending, s.split.snapshot = true, snapshot{uncertain: true}
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	s.absorb(&r.Result, nil)
+	s.split.snapshot = snapshot{floor: floor}
+	return s.tx.status&wire.StatusReadOnlyTransaction != 0, nil
+}
+
+// MaxRows is the largest result that a follower may return, because CatchUp must be able to restore
+// FOUND_ROWS().
+const MaxRows = maxFoundRows
+
+// FoundRows returns the value of FOUND_ROWS() after the follower's response r.
+func (o *Offload) FoundRows(follower Conn, r *protocol.Response) (uint64, error) {
+	if !o.SkipsRows {
+		return uint64(len(r.Rows)), nil
+	}
+	values, err := server{follower, o.command.session.caps}.values("FOUND_ROWS()")
+	if err != nil {
+		return 0, err
+	}
+	return strconv.ParseUint(values[0], 10, 64)
+}
+
+// Finish records that a follower has executed the query without warnings, and returns the packets for
+// the client.
+func (o *Offload) Finish(r *protocol.Response, foundRows uint64) []byte {
+	s, l := o.command.session, &o.command.session.last
+	if p := o.command.prepared; p != nil && p.parameters > 0 {
+		p.types, p.unbound = slices.Clone(o.types), true
+	}
+	l.setRowCount(-1)
+	l.setDiagnostics(0, nil)
+	l.overwritten(statement.ReadsFoundRows)
+	l.foundRows, l.strayRows, l.elsewhere, l.unknown = foundRows, false, true, l.unknown&^statement.ReadsFoundRows
+	last := len(r.Payloads) - 1
+	ends := []int{last}
+	if s.caps&wire.CapDeprecateEOF == 0 { // another EOF packet precedes the rows
+		ends = append(ends, last-len(r.Rows)-1)
+	}
+	for _, i := range ends {
+		r.Payloads[i] = protocol.WithStatus(r.Payloads[i], sessionStatus|wire.StatusStateChanged, s.Status())
+	}
+	return r.Packets()
+}
+
+// CatchUp gives the master's session the values of FOUND_ROWS() and ROW_COUNT(), and the empty diagnostics
+// area, that the last query has left on a follower. It must be called before any command that has a
+// response is sent to the master.
+func (s *Session) CatchUp(conn Conn) error {
+	l, server := &s.last, server{conn, s.caps}
+	if !l.elsewhere {
+		return nil
+	}
+	var err error
+	if s.caps&wire.CapDeprecateEOF != 0 { // otherwise the result of a query cannot consume pending reports
+		err = s.flush(server)
+	}
+	if err == nil {
+		err = l.restoreFoundRows(server)
+	}
+	if err == nil && l.lost&statement.ReadsFoundRows != 0 { // the server has refused the query
+		err = l.reinstate(server)
+	}
+	l.elsewhere = err != nil
+	return restoreFailed(err)
+}
+
+// KeepAlive tells the master that the session is in use, if idle, the time since the master's last
+// response, has reached a hundredth of wait_timeout. It reports whether it has done so. Only an offloaded
+// query may follow.
+func (s *Session) KeepAlive(conn Conn, idle time.Duration) (bool, error) {
+	value, _ := s.Variable("wait_timeout")
+	if seconds, _ := strconv.Atoi(value); idle < time.Duration(seconds)*time.Second/100 {
+		return false, nil
+	}
+	s.trackers.pending = true
+	return true, restoreFailed(s.flush(server{conn, s.caps}))
+}

@@ -1,0 +1,124 @@
+package statement
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
+// Read describes a portable query: one that changes nothing, and whose result depends only on
+// replicated data and on the session's settings. Any server with the same data can run it, unless one
+// of its names refers to a stored program with the effect NeedsMaster.
+type Read struct {
+	// Names are the query's words, identifiers and function calls.
+	Names []Name
+	// SkipsRows is set if FOUND_ROWS() can differ from the number of rows in the result.
+	SkipsRows bool
+}
+
+// ReadOf analyzes one statement. It returns nil unless the statement is a portable query that has a
+// FROM clause. Unlike Analyze, it accepts only what it knows.
+func ReadOf(text string, mode sqltext.Mode) *Read {
+	lexer := sqltext.NewLexer(text, mode)
+	if ahead := lexer; !ahead.Next().Is("select", "with", "table", "(") {
+		return nil
+	}
+	r, portable, hasTables := scanRead(lexer)
+	if !portable || !hasTables {
+		return nil
+	}
+	return &r
+}
+
+// scanRead examines the remaining tokens of a query or of a view's definition.
+func scanRead(lexer sqltext.Lexer) (r Read, portable, hasTables bool) {
+	var second, previous sqltext.Token // the two tokens before the current one
+	for t := lexer.Next(); t.Kind != sqltext.End; second, previous, t = previous, t, lexer.Next() {
+		switch {
+		case t.Is("@", "@@"), previous.Is(";"), previous.Is("for") && t.Is("share"):
+			return r, false, false
+		case t.Is("(") && previous.IsName():
+			if previous.Kind != sqltext.Word || second.Is(".") || !portableCalls[CallName(false, previous.Text)].is(previous) {
+				return r, false, false
+			}
+			r.Names = appendName(r.Names, CallName(false, previous.Text))
+		case t.IsName():
+			name := NameOf(t.Value())
+			if slices.Contains(systemSchemas[:], name) || t.Kind == sqltext.Word && masterWords[name] != "" && !previous.Is(".") {
+				return r, false, false
+			}
+			r.Names, hasTables = appendName(r.Names, name), hasTables || t.Is("from", "table")
+		}
+		r.SkipsRows = r.SkipsRows || t.Is("offset", "union", "except", "intersect") || t.Is(",") && second.Is("limit")
+	}
+	return r, !lexer.Unterminated(), hasTables
+}
+
+// systemSchemas show the state of one server, or hold tables that are not replicated.
+var systemSchemas = [...]Name{NameOf("information_schema"), NameOf("performance_schema"), NameOf("mysql"), NameOf("sys")}
+
+// IsSystemSchema reports whether the tables of a schema can differ between servers.
+func IsSystemSchema(schema string) bool { return slices.Contains(systemSchemas[:], NameOf(schema)) }
+
+// word is a keyword or a function name in lowercase.
+type word string
+
+func (w word) is(t sqltext.Token) bool { return t.Is(string(w)) }
+
+func wordsByName(name func(string) Name, list string) map[Name]word {
+	words := map[Name]word{}
+	for w := range strings.FieldsSeq(list) {
+		words[name(w)] = word(w)
+	}
+	return words
+}
+
+// masterWords are the reserved words that make a query write or lock, or that read the server's clock
+// or the session's identity.
+var masterWords = wordsByName(NameOf, `update delete into lock sql_calc_found_rows current_user
+	current_date current_time current_timestamp localtime localtimestamp utc_date utc_time utc_timestamp`)
+
+// portableCalls are the words that can precede a parenthesis in a portable query: keywords, type names,
+// and the built-in functions whose results depend only on their arguments and the session's settings.
+// RAND is included, because its results are arbitrary on any server. MATCH is not, because relevance
+// depends on each server's index statistics.
+var portableCalls = wordsByName(func(w string) Name { return CallName(false, w) }, `
+	select distinct distinctrow all any some exists from join straight_join lateral on using where by having as
+	union except intersect in and or xor not like regexp rlike between case when then else div mod interval row values
+	over partition index key columns of binary char nchar varchar character decimal numeric float double int integer
+	bigint smallint tinyint datetime
+	avg bit_and bit_or bit_xor count group_concat json_arrayagg json_objectagg max min std stddev stddev_pop stddev_samp
+	sum var_pop var_samp variance any_value grouping
+	cume_dist dense_rank first_value lag last_value lead nth_value ntile percent_rank rank row_number
+	cast convert coalesce greatest least if ifnull isnull nullif
+	abs acos asin atan atan2 bit_count ceil ceiling conv cos cot crc32 degrees exp floor ln log log10 log2 pi pow power
+	radians rand round sign sin sqrt tan truncate
+	ascii bin bit_length char_length character_length charset collation concat concat_ws elt export_set field
+	find_in_set format from_base64 hex insert instr lcase left length locate lower lpad ltrim make_set mid oct
+	octet_length ord position quote regexp_instr regexp_like regexp_replace regexp_substr repeat replace reverse right
+	rpad rtrim soundex space strcmp substr substring substring_index to_base64 trim ucase unhex upper
+	adddate addtime convert_tz date date_add date_format date_sub datediff day dayname dayofmonth dayofweek dayofyear
+	extract from_days from_unixtime get_format hour last_day makedate maketime microsecond minute month monthname
+	period_add period_diff quarter sec_to_time second str_to_date subdate subtime time time_format time_to_sec timediff
+	timestamp timestampadd timestampdiff to_days to_seconds week weekday weekofyear year yearweek
+	json_array json_array_append json_array_insert json_contains json_contains_path json_depth json_extract json_insert
+	json_keys json_length json_merge_patch json_merge_preserve json_object json_overlaps json_pretty json_quote
+	json_remove json_replace json_search json_set json_table json_type json_unquote json_valid json_value
+	md5 sha sha1 sha2 bin_to_uuid uuid_to_bin is_uuid inet_aton inet_ntoa inet6_aton inet6_ntoa is_ipv4 is_ipv6
+	point st_asbinary st_asgeojson st_astext st_contains st_distance st_distance_sphere st_geomfromtext st_intersects
+	st_latitude st_longitude st_srid st_within st_x st_y mbrcontains mbrintersects mbrwithin`)
+
+// portabilityOf returns the effects by which a view or a function keeps a query on the master. The
+// parameter head is the number of tokens up to the end of the program's name.
+func portabilityOf(view bool, text string, mode sqltext.Mode, head int) Effects {
+	if !view {
+		return NeedsMaster
+	}
+	lexer := sqltext.NewLexer(text, mode)
+	lexer.Take(head)
+	if _, portable, _ := scanRead(lexer); !portable {
+		return HidesTables | NeedsMaster
+	}
+	return HidesTables
+}

@@ -1,0 +1,100 @@
+package proxy
+
+import (
+	"bytes"
+	"math"
+	"sync"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+)
+
+// tableLocks tracks which sessions of the master may hold write locks from LOCK TABLES. Such a session
+// can commit several changes that other sessions see only together. A follower has no such lock, and
+// shows the changes one by one.
+type tableLocks struct {
+	mu       sync.Mutex
+	holders  map[*session]uint64 // the number of locking commands that each holder has sent
+	released uint64              // the log position at the last release
+}
+
+// TablesLockedUntil returns the value of freshness.Confirmation.LockedUntil.
+func (p *Proxy) TablesLockedUntil() uint64 {
+	t := &p.tableLocks
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.holders) > 0 {
+		return math.MaxUint64
+	}
+	return t.released
+}
+
+// watchTableLocks examines a command that the local master is about to execute.
+func (d *dispatcher) watchTableLocks(payload []byte) {
+	s, t := d.s, &d.s.port.proxy.tableLocks
+	if !s.port.rw || s.target.Kind != RouteLocal || len(payload) == 0 || !d.locksTables && (payload[0] != wire.ComQuery || !mentionsLock(payload)) {
+		return
+	}
+	acquires, releases := false, payload[0] == wire.ComReset || payload[0] == wire.ComChangeUser
+	if at, ok := protocol.ArgumentOffset(payload, s.handshake.Caps); ok && payload[0] == wire.ComQuery {
+		acquires, releases = changesTableLocks(string(payload[at:]))
+	}
+	if !acquires && !(releases && d.locksTables) {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.holders == nil {
+		t.holders = map[*session]uint64{}
+	}
+	t.holders[s]++
+	if d.locksTables = !releases; releases {
+		count := t.holders[s]
+		go d.afterCommand(func() { t.release(s, count) })
+	}
+}
+
+// release removes a holder, unless it has sent more than the given number of locking commands.
+func (t *tableLocks) release(s *session, count uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if n, holds := t.holders[s]; holds && n <= count {
+		delete(t.holders, s)
+		t.released = max(t.released, s.port.chosen(true))
+	}
+}
+
+// changesTableLocks reports whether a text may acquire write locks, and whether the session has no table
+// locks at the end of the text.
+func changesTableLocks(text string) (acquires, releases bool) {
+	lexer := sqltext.NewLexer(text, sqltext.Mode{})
+	locking := false
+	for previous, t := (sqltext.Token{}), lexer.Next(); t.Kind != sqltext.End; previous, t = t, lexer.Next() {
+		switch first := previous.Kind == sqltext.End || previous.Is(";"); {
+		case first:
+			locking, releases = t.Is("lock"), releases || t.Is("begin")
+		case locking && t.Is("write"):
+			acquires, releases = true, false
+		case previous.Is("unlock") && t.Is("table", "tables"), previous.Is("start") && t.Is("transaction"):
+			releases = true
+		}
+	}
+	return acquires, releases
+}
+
+// mentionsLock reports whether a text has the letters "lock", in any case, at the end of a word.
+func mentionsLock(text []byte) bool {
+	for _, k := range []byte("kK") {
+		for at := 0; ; {
+			i := bytes.IndexByte(text[at:], k)
+			if at += i + 1; i < 0 || at == len(text) {
+				break
+			}
+			if at >= 4 && text[at] <= '/' && bytes.EqualFold(text[at-4:at], []byte("lock")) {
+				return true
+			}
+		}
+	}
+	return false
+}
