@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -70,9 +71,9 @@ loopback ports. The first start finds MySQL or downloads it into a private direc
 creates the cluster; later starts reuse the data. A node that exits is restarted after two
 seconds, so you can kill a node and watch it rejoin.
 
-Node i uses the ports BASE+10*i+6 (read-write), +7 (read-only), +8 (peers) and +9 (admin API).
-With the default base 6100, node 1 uses 6116 to 6119. To run several demos at once, give each
-its own --dir and --base-port.`
+Node i uses the ports BASE+10*i+5 (read/write splitting), +6 (read-write), +7 (read-only),
++8 (peers) and +9 (admin API). With the default base 6100, node 1 uses 6115 to 6119. To run
+several demos at once, give each its own --dir and --base-port.`
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return runDemo(cmd.Context(), o, io) }
 	cmd.PersistentFlags().StringVar(&o.dir, "dir", ".demo", "directory of the demo")
 	f := cmd.Flags()
@@ -140,9 +141,11 @@ Connect through the read-write port of any node; it always leads to the master:
   %[1]s
   %[1]s -P %[2]d
 Other clients: use 127.0.0.1, a read-write port, and the user and password in %[3]s.
-
 `, join(dir, "mysql"), l.RWPort(other), join(dir, "client.cnf"))
-	fmt.Fprintln(w, "Try next, in another terminal:")
+	if _, port, err := net.SplitHostPort(l.ListenAddresses(other).Split); err == nil {
+		fmt.Fprintf(w, "A splitting port works the same way, but also uses the followers for reads:\n  %s -P %s\n", join(dir, "mysql"), port)
+	}
+	fmt.Fprintln(w, "\nTry next, in another terminal:")
 	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
 	try := func(command, what string) { fmt.Fprintf(t, "  %s\t%s\n", command, what) }
 	try(me+" status --watch"+at, "watch the cluster")
@@ -163,7 +166,7 @@ Other clients: use 127.0.0.1, a read-write port, and the user and password in %[
 // node.
 func printDemoNodes(w io.Writer, l demo.Layout, st api.Status) (master, other int) {
 	t := newTable(w)
-	fmt.Fprintln(t, "NODE\tSTATE\tREAD-WRITE\tREAD-ONLY\tADMIN\tPROCESS")
+	fmt.Fprintln(t, "NODE\tSTATE\tREAD-WRITE\tREAD-ONLY\tSPLITTING\tADMIN\tPROCESS")
 	master, other = 1, 1
 	for _, m := range st.Members {
 		if m.Master {
@@ -173,9 +176,9 @@ func printDemoNodes(w io.Writer, l demo.Layout, st api.Status) (master, other in
 		}
 	}
 	for _, m := range st.Members {
-		a := l.Addresses(int(m.ID))
+		a := l.ListenAddresses(int(m.ID))
 		pid, _ := l.PID(int(m.ID)) // 0 if the process has just exited
-		fmt.Fprintf(t, "node%d\t%s\t%s\t%s\t%s\t%d\n", m.ID, m.State, a.RW, a.RO, a.Admin, pid)
+		fmt.Fprintf(t, "node%d\t%s\t%s\t%s\t%s\t%s\t%d\n", m.ID, m.State, a.RW, a.RO, orDash(a.Split), a.Admin, pid)
 	}
 	_ = t.Flush()
 	return master, other

@@ -64,7 +64,7 @@ func write(program, engine, version, arch, out string) error {
 		User: fmt.Sprint(uid), WorkingDir: "/var/lib/phxsql", Entrypoint: []string{"/usr/bin/phxsql"},
 		Cmd:          []string{"server", "--config", "/etc/phxsql/node.toml"},
 		Env:          []string{"PATH=/usr/bin", "HOME=/var/lib/phxsql", "PHXSQL_ENGINE=/opt/mysql"},
-		ExposedPorts: map[string]struct{}{"3306/tcp": {}, "3307/tcp": {}, "3308/tcp": {}, "3309/tcp": {}},
+		ExposedPorts: map[string]struct{}{"3305/tcp": {}, "3306/tcp": {}, "3307/tcp": {}, "3308/tcp": {}, "3309/tcp": {}},
 		Volumes:      map[string]struct{}{"/etc/phxsql": {}, "/var/lib/phxsql": {}},
 		Labels:       map[string]string{"org.opencontainers.image.version": version, "org.opencontainers.image.source": "https://github.com/phxsql/phxsql"},
 	}})

@@ -7,8 +7,9 @@
 //	make bench BENCH_FLAGS="-preset distant"
 //	make bench BENCH_FLAGS="-tests tpcc -systems phxsql,witness,semisync-lax,galera"
 //
-// Three flags select other benchmarks. -takeover measures the throughput after a switchover. -backup
+// Four flags select other benchmarks. -takeover measures the throughput after a switchover. -backup
 // compares backup and restore with mysqldump and mydumper. -door compares the proxy with HAProxy.
+// -split compares reads on the splitting port with reads on the read-write port.
 package main
 
 import (
@@ -44,6 +45,7 @@ type settings struct {
 	backup     config.Size
 	takeover   bool
 	door       bool
+	split      bool
 	haproxy    bool
 	syncDelay  time.Duration
 	roundTrip  time.Duration
@@ -95,6 +97,8 @@ func run(ctx context.Context) (err error) {
 		benchmark, e.tests = runBackups, nil
 	case e.door:
 		benchmark, e.tests = runProxyComparison, []string{proxyTest, writeTest}
+	case e.split:
+		benchmark, e.tests = runSplitComparison, []string{proxyTest}
 	case e.takeover:
 		benchmark, e.tests = runTakeover, []string{takeoverTest}
 	}
@@ -136,6 +140,7 @@ func readFlags() (settings, error) {
 	flag.BoolVar(&s.takeover, "takeover", false, "only measure the throughput of PhxSQL after a switchover and after a restart")
 	flag.TextVar(&s.backup, "backup", config.Size(0), "only compare backups of this much data, such as 1GiB; needs six times as much disk space")
 	flag.BoolVar(&s.door, "door", false, "only compare the cost of a point select in the proxy and in HAProxy")
+	flag.BoolVar(&s.split, "split", false, "only compare reads on the splitting port and on the read-write port; needs -cores")
 	flag.DurationVar(&s.syncDelay, "sync-delay", 0, "add this much time to each sync of every system; needs root and Linux 5.19")
 	flag.DurationVar(&s.roundTrip, "round-trip", 0, "put the nodes of every system this far apart, in network namespaces; needs root")
 	flag.Float64Var(&s.cores, "cores", 0, "limit each node to this much CPU time, in cores; needs root and cgroup v1")

@@ -59,6 +59,8 @@ func TestChart(t *testing.T) {
 		"resources.requests.memory=1Gi":       `{"limits":{"memory":"2Gi"},"requests":{"cpu":"500m","memory":"1Gi"}}`,
 		"spread.nodes=DoNotSchedule":          "minDomains: 3",
 		"resources=null":                      "resources: null",
+		"service.split=true":                  `PHXSQL_LISTEN_SPLIT, value: ":3305"`,
+		"service.type=NodePort":               "targetPort: split",
 		"podLabels.team=a":                    `"app.kubernetes.io/name":"phxsql","team":"a"`,
 		"metrics.podMonitor=true":             "kind: PodMonitor",
 		"metrics.alerts=true":                 `absent(phxsql_node_master{job="shop/db-phxsql",namespace="shop"})`,
@@ -93,6 +95,11 @@ func TestChart(t *testing.T) {
 	}
 	if out, err := render("db", "spread.nodes=ScheduleAnyway,spread.zones=DoNotSchedule"); err != nil || strings.Contains(out, "minDomains") {
 		t.Errorf("Kubernetes refuses minDomains with ScheduleAnyway: %v", err)
+	}
+	for _, values := range []string{"service.split=false", "service.split=null"} {
+		if out, err := render("db", values); err != nil || strings.Contains(out, "3305") || strings.Contains(out, "db-phxsql-split") {
+			t.Errorf("%s: the splitting port is offered: %v", values, err)
+		}
 	}
 	// Helm accepts these release names, but they are not valid Service names.
 	for _, release := range []string{"123", "shop.db", strings.Repeat("a", 53)} {

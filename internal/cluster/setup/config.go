@@ -17,11 +17,16 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
+// splitAddress is the splitting port of a new node. The default configuration has none, so that an
+// upgrade opens no port.
+const splitAddress = ":3305"
+
 // nodeConfig returns the commented sample configuration, filled in for this node. The member list
 // is nil unless a new cluster is being created.
 func (o *Options) nodeConfig(members []api.InitMember, hardware machine) (string, error) {
 	set := map[string]string{
 		"node.id": strconv.FormatUint(o.ID, 10), "engine.buffer_pool_size": strconv.Quote(cmp.Or(o.BufferPool, hardware.bufferPool().String())),
+		"listen.split": strconv.Quote(splitAddress),
 	}
 	if o.DataDir != "" {
 		set["node.data_dir"] = strconv.Quote(o.DataDir)

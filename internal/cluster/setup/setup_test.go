@@ -72,6 +72,7 @@ func TestSetupWritesAConfiguration(t *testing.T) {
 	want := config.Default()
 	want.Node.ID, want.Node.DataDir, want.Node.Zone = 2, "/srv/phx", "east"
 	want.Engine.BufferPoolSize, want.Advertise.Host, want.Listen.Peer = 1<<30, "db2", ":4308"
+	want.Listen.Split = ":3305"
 	want.Engine.Options = got.Engine.Options
 	if a, b := got, want; a.Node != b.Node || a.Listen != b.Listen || a.Advertise != b.Advertise ||
 		a.Engine.BufferPoolSize != b.Engine.BufferPoolSize || a.Log != b.Log {

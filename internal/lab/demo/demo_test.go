@@ -71,7 +71,7 @@ func newLayout(t *testing.T, nodes int) Layout {
 func TestNodePortsAreDerivedFromBasePort(t *testing.T) {
 	l := Layout{BasePort: 6100}
 	a := l.Addresses(2)
-	if a.RW != "127.0.0.1:6126" || a.RO != "127.0.0.1:6127" || a.Peer != "127.0.0.1:6128" || a.Admin != "127.0.0.1:6129" {
+	if a.Split != "127.0.0.1:6125" || a.RW != "127.0.0.1:6126" || a.RO != "127.0.0.1:6127" || a.Peer != "127.0.0.1:6128" || a.Admin != "127.0.0.1:6129" {
 		t.Errorf("%+v", a)
 	}
 	if l.RWPort(2) != 6126 {

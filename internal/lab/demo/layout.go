@@ -25,8 +25,8 @@ const (
 	MaxNodes        = 9
 )
 
-// Layout describes the directory and ports of a demo. The four ports of node i start at BasePort +
-// 10*i + 6, in this order: read-write, read-only, peer and admin.
+// Layout describes the directory and ports of a demo. The five ports of node i start at BasePort +
+// 10*i + 5, in this order: splitting, read-write, read-only, peer and admin.
 type Layout struct {
 	Dir      string `json:"-"`
 	Nodes    int    `json:"nodes"`
@@ -64,7 +64,7 @@ func (l Layout) statePath() string { return l.path("demo.json") }
 func (l Layout) Addresses(i int) config.Addresses {
 	const host = "127.0.0.1"
 	rw := l.RWPort(i)
-	return launch.Addresses(host, host, [4]int{rw, rw + 1, rw + 2, rw + 3})
+	return launch.Addresses(host, host, [5]int{rw - 1, rw, rw + 1, rw + 2, rw + 3})
 }
 
 // RWPort returns the read-write port of a node.
@@ -220,8 +220,11 @@ func (l Layout) checkPorts() error {
 	var holders []string
 	ports := map[string][]string{} // the ports in use, by the process that holds them
 	for i := 1; i <= l.Nodes; i++ {
-		a := l.listenAddresses(i)
-		for _, addr := range []string{a.RW, a.RO, a.Peer, a.Admin} {
+		a := l.ListenAddresses(i)
+		for _, addr := range []string{a.Split, a.RW, a.RO, a.Peer, a.Admin} {
+			if addr == "" {
+				continue
+			}
 			why, _ := config.PortFault(addr)
 			if why == "" {
 				continue
@@ -248,9 +251,9 @@ func (l Layout) checkPorts() error {
 		"stop that process, or use another --base-port (and another --dir for a second demo)")
 }
 
-// listenAddresses returns the addresses in a node's configuration file, or the default addresses if
-// the node has no file yet.
-func (l Layout) listenAddresses(i int) config.Addresses {
+// ListenAddresses returns the addresses in a node's configuration file, or the default addresses if
+// the node has no file yet. A demo that an earlier release created has no splitting ports.
+func (l Layout) ListenAddresses(i int) config.Addresses {
 	if c, err := l.Config(i); err == nil {
 		return c.Listen
 	}

@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -67,7 +68,7 @@ func startLoad(ctx context.Context, l Layout, wg *sync.WaitGroup) error {
 		}{
 			{l.Addresses(i).RW, 100 * time.Millisecond, placeOrder},
 			{l.Addresses(i).RW, 20 * time.Second, deleteOldOrders},
-			{l.Addresses(i).RO, 50 * time.Millisecond, browse},
+			{cmp.Or(l.ListenAddresses(i).Split, l.Addresses(i).RO), 50 * time.Millisecond, browse},
 			{l.Addresses(i).RO, 5 * time.Second, report},
 		} {
 			wg.Go(func() { runClient(ctx, c.addr, password, c.pause, c.work) })

@@ -22,7 +22,7 @@ const (
 )
 
 // bank transfers money between accounts, and records each transfer in a ledger in the same
-// transaction. Auditors sum all accounts on every port, including the read-only ports.
+// transaction. Auditors sum all accounts on every port, including the read-only and splitting ports.
 type bank struct {
 	*clientGroup
 	site   Site
@@ -59,8 +59,12 @@ func startBank(ctx context.Context, s Site) (Load, error) {
 			}
 		}
 		for _, addr := range []string{p.RW, p.RO} {
-			where := fmt.Sprintf("node %d, %s", p.Node, addr)
-			if err := b.client(s, addr, bankSchema, auditPause, func(conn *sql.Conn) error { return b.audit(conn, where) }); err != nil {
+			if err := b.startAuditor(p.Node, addr, sumAtOnce); err != nil {
+				return nil, err
+			}
+		}
+		if p.Split != "" {
+			if err := b.startAuditor(p.Node, p.Split, sumInTransaction); err != nil {
 				return nil, err
 			}
 		}
@@ -93,14 +97,45 @@ func (b *bank) transfer(conn *sql.Conn) error {
 	return err
 }
 
-// audit sums the balances of all accounts in one statement, and records a violation if the total is
-// wrong.
-func (b *bank) audit(conn *sql.Conn, where string) error {
+// summation returns the number of accounts and the sum of their balances.
+type summation func(context.Context, *sql.Conn) (n, total int64, err error)
+
+const sumQuery = "SELECT COUNT(*), COALESCE(SUM(balance), 0) FROM accounts"
+
+func sumAtOnce(ctx context.Context, conn *sql.Conn) (n, total int64, err error) {
+	err = conn.QueryRowContext(ctx, sumQuery).Scan(&n, &total)
+	return n, total, err
+}
+
+// sumInTransaction uses two statements of a read-only transaction. The total is correct only if
+// both read the same snapshot.
+func sumInTransaction(ctx context.Context, conn *sql.Conn) (n, total int64, err error) {
+	if _, err := conn.ExecContext(ctx, "START TRANSACTION READ ONLY"); err != nil {
+		return 0, 0, err
+	}
+	defer endReadOnly(ctx, conn)
+	for half := range 2 {
+		var count, sum int64
+		if err := conn.QueryRowContext(ctx, fmt.Sprintf("%s WHERE id %% 2 = %d", sumQuery, half)).Scan(&count, &sum); err != nil {
+			return 0, 0, err
+		}
+		n, total = n+count, total+sum
+	}
+	return n, total, nil
+}
+
+func (b *bank) startAuditor(node int, addr string, sum summation) error {
+	where := fmt.Sprintf("node %d, %s", node, addr)
+	return b.client(b.site, addr, bankSchema, auditPause, func(conn *sql.Conn) error { return b.audit(conn, where, sum) })
+}
+
+// audit sums the balances of all accounts, and records a violation if the total is wrong.
+func (b *bank) audit(conn *sql.Conn, where string, sum summation) error {
 	ctx, cancel := context.WithTimeout(context.Background(), registerTimeout)
 	defer cancel()
 	begin := b.site.Rec.Now()
-	var n, total int64
-	if err := conn.QueryRowContext(ctx, "SELECT COUNT(*), COALESCE(SUM(balance), 0) FROM accounts").Scan(&n, &total); err != nil {
+	n, total, err := sum(ctx, conn)
+	if err != nil {
 		return err
 	}
 	b.site.Rec.Read("bank", begin, b.site.Rec.Now(), map[string]any{"port": where, "total": total})

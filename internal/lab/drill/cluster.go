@@ -45,6 +45,8 @@ type Options struct {
 	Clocks bool
 	// LogPipes routes each node's log output through a pipe whose reader can be stalled.
 	LogPipes bool
+	// Split gives each node a splitting port. Earlier releases do not start with this option.
+	Split bool
 	// BufferPool is the size of every server's buffer pool. The default is 64MiB.
 	BufferPool string
 	// Extra is TOML that is appended to every node's configuration.
@@ -114,6 +116,9 @@ func (c *Cluster) newNode(i int, secret string) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !c.opt.Split {
+		listen.Split = ""
+	}
 	n := &Node{Node: launch.NewNode(c.opt.Dir, i, listen), cluster: c, clock: clock{path: c.path(fmt.Sprintf("node%d.clock", i))}}
 	n.SecretFile = c.path(secret)
 	if c.opt.Clocks {
@@ -130,7 +135,7 @@ func (c *Cluster) addresses(i int) (config.Addresses, error) {
 	if c.net == nil {
 		return launch.FreeAddresses()
 	}
-	return launch.Addresses(c.net.ClientAddr(i), c.net.PeerAddr(i), [4]int{3306, 3307, 3308, 3309}), nil
+	return launch.Addresses(c.net.ClientAddr(i), c.net.PeerAddr(i), [5]int{3305, 3306, 3307, 3308, 3309}), nil
 }
 
 // Add creates a node that is not a member of the cluster yet. The node has a configuration file,

@@ -90,7 +90,7 @@ func (p *plainServer) close() {
 // Ports returns the server's only port three times, so that the server gets as many clients as a
 // three-node cluster.
 func (p *plainServer) Ports() []Ports {
-	return []Ports{{1, p.addr, p.addr}, {2, p.addr, p.addr}, {3, p.addr, p.addr}}
+	return []Ports{{1, p.addr, p.addr, p.addr}, {2, p.addr, p.addr, p.addr}, {3, p.addr, p.addr, p.addr}}
 }
 
 // Open returns a pool for the port.

@@ -29,13 +29,14 @@ type Setting func(*mysql.Config)
 type Ports struct {
 	Node   int
 	RW, RO string
+	Split  string // the splitting port; empty if the node has none
 }
 
 // Ports returns the client ports of the nodes that have a server.
 func (c *Cluster) Ports() []Ports {
 	var ps []Ports
 	for _, n := range c.Nodes.withData() {
-		ps = append(ps, Ports{n.ID, n.RW, n.RO})
+		ps = append(ps, Ports{n.ID, n.RW, n.RO, n.Split})
 	}
 	return ps
 }

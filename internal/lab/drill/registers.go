@@ -27,12 +27,14 @@ const (
 	registersSchema  = "registers"
 )
 
-// Registers is a workload that reads and writes single rows through all read-write ports, and
-// records the start, end and result of each operation. Clients keep their connections as long as
-// possible, in order to test that a deposed master serves no stale reads to its remaining clients.
+// Registers is a workload that reads and writes single rows through all read-write and splitting
+// ports, and records the start, end and result of each operation. Clients keep their connections as
+// long as possible, in order to test that neither a deposed master nor a partitioned follower serves
+// stale reads to its remaining clients.
 type Registers struct {
 	*clientGroup
 	target      Target
+	ports       []Ports
 	random      *rand.Rand
 	dir         string        // output directory for the visualization
 	rec         *Recorder     // nil if no history file is kept
@@ -41,6 +43,7 @@ type Registers struct {
 	pacer       *pacer        // rate limit shared with other workloads; nil for none
 	staleReads  bool          // stale reads are not violations
 	idleClients int           // number of clients per port that stay idle until the master is deposed
+	clients     int           // number of clients started
 	begun       time.Time
 	next        atomic.Int64 // generates the values to write, so that each value is unique
 
@@ -51,6 +54,7 @@ type Registers struct {
 	lastResponse map[string]int64 // time of each port's last response
 	// staleReadProbes counts the reads sent on connections that were opened before a failover.
 	staleReadProbes int
+	splitReads      int // number of reads that a splitting port has answered
 }
 
 // ackedWrite is a write that was acknowledged.
@@ -79,24 +83,32 @@ func startRegistersOf(ctx context.Context, r *Registers, clients int) (*Register
 	}
 	r.clientGroup, r.begun, r.lastResponse = newClientGroup(ctx), time.Now(), map[string]int64{}
 	site := Site{Target: r.target, Rec: r.rec, Pace: r.pacer}
-	id := 0
-	for _, p := range r.target.Ports() {
-		for i := range clients + r.idleClients {
-			me := id
-			id++
-			one := func(conn *sql.Conn) error { return r.execute(conn, p.RW, me, r.randomOp()) }
-			if i < clients {
-				err = r.client(site, p.RW, registersSchema, r.pause, one)
-			} else {
-				err = r.startIdleClient(site, p.RW, me)
-			}
-			if err != nil {
-				r.Stop()
-				return nil, err
-			}
+	r.ports = r.target.Ports()
+	for _, p := range r.ports {
+		err = r.startClients(site, p.RW, clients, r.idleClients)
+		if err == nil && p.Split != "" {
+			err = r.startClients(site, p.Split, (clients+1)/2, r.idleClients/2)
+		}
+		if err != nil {
+			r.Stop()
+			return nil, err
 		}
 	}
 	return r, nil
+}
+
+// startClients starts the active and the idle clients of one port.
+func (r *Registers) startClients(site Site, port string, active, idle int) (err error) {
+	for i := 0; i < active+idle && err == nil; i++ {
+		id := r.clients
+		r.clients++
+		if i < active {
+			err = r.client(site, port, registersSchema, r.pause, func(conn *sql.Conn) error { return r.execute(conn, port, id, r.randomOp()) })
+		} else {
+			err = r.startIdleClient(site, port, id)
+		}
+	}
+	return err
 }
 
 // randomOp returns a random operation; two thirds are reads.
@@ -119,10 +131,7 @@ func (r *Registers) execute(conn *sql.Conn, port string, client int, op register
 	if op.write {
 		_, err = conn.ExecContext(ctx, fmt.Sprintf("INSERT INTO r VALUES (%d, %d) ON DUPLICATE KEY UPDATE v = %d", op.key, op.value, op.value))
 	} else {
-		err = conn.QueryRowContext(ctx, fmt.Sprintf("SELECT v FROM r WHERE k = %d", op.key)).Scan(&got)
-		if errors.Is(err, sql.ErrNoRows) {
-			err = nil // a register is 0 until it is written
-		}
+		got, err = readRegister(ctx, conn, op.key, r.readFormOf(port, client))
 	}
 	end := r.now()
 	r.record(op, call, end, got, err)
@@ -140,9 +149,56 @@ func (r *Registers) execute(conn *sql.Conn, port string, client int, op register
 		client = 1000 + len(r.history) // record the unfinished write under a new client ID, because the real client continues with other operations
 	case op.write && call >= r.acked.began:
 		r.acked = ackedWrite{op.key, call}
+	case !op.write && r.isSplitPort(port):
+		r.splitReads++
 	}
 	r.history = append(r.history, porcupine.Operation{ClientId: client, Input: op, Call: call, Output: got, Return: end})
 	return err
+}
+
+func (r *Registers) isSplitPort(port string) bool {
+	return slices.ContainsFunc(r.ports, func(p Ports) bool { return p.Split == port })
+}
+
+// readForm is the way in which a client reads. A splitting port routes each form separately.
+type readForm int
+
+const (
+	readAsText readForm = iota
+	readPrepared
+	readInTransaction
+	readForms
+)
+
+func (r *Registers) readFormOf(port string, client int) readForm {
+	if !r.isSplitPort(port) {
+		return readAsText
+	}
+	return readForm(client) % readForms
+}
+
+// readRegister returns the value of a register, which is 0 until it is written.
+func readRegister(ctx context.Context, conn *sql.Conn, key int, form readForm) (value int64, err error) {
+	text, args := fmt.Sprintf("SELECT v FROM r WHERE k = %d", key), []any(nil)
+	switch form {
+	case readPrepared:
+		text, args = "SELECT v FROM r WHERE k = ?", []any{key}
+	case readInTransaction:
+		if _, err := conn.ExecContext(ctx, "START TRANSACTION READ ONLY"); err != nil {
+			return 0, err
+		}
+		defer endReadOnly(ctx, conn)
+	}
+	if err = conn.QueryRowContext(ctx, text, args...).Scan(&value); errors.Is(err, sql.ErrNoRows) {
+		return 0, nil
+	}
+	return value, err
+}
+
+// endReadOnly ends a read-only transaction. It ignores an error, because the client has already seen
+// the transaction's results, and they must be checked.
+func endReadOnly(ctx context.Context, conn *sql.Conn) {
+	_, _ = conn.ExecContext(ctx, "ROLLBACK")
 }
 
 // base returns the key of the first register currently in use. The workload periodically moves to
@@ -225,6 +281,13 @@ func (r *Registers) Counts() (operations, unknown int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.history), r.pending
+}
+
+// SplitReads returns how many of the recorded reads used a splitting port.
+func (r *Registers) SplitReads() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.splitReads
 }
 
 // registerModel is a register that holds the value that was written last.

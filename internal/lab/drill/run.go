@@ -115,7 +115,7 @@ func Run(ctx context.Context, p Plan) (*Verdict, error) {
 	if p.Faults == 0 && p.For == 0 {
 		p.Faults = DefaultFaults
 	}
-	p.Cluster.BufferPool = cmp.Or(p.Cluster.BufferPool, SmallBufferPool)
+	p.Cluster.BufferPool, p.Cluster.Split = cmp.Or(p.Cluster.BufferPool, SmallBufferPool), true
 	if p.Cluster.Logf == nil {
 		p.Cluster.Logf = func(string, ...any) {}
 	}

@@ -33,9 +33,10 @@ type Stage struct {
 
 // StageNode is a node of a staging cluster.
 type StageNode struct {
-	Name string `toml:"name"` // replaces {node} in commands
-	RW   string `toml:"rw"`   // the read-write port, as host:port
-	RO   string `toml:"ro"`
+	Name  string `toml:"name"` // replaces {node} in commands
+	RW    string `toml:"rw"`   // the read-write port, as host:port
+	RO    string `toml:"ro"`
+	Split string `toml:"split"` // the splitting port; optional
 }
 
 // StageFault is a fault that may be injected into nodes of a staging cluster.
@@ -166,7 +167,7 @@ func (s *Stage) selectVictims(f StageFault, master int, rng *rand.Rand) []int {
 func (s *Stage) Ports() []Ports {
 	var ps []Ports
 	for i, n := range s.Nodes {
-		ps = append(ps, Ports{i + 1, n.RW, n.RO})
+		ps = append(ps, Ports{i + 1, n.RW, n.RO, n.Split})
 	}
 	return ps
 }

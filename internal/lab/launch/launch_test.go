@@ -28,7 +28,7 @@ func TestClusterReadinessDependsOnMemberStates(t *testing.T) {
 
 func TestConfigStaysValidInMovedDirectory(t *testing.T) {
 	before, after := t.TempDir(), filepath.Join(t.TempDir(), "moved")
-	n := NewNode(before, 2, Addresses("127.0.0.1", "127.0.0.2", [4]int{1, 2, 3, 4}))
+	n := NewNode(before, 2, Addresses("127.0.0.1", "127.0.0.2", [5]int{3305, 1, 2, 3, 4}))
 	n.SecretFile = filepath.Join(t.TempDir(), "elsewhere")
 	if err := n.WriteConfig(Settings{}); err != nil {
 		t.Fatal(err)

@@ -35,22 +35,22 @@ func NewNode(dir string, id int, listen config.Addresses) Node {
 	return Node{ID: id, Addresses: listen, ConfigFile: base + ".toml", LogFile: base + ".log", SecretFile: filepath.Join(dir, SecretName), DataDir: base}
 }
 
-// Addresses returns listen addresses with the given ports: read-write, read-only, peer and admin.
-// The peer port is on peerHost, and the others are on clientHost.
-func Addresses(clientHost, peerHost string, ports [4]int) config.Addresses {
+// Addresses returns listen addresses with the given ports: splitting, read-write, read-only, peer
+// and admin. The peer port is on peerHost, and the others are on clientHost.
+func Addresses(clientHost, peerHost string, ports [5]int) config.Addresses {
 	at := func(host string, i int) string { return net.JoinHostPort(host, strconv.Itoa(ports[i])) }
-	return config.Addresses{RW: at(clientHost, 0), RO: at(clientHost, 1), Peer: at(peerHost, 2), Admin: at(clientHost, 3)}
+	return config.Addresses{Split: at(clientHost, 0), RW: at(clientHost, 1), RO: at(clientHost, 2), Peer: at(peerHost, 3), Admin: at(clientHost, 4)}
 }
 
 // FreeAddresses returns unused listen addresses on the loopback IP address that is unique to this
 // process; see netlab.Loopback.
 func FreeAddresses() (config.Addresses, error) {
 	host := netlab.Loopback()
-	ports, err := netlab.FreePorts(host, 4)
+	ports, err := netlab.FreePorts(host, 5)
 	if err != nil {
 		return config.Addresses{}, err
 	}
-	return Addresses(host, host, [4]int(ports)), nil
+	return Addresses(host, host, [5]int(ports)), nil
 }
 
 // Settings are the parts of a node's configuration that a caller can choose.
@@ -70,7 +70,7 @@ rw = %q
 ro = %q
 peer = %q
 admin = %q
-
+%s
 [cluster]
 secret_file = %q
 %s
@@ -81,7 +81,11 @@ buffer_pool_size = %q
 
 // WriteConfig creates or replaces the node's configuration file.
 func (n Node) WriteConfig(s Settings) error {
-	text := fmt.Sprintf(configFormat, n.ID, n.relative(n.DataDir), n.RW, n.RO, n.Peer, n.Admin,
+	split := "" // earlier releases refuse the key, even with an empty value
+	if n.Split != "" {
+		split = fmt.Sprintf("split = %q\n", n.Split)
+	}
+	text := fmt.Sprintf(configFormat, n.ID, n.relative(n.DataDir), n.RW, n.RO, n.Peer, n.Admin, split,
 		n.relative(n.SecretFile), s.Cluster, cmp.Or(s.BufferPool, "64MiB"), s.Extra)
 	if err := os.WriteFile(n.ConfigFile, []byte(text), 0o600); err != nil {
 		return fmt.Errorf("write configuration of node %d: %w", n.ID, err)

@@ -79,6 +79,9 @@ storage:
 service:
   type: ClusterIP
   annotations: {}
+  # Add the Service NAME-split, which runs reads on followers. Set it to false with the image of a
+  # release that has no splitting port.
+  split: true
 
 # What the scheduler does if it cannot spread the members evenly: DoNotSchedule or ScheduleAnyway.
 # DoNotSchedule needs three nodes. For a trial on fewer, set nodes to ScheduleAnyway.

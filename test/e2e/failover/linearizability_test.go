@@ -10,12 +10,12 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestReadsAreLinearizable reads and writes single rows through all read-write ports, while masters
-// are deposed with their clients still connected. If a master's lease expires after it has read a
-// result, that result must not reach the client.
+// TestReadsAreLinearizable reads and writes single rows through all read-write and splitting
+// ports, while masters are deposed with their clients still connected. If a master's lease expires
+// after it has read a result, that result must not reach the client.
 func TestReadsAreLinearizable(t *testing.T) {
 	fixture.Parallel(t)
-	c := fixture.Start(t, drill.Options{Namespaces: true})
+	c := fixture.Start(t, drill.Options{Namespaces: true, Split: true})
 	r, err := c.StartRegisters(context.Background(), testenv.Seed(t, 1))
 	if err != nil {
 		t.Fatal(err)
@@ -30,7 +30,10 @@ func TestReadsAreLinearizable(t *testing.T) {
 	}
 	r.Stop()
 	all, unknown := r.Counts()
-	t.Logf("%d operations, %d of unknown outcome", all, unknown)
+	t.Logf("%d operations, %d of unknown outcome, %d reads on splitting ports", all, unknown, r.SplitReads())
+	if r.SplitReads() == 0 {
+		t.Error("no splitting port answered a read")
+	}
 	if err := r.Verify(); err != nil {
 		t.Error(err)
 	}

@@ -50,6 +50,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
   "bootstrap_restore_cluster" $restore.cluster
   "backup_target" $v.backup.target
   "backup_public_key" $v.backup.publicKey
+  "listen_split" (ternary "" ":3305" (empty $v.service.split))
   "proxy_require_tls" $v.tls.required
 -}}
 {{- if $v.tls.existingSecret -}}

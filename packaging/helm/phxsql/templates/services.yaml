@@ -1,5 +1,9 @@
 {{- $name := include "phxsql.name" . }}
-{{- range $suffix, $port := dict "" "rw" "-read" "ro" }}
+{{- $ports := dict "" "rw" "-read" "ro" }}
+{{- if .Values.service.split }}
+{{- $_ := set $ports "-split" "split" }}
+{{- end }}
+{{- range $suffix, $port := $ports }}
 ---
 apiVersion: v1
 kind: Service
@@ -40,4 +44,7 @@ spec:
     - {name: ro, port: 3307}
     - {name: peer, port: 3308}
     - {name: admin, port: 3309}
+    {{- if $.Values.service.split }}
+    - {name: split, port: 3305}
+    {{- end }}
 {{- end }}

@@ -91,6 +91,9 @@ spec:
             - {name: ro, containerPort: 3307}
             - {name: peer, containerPort: 3308}
             - {name: admin, containerPort: 3309}
+            {{- if .Values.service.split }}
+            - {name: split, containerPort: 3305}
+            {{- end }}
           resources: {{ include "phxsql.resources" . }}
           # A node verifies its whole log before it responds.
           startupProbe:

@@ -1,0 +1,126 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/lab/drill"
+)
+
+// rangeTest is a sysbench workload whose only statement is an autocommit SUM of up to 10,000 rows.
+const rangeTest = "oltp_read_only:skip_trx=on:point_selects=0:simple_ranges=0:order_ranges=0:distinct_ranges=0:sum_ranges=1:range_size=10000"
+
+// entrance is a cluster that clients reach through particular ports. All ports are on one host.
+type entrance struct {
+	*phxsql
+	title     string
+	addresses []string
+}
+
+// address returns the ports as a list, over which sysbench distributes its connections.
+func (e entrance) address() (host, port, user, password string) {
+	var ports []string
+	for _, addr := range e.addresses {
+		host, port, _ = net.SplitHostPort(addr)
+		ports = append(ports, port)
+	}
+	return host, strings.Join(ports, ","), e.c.User, e.c.Password
+}
+
+// runSplitComparison compares reads on the splitting ports of a cluster with reads on the master's
+// read-write port. It measures the latency of one client without a CPU quota, because a quota
+// delays statements. It then measures the throughput with an equal quota for each node.
+func runSplitComparison(ctx context.Context, e *environment) error {
+	if e.cores == 0 || e.roundTrip > 0 {
+		return errors.New("read flags: -split needs -cores, and does not support -round-trip")
+	}
+	sys, err := e.startPhxSQL(ctx, "phxsql", e.newDir(), variant{Options: drill.Options{Nodes: 3, Split: true}})
+	if err != nil {
+		return fmt.Errorf("start phxsql: %w", err)
+	}
+	defer sys.close()
+	if err := preload(ctx, sys); err != nil {
+		return err
+	}
+	others := sys.others()
+	entrances := []entrance{
+		{sys, "read-write port of the master", []string{sys.master.RW}},
+		{sys, "splitting port of the master", []string{sys.master.Split}},
+		{sys, "splitting ports of all nodes", []string{others[0].Split, others[1].Split, sys.master.Split}},
+	}
+	if err := e.compareEntrances(ctx, entrances, "point selects without a quota", proxyTest, 1); err != nil {
+		return err
+	}
+	if err := e.limitCPU(sys); err != nil {
+		return err
+	}
+	for _, threads := range e.threads {
+		if err := e.compareEntrances(ctx, entrances, fmt.Sprintf("range sums, %g cores per node", e.cores), rangeTest, threads); err != nil {
+			return err
+		}
+		if err := e.compareEntrances(ctx, entrances, fmt.Sprintf("point selects, %g cores per node", e.cores), proxyTest, threads); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// compareEntrances measures one workload, and prints a table. Ratios are relative to the first
+// entrance in the same round.
+func (e *environment) compareEntrances(ctx context.Context, entrances []entrance, title, test string, threads int) error {
+	samples := make([][]sample, len(entrances))
+	for round := range e.rounds {
+		for turn := range entrances {
+			i := (turn + round) % len(entrances)
+			s, err := e.measureReads(ctx, entrances[i], test, threads)
+			if err != nil {
+				return fmt.Errorf("run %s on the %s: %w", title, entrances[i].title, err)
+			}
+			samples[i] = append(samples[i], s)
+		}
+	}
+	fmt.Printf("\n### %s, %d threads, medians of %d\n\n"+
+		"| port | reads/s | ratio [range] | mean latency, ms | CPU us per read by node: agent+mysqld, master first | other load |\n|%s\n",
+		title, threads, e.rounds, strings.Repeat(" --- |", 6))
+	for i, own := range samples {
+		var ratios []float64
+		for round, s := range own {
+			ratios = append(ratios, s.tps/samples[0][round].tps)
+		}
+		var nodes []string
+		for n := range own[0].cpu {
+			of := func(process int) float64 { return median(own, func(s sample) float64 { return s.cpu[n][process] }) }
+			nodes = append(nodes, fmt.Sprintf("%.0f+%.0f", of(0), of(1)))
+		}
+		rate := median(own, func(s sample) float64 { return s.tps })
+		fmt.Printf("| %s | %.0f | %.2f [%.2f-%.2f] | %.3f | %s | %.0f%% |\n", entrances[i].title, rate,
+			median(ratios, func(r float64) float64 { return r }), slices.Min(ratios), slices.Max(ratios),
+			1000*float64(threads)/rate, strings.Join(nodes, ", "), median(own, func(s sample) float64 { return s.others }))
+	}
+	return nil
+}
+
+func (e *environment) measureReads(ctx context.Context, at entrance, test string, threads int) (s sample, err error) {
+	pids, err := at.pids()
+	if err != nil {
+		return s, err
+	}
+	before, err := usageOf(pids)
+	if err != nil {
+		return s, err
+	}
+	if s.result, err = e.runSysbench(ctx, at, test, threads, timeFlag(e.time)); err != nil {
+		return s, err
+	}
+	after, err := usageOf(pids)
+	if err != nil {
+		return s, err
+	}
+	s.cpu, s.read = after.perTransaction(before, s.transactions)
+	s.others = after.disturbance(before)
+	return s, at.drain(ctx) // fails if the master has changed
+}
