@@ -147,7 +147,7 @@ func (a *Agent) start() {
 	if a.listeners.split != nil {
 		t.startCritical(func(context.Context) error { return a.proxy.ServeSplit(a.listeners.split) })
 	}
-	t.start(a.virtualIP.Run, a.preference.Run, a.forwarder.Run)
+	t.start(a.virtualIP.Run, a.preference.Run, a.endAbandonedTransactions, a.forwarder.Run)
 	t.startCritical(func(ctx context.Context) error { return a.admin.Serve(ctx, a.listeners.admin) })
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"database/sql"
+	"errors"
 	"flag"
 	"fmt"
 	"net"
@@ -183,19 +184,44 @@ func (v virtualIP) releasesLocks(t *testing.T) {
 	v.set("proxy.virtual_ip", v.ip)
 }
 
+// rollsBack checks that a row that was locked through a frozen follower becomes available again.
+func (v virtualIP) rollsBack(t *testing.T) {
+	fixture.NoError(t, v.Exec(t.Context(), "CREATE DATABASE lost", "CREATE TABLE lost.t (id INT PRIMARY KEY)"))
+	holder, master := v.awaitFollowerAsHolder(t)
+	tx, err := v.open(holder.RW).BeginTx(t.Context(), nil)
+	fixture.NoError(t, err)
+	_, err = tx.ExecContext(t.Context(), "INSERT INTO lost.t VALUES (1)")
+	fixture.NoError(t, err)
+	fixture.NoError(t, holder.Pause())
+	began := time.Now()
+	_, err = fixture.OpenAs(t, master.RW, v.User, v.Password).ExecContext(fixture.Timeout(t, 20*time.Second), "INSERT INTO lost.t VALUES (1)")
+	t.Logf("the row was locked for %v", time.Since(began))
+	fixture.NoError(t, errors.Join(err, holder.Resume()))
+	if tx.Commit() == nil {
+		t.Error("the abandoned transaction was acknowledged")
+	}
+}
+
+// awaitFollowerAsHolder waits until a follower serves on the address. It does not connect before that,
+// because the master keeps an address that is in use.
+func (v virtualIP) awaitFollowerAsHolder(t *testing.T) (holder, master *drill.Node) {
+	testenv.Eventually(t, "a follower has the address", func() bool {
+		list := v.holders()
+		master = fixture.Master(t, v.Cluster, t.Context())
+		return len(list) == 1 && list[0] != master
+	})
+	return v.awaitHolder(master), master
+}
+
 func TestVirtualIPMoves(t *testing.T) {
 	if *virtualIPMoves == 0 {
 		testenv.RunBy(t, "virtual-ip-drill")
 	}
 	v := startWithVirtualIP(t)
+	t.Run("master rolls back the transaction of a frozen holder", v.rollsBack)
 	t.Run("session survives the loss of the master", func(t *testing.T) {
-		var holder, master *drill.Node
-		testenv.Eventually(t, "a follower has the address", func() bool {
-			list := v.holders() // does not connect, because an address that is in use does not move
-			master = fixture.Master(t, v.Cluster, t.Context())
-			return len(list) == 1 && list[0] != master
-		})
-		holder = v.awaitHolder(master)
+		fixture.AwaitServing(t, v.Cluster)
+		holder, master := v.awaitFollowerAsHolder(t)
 		session, err := v.open(holder.RW).Conn(t.Context())
 		fixture.NoError(t, err)
 		defer session.Close()

@@ -1,0 +1,51 @@
+package proxy
+
+import (
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+)
+
+// Abandoned finds the transactions that a lost member has left open on this node, and rolls them
+// back. A machine that loses power or freezes does not close the connections that it has forwarded.
+// Their locks would stay for a minute, until TCP keepalive fails, or for a quarter of an hour if a
+// response was in flight.
+//
+// It is not safe for concurrent use.
+type Abandoned struct {
+	proxy *Proxy
+	idle  map[*session]uint64 // the suspects of the last sweep, with their session.activity
+}
+
+// Abandoned returns a new finder of abandoned transactions.
+func (p *Proxy) Abandoned() *Abandoned { return &Abandoned{proxy: p} }
+
+// Sweep ends each forwarded session whose transaction has had no traffic since the previous call, if
+// its member was lost at both calls. Other sessions continue, because a member can be cut off from
+// its peers and still forward clients.
+func (a *Abandoned) Sweep(lost func(member uint64) bool) {
+	idle, ended := map[*session]uint64{}, map[uint64]int{}
+	for _, s := range a.proxy.rw.all() {
+		s.mu.Lock()
+		member, activity := s.hop.Node, s.activity
+		open := s.hopped() && s.ending == nil && mayBeInTransaction(&s.conversation)
+		s.mu.Unlock()
+		if !open || !lost(member) {
+			continue
+		}
+		if before, suspect := a.idle[s]; !suspect || before != activity {
+			idle[s] = activity
+		} else if s.finish(ending{kind: endCut, failure: outcomeUnknown("the master has lost contact with the node of this connection")}) {
+			ended[member]++
+		}
+	}
+	a.idle = idle
+	for member, n := range ended {
+		a.proxy.log.Warn("transactions of an unreachable member rolled back", "peer", member, "sessions", n)
+	}
+}
+
+// mayBeInTransaction reports whether a transaction is open, or may be begun by the running statement.
+// Statements that wait for a lock count too, because they would otherwise delay other clients in turn.
+func mayBeInTransaction(c *protocol.Conversation) bool {
+	return !c.Streaming() && (c.Status()&wire.StatusInTransaction != 0 || c.ClientBusy() && c.Status()&wire.StatusAutocommit == 0)
+}

@@ -1,0 +1,57 @@
+package proxy
+
+import (
+	"net"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+func TestTransactionOfLostMemberIsEnded(t *testing.T) {
+	master, f := fakeMaster(t, nil)
+	follower := startNode(t, testOptions("/nowhere"))
+	follower.SetRoute(Remote(master.rw))
+	type pair struct{ client, server net.Conn }
+	query := func(p pair, status uint16) {
+		t.Helper()
+		write(t, p.client, command(wire.ComQuery, "DO 1"))
+		readPacket(t, p.server)
+		write(t, p.server, okPacket(1, status))
+		if _, got := readPacket(t, p.client); got[0] != wire.MarkOK {
+			t.Fatalf("got %q", got)
+		}
+	}
+	open := func(addr string, status uint16) (p pair) {
+		t.Helper()
+		p.client, p.server = f.logIn(t, addr)
+		query(p, status)
+		return p
+	}
+	const inTransaction = wire.StatusInTransaction
+	abandoned, active, direct := open(follower.rw, inTransaction), open(follower.rw, inTransaction), open(master.rw, inTransaction)
+	committed, beginning, slow := open(follower.rw, 0), open(follower.rw, 0), open(follower.rw, wire.StatusAutocommit)
+	for _, p := range []pair{beginning, slow} {
+		write(t, p.client, command(wire.ComQuery, "DO SLEEP(100)"))
+		readPacket(t, p.server)
+	}
+
+	finder := master.Abandoned()
+	sweep := func(lost bool) { finder.Sweep(func(uint64) bool { return lost }) }
+	for _, lost := range []bool{false, false, true, false, true} {
+		sweep(lost)
+	}
+	query(abandoned, inTransaction)
+	query(active, inTransaction)
+	sweep(true)
+	readEnd(t, beginning.server)
+	query(active, inTransaction)
+	sweep(true)
+	readEnd(t, abandoned.server)
+	for _, p := range []pair{active, committed, direct} {
+		query(p, inTransaction)
+	}
+	write(t, slow.server, okPacket(1, wire.StatusAutocommit))
+	if _, got := readPacket(t, slow.client); got[0] != wire.MarkOK {
+		t.Errorf("got %q", got)
+	}
+}
