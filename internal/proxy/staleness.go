@@ -73,15 +73,15 @@ func describeStaleness(d time.Duration) string {
 //
 // If another member can serve the client, limitStaleness ends the session and returns errDetached, so
 // that a connection pool reconnects. Any other error is a *wire.Error.
-func (r *readPolicy) limitStaleness(s *session, c *state.Command) error {
-	p := s.port.proxy
-	limit := time.Duration(p.maxStaleness.Load())
-	if limit > 0 && !r.hasLocked && p.opt.Staleness() >= limit && !c.Analysis.Has(statement.Kill) {
+func (p *readPolicy) limitStaleness(s *session, c *state.Command) error {
+	proxy := s.port.proxy
+	limit := time.Duration(proxy.maxStaleness.Load())
+	if limit > 0 && !p.hasLocked && proxy.opt.Staleness() >= limit && !c.Analysis.Has(statement.Kill) {
 		if err := awaitStaleness(s, limit); err != nil {
 			return err
 		}
 	}
-	r.hasLocked = r.hasLocked || c.Analysis.Has(statement.LockTables, statement.FlushWithLock)
+	p.hasLocked = p.hasLocked || c.Analysis.Has(statement.LockTables, statement.FlushWithLock)
 	return nil
 }
 

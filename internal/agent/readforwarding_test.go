@@ -1,0 +1,29 @@
+package agent
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/phxsql/phxsql/paxos"
+)
+
+func TestReadTargetsAreOrderedByTierAndKeepCurrent(t *testing.T) {
+	const self = 3
+	for current, want := range map[paxos.NodeID][]paxos.NodeID{
+		0: {7, 5, 1, 2, 4, 6},
+		2: {7, 2, 5, 1, 4, 6},
+		4: {7, 5, 1, 2, 4, 6}, // the master is left as soon as a follower qualifies
+	} {
+		targets := []readTarget{
+			{id: 1, tier: tierFollower}, {id: 2, tier: tierFollower}, {id: 4, tier: tierMaster},
+			{id: 5, tier: tierFollower}, {id: 6, tier: tierSilent}, {id: 7, tier: tierSameZone},
+		}
+		var got []paxos.NodeID
+		for _, target := range orderReadTargets(targets, self, current) {
+			got = append(got, target.id)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("with current target %d: got %v, want %v", current, got, want)
+		}
+	}
+}
