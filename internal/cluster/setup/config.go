@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -89,9 +90,9 @@ func (o *Options) checkZone() error {
 	return nil
 }
 
-// renumberConfig writes the new node ID into the existing configuration file. It applies only if
-// this node replaces a member on the same machine, and the file belongs to that member. The result
-// is true if the file was changed.
+// renumberConfig writes the new node ID, and the zone if one is given, into the existing
+// configuration file. It applies only if this node replaces a member on the same machine, and the
+// file belongs to that member. The result is true if the file was changed.
 func (s *setup) renumberConfig() (bool, error) {
 	c, err := config.Load(s.Join.Config)
 	if err != nil || s.Join.Replace == 0 || c.Node.ID != paxos.NodeID(s.Join.Replace) {
@@ -108,12 +109,29 @@ func (s *setup) renumberConfig() (bool, error) {
 	if err != nil {
 		return false, hint.Usage("cannot change node.id in "+s.Join.Config, "change it manually, then repeat the command")
 	}
+	if s.Zone != "" && s.Zone != c.Node.Zone {
+		text = withZone(text, s.Zone)
+		if _, err := config.Parse([]byte(text)); err != nil {
+			return false, fmt.Errorf("change node.zone in %s: %w", s.Join.Config, err)
+		}
+	}
 	if err := os.WriteFile(s.Join.Config, []byte(text), 0o640); err != nil {
 		return false, fmt.Errorf("write configuration: %w", err)
 	}
 	s.printf("configuration  %s, now with node.id %d", s.Join.Config, s.ID)
 	return true, nil
 }
+
+// withZone sets node.zone in the text of a configuration. It adds the key if the text lacks it, as
+// the files of earlier releases do.
+func withZone(text, zone string) string {
+	if changed, err := config.SetKeys(text, map[string]string{"node.zone": strconv.Quote(zone)}); err == nil {
+		return changed
+	}
+	return nodeSection.ReplaceAllLiteralString(text, "[node]\nzone = "+strconv.Quote(zone))
+}
+
+var nodeSection = regexp.MustCompile(`(?m)^\[node\]$`)
 
 // localNames returns the host names and addresses that can identify this machine in a member list.
 func localNames() map[string]bool {

@@ -3,6 +3,7 @@ package setup
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -156,6 +157,31 @@ func TestSetupKeepsExistingConfiguration(t *testing.T) {
 	o.ID = 3
 	if _, err := o.existingConfig(); !hint.IsUsage(err) {
 		t.Errorf("another node's: %v", err)
+	}
+}
+
+func TestReplacementOnSameMachineTakesZone(t *testing.T) {
+	for _, x := range []struct{ line, flag, want string }{
+		{"", "east", "east"},
+		{"zone = \"west\"\n", "east", "east"},
+		{"zone = \"west\"\n", "", "west"},
+		{"zone = \"west\"\n", "rack 1", ""}, // refused
+	} {
+		dir := t.TempDir()
+		path := filepath.Join(dir, "node.toml")
+		old := fmt.Sprintf("[node]\nid = 3\n%sdata_dir = %q\n", x.line, filepath.Join(dir, "data"))
+		if err := os.WriteFile(path, []byte(old), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s := setup{Options: &Options{ID: 5, Zone: x.flag, Join: Join{Config: path, Replace: 3}, Out: io.Discard}}
+		for range 2 { // setup may be repeated
+			err := s.writeConfig(t.Context())
+			text, _ := os.ReadFile(path)
+			c, _ := config.Parse(text)
+			if x.want == "" && (err == nil || string(text) != old) || x.want != "" && (err != nil || c.Node.ID != 5 || c.Node.Zone != x.want) {
+				t.Errorf("%+v: %v\n%s", x, err, text)
+			}
+		}
 	}
 }
 

@@ -97,10 +97,10 @@ func (s *setup) asUser(ctx context.Context, args ...string) *exec.Cmd {
 }
 
 func (s *setup) writeConfig(context.Context) error {
-	if err := s.checkZone(); err != nil {
+	if replaced, err := s.renumberConfig(); replaced || err != nil {
 		return err
 	}
-	if replaced, err := s.renumberConfig(); replaced || err != nil {
+	if err := s.checkZone(); err != nil {
 		return err
 	}
 	found, err := s.existingConfig()
