@@ -71,9 +71,9 @@ loopback ports. The first start finds MySQL or downloads it into a private direc
 creates the cluster; later starts reuse the data. A node that exits is restarted after two
 seconds, so you can kill a node and watch it rejoin.
 
-Node i uses the ports BASE+10*i+5 (read/write splitting), +6 (read-write), +7 (read-only),
-+8 (peers) and +9 (admin API). With the default base 6100, node 1 uses 6115 to 6119. To run
-several demos at once, give each its own --dir and --base-port.`
+Node i uses the ports BASE+10*i+6 (read-write), +7 (read-only), +8 (peers) and +9 (admin API)
+on 127.0.0.1, and +5 (read/write splitting) on 127.0.0.2. With the default base 6100, node 1 uses
+6115 to 6119. To run several demos at once, give each its own --dir and --base-port.`
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return runDemo(cmd.Context(), o, io) }
 	cmd.PersistentFlags().StringVar(&o.dir, "dir", ".demo", "directory of the demo")
 	f := cmd.Flags()
@@ -142,8 +142,8 @@ Connect through the read-write port of any node; it always leads to the master:
   %[1]s -P %[2]d
 Other clients: use 127.0.0.1, a read-write port, and the user and password in %[3]s.
 `, join(dir, "mysql"), l.RWPort(other), join(dir, "client.cnf"))
-	if _, port, err := net.SplitHostPort(l.ListenAddresses(other).Split); err == nil {
-		fmt.Fprintf(w, "A splitting port works the same way, but also uses the followers for reads:\n  %s -P %s\n", join(dir, "mysql"), port)
+	if host, port, err := net.SplitHostPort(l.ListenAddresses(other).Split); err == nil {
+		fmt.Fprintf(w, "A splitting port works the same way, but also uses the followers for reads:\n  %s -h %s -P %s\n", join(dir, "mysql"), host, port)
 	}
 	fmt.Fprintln(w, "\nTry next, in another terminal:")
 	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)

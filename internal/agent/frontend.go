@@ -111,7 +111,7 @@ func (d *frontend) openTLS(advertised config.Addresses, witness bool) error {
 		lowest, highest = parseTLSVersions(*t.Versions)
 	}
 	hosts := []string{"localhost", "127.0.0.1", "::1"}
-	for _, addr := range []string{advertised.RW, advertised.RO} {
+	for _, addr := range []string{advertised.Split, advertised.RW, advertised.RO} {
 		if h, _, err := net.SplitHostPort(addr); err == nil {
 			hosts = append([]string{h}, hosts...)
 		}

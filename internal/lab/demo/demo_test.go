@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -17,6 +18,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/launch"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -71,11 +73,50 @@ func newLayout(t *testing.T, nodes int) Layout {
 func TestNodePortsAreDerivedFromBasePort(t *testing.T) {
 	l := Layout{BasePort: 6100}
 	a := l.Addresses(2)
-	if a.Split != "127.0.0.1:6125" || a.RW != "127.0.0.1:6126" || a.RO != "127.0.0.1:6127" || a.Peer != "127.0.0.1:6128" || a.Admin != "127.0.0.1:6129" {
+	if a.Split != "127.0.0.2:6125" || a.RW != "127.0.0.1:6126" || a.RO != "127.0.0.1:6127" ||
+		a.Peer != "127.0.0.1:6128" || a.Admin != "127.0.0.1:6129" {
 		t.Errorf("%+v", a)
 	}
 	if l.RWPort(2) != 6126 {
 		t.Errorf("%d", l.RWPort(2))
+	}
+}
+
+func TestSplittingPortsAddNoConflictBetweenDemos(t *testing.T) {
+	conflict := func(distance int, withSplit bool) bool {
+		var all []string
+		for _, base := range []int{6100, 6100 + distance} {
+			for _, n := range (Layout{Nodes: MaxNodes, BasePort: base}).nodes() {
+				if all = append(all, n.RW, n.RO, n.Peer, n.Admin); withSplit {
+					all = append(all, n.Split)
+				}
+			}
+		}
+		slices.Sort(all)
+		return len(slices.Compact(all)) < len(all)
+	}
+	for distance := range 10*MaxNodes + 10 {
+		if conflict(distance, true) && !conflict(distance, false) {
+			t.Errorf("demos whose base ports are %d apart conflict", distance)
+		}
+	}
+}
+
+func TestDemoWithoutSplittingPortsKeepsItsPorts(t *testing.T) {
+	l := newLayout(t, 1)
+	if err := l.write(); err != nil {
+		t.Fatal(err)
+	}
+	old := l.node(1)
+	old.Split = ""
+	if err := errors.Join(old.WriteConfig(launch.Settings{}), l.write()); err != nil {
+		t.Fatal(err)
+	}
+	if got := l.ListenAddresses(1); got != old.Addresses {
+		t.Errorf("got %+v, want %+v", got, old.Addresses)
+	}
+	if text, err := os.ReadFile(old.ConfigFile); err != nil || strings.Contains(string(text), "split") {
+		t.Errorf("an earlier release would refuse the file: %v\n%s", err, text)
 	}
 }
 

@@ -60,11 +60,14 @@ func (l Layout) MySQLPath() string { return l.path("mysql") }
 
 func (l Layout) statePath() string { return l.path("demo.json") }
 
-// Addresses returns the listen addresses of a node.
+// Addresses returns the listen addresses of a node. The splitting port has its own loopback address,
+// because on 127.0.0.1 its number can belong to a demo whose base port is only 4 or 6 away.
 func (l Layout) Addresses(i int) config.Addresses {
 	const host = "127.0.0.1"
 	rw := l.RWPort(i)
-	return launch.Addresses(host, host, [5]int{rw - 1, rw, rw + 1, rw + 2, rw + 3})
+	a := launch.Addresses(host, host, [5]int{rw - 1, rw, rw + 1, rw + 2, rw + 3})
+	a.Split = net.JoinHostPort("127.0.0.2", strconv.Itoa(rw-1))
+	return a
 }
 
 // RWPort returns the read-write port of a node.
