@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -22,12 +23,21 @@ import (
 // upgrade opens no port.
 const splitAddress = ":3305"
 
+// splitObstacle returns why a new node cannot have its splitting port at an address, or "".
+func (o *Options) splitObstacle(address string, members []api.InitMember) string {
+	if slices.ContainsFunc(members, func(m api.InitMember) bool { return m.ID == paxos.NodeID(o.ID) && strings.HasSuffix(m.Peer, address) }) {
+		return address + " is this node's peer port"
+	}
+	why, _ := config.PortFault(address)
+	return why
+}
+
 // nodeConfig returns the commented sample configuration, filled in for this node. The member list
-// is nil unless a new cluster is being created.
-func (o *Options) nodeConfig(members []api.InitMember, hardware machine) (string, error) {
+// is nil unless a new cluster is being created. The argument split is the value of listen.split.
+func (o *Options) nodeConfig(members []api.InitMember, hardware machine, split string) (string, error) {
 	set := map[string]string{
 		"node.id": strconv.FormatUint(o.ID, 10), "engine.buffer_pool_size": strconv.Quote(cmp.Or(o.BufferPool, hardware.bufferPool().String())),
-		"listen.split": strconv.Quote(splitAddress),
+		"listen.split": strconv.Quote(split),
 	}
 	if o.DataDir != "" {
 		set["node.data_dir"] = strconv.Quote(o.DataDir)

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -62,7 +64,7 @@ func TestSetupWritesAConfiguration(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := Options{ID: 2, BufferPool: "1GiB", DataDir: "/srv/phx", Zone: "east"}
-	text, err := o.nodeConfig(members, machine{})
+	text, err := o.nodeConfig(members, machine{}, splitAddress)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,12 +85,42 @@ func TestSetupWritesAConfiguration(t *testing.T) {
 		t.Error("comments are lost")
 	}
 	o.Zone = "rack 1"
-	if _, err := o.nodeConfig(members, machine{}); err == nil {
+	if _, err := o.nodeConfig(members, machine{}, splitAddress); err == nil {
 		t.Error("an invalid zone was accepted")
 	}
 	o.Zone, o.BufferPool = "", "much"
-	if _, err := o.nodeConfig(members, machine{}); err == nil {
+	if _, err := o.nodeConfig(members, machine{}, splitAddress); err == nil {
 		t.Error("an invalid size was accepted")
+	}
+}
+
+func TestSetupOmitsASplittingPortThatIsTaken(t *testing.T) {
+	configure := func(members string) (split, warnings string) {
+		t.Helper()
+		var stderr strings.Builder
+		s := setup{Options: &Options{ID: 1, Out: io.Discard, Err: &stderr}}
+		s.Join.Config = filepath.Join(t.TempDir(), "node.toml")
+		var err error
+		if s.members, err = ParseMembers(members); err != nil {
+			t.Fatal(err)
+		}
+		if err := s.writeConfig(t.Context()); err != nil && !errors.Is(err, fs.ErrPermission) { // only root can change the owner
+			t.Fatal(err)
+		}
+		c, err := config.Load(s.Join.Config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c.Listen.Split, stderr.String()
+	}
+	if split, warnings := configure("db1:3305,db2"); split != "" || !strings.Contains(warnings, "peer port") {
+		t.Errorf("with the peer port 3305: listen.split is %q; %s", split, warnings)
+	}
+	if l, err := net.Listen("tcp", "127.0.0.1"+splitAddress); err == nil { // otherwise the port is in use already
+		defer l.Close()
+	}
+	if split, warnings := configure("db1,db2"); split != "" || !strings.Contains(warnings, "port 3305 is in use") {
+		t.Errorf("with port 3305 in use: listen.split is %q; %s", split, warnings)
 	}
 }
 
@@ -101,7 +133,7 @@ func TestSetupDerivesSizesFromMachineResources(t *testing.T) {
 		{256 * gib, 9 * gib}:    "pool 128GiB, redo 256M",
 		{256 * gib, 4000 * gib}: "pool 128GiB, redo 2048M",
 	} {
-		text, err := (&Options{ID: 1}).nodeConfig(nil, hardware)
+		text, err := (&Options{ID: 1}).nodeConfig(nil, hardware, splitAddress)
 		c, parseErr := config.Parse([]byte(text))
 		got := fmt.Sprintf("pool %v, redo %v", c.Engine.BufferPoolSize, c.Engine.Options["innodb_redo_log_capacity"])
 		if err != nil || parseErr != nil || got != want || c.Log != config.Default().Log {

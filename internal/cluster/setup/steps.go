@@ -111,7 +111,12 @@ func (s *setup) writeConfig(context.Context) error {
 		s.printf("configuration  %s, unchanged", s.Join.Config)
 		return nil
 	}
-	text, err := s.nodeConfig(s.members, measureMachine(cmp.Or(s.DataDir, config.Default().Node.DataDir)))
+	split := splitAddress
+	if why := s.splitObstacle(split, s.members); why != "" {
+		split = ""
+		s.warn("the read/write splitting port is off, because %s; to use it, set listen.split in %s", why, s.Join.Config)
+	}
+	text, err := s.nodeConfig(s.members, measureMachine(cmp.Or(s.DataDir, config.Default().Node.DataDir)), split)
 	if err != nil {
 		return err
 	}
