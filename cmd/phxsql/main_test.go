@@ -63,6 +63,15 @@ func backlogged() Status {
 	return st
 }
 
+func TestStatusShowsTheSharesOfSplitReads(t *testing.T) {
+	st := healthy()
+	st.ReadShares = []api.ReadShare{{ID: 1, Reads: 60, Share: 0.6}, {ID: 2}, {ID: 3, Reads: 40, Share: 0.4}}
+	const want = "\nreads on the splitting ports in the last minute: 100, served by node1 60%, node2 0%, node3 40%\n"
+	if _, out, _ := phxsql(t, "", "status", "--config", node(t, &fakeNode{status: st})); !strings.Contains(out, want) {
+		t.Errorf("got:\n%s", out)
+	}
+}
+
 func TestNotesInStatusDoNotAffectExitCode(t *testing.T) {
 	if code, out, _ := phxsql(t, "", "status", "--exit-code", "--config", node(t, &fakeNode{status: backlogged()})); code != 0 {
 		t.Errorf("exit %d:\n%s", code, out)

@@ -46,6 +46,7 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 	}
 	_ = t.Flush() // only a write error is possible, and the command is about to exit
 	renderPlacement(w, st)
+	renderReadShares(w, st)
 	renderVersions(w, st)
 	renderFailover(w, st)
 	renderLogExtent(w, st)
@@ -88,6 +89,18 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 	}
 	renderMemberNotices(w, st)
 	renderProblems(w, st)
+}
+
+// renderReadShares prints each member's share of the recent reads on the splitting ports, if there were any.
+func renderReadShares(w io.Writer, st api.Status) {
+	var shares []string
+	var total uint64
+	for _, s := range st.ReadShares {
+		shares, total = append(shares, fmt.Sprintf("%s %.0f%%", st.NameOf(s.ID), 100*s.Share)), total+s.Reads
+	}
+	if total > 0 {
+		fmt.Fprintf(w, "\nreads on the splitting ports in the last minute: %d, served by %s\n", total, strings.Join(shares, ", "))
+	}
 }
 
 func renderMemberNotices(w io.Writer, st api.Status) {

@@ -106,7 +106,7 @@ func (a *Agent) newAdminServer() *apiserver.Server {
 	}
 	so.OpenMetrics = func() bool { return a.settings.Now().Admin.OpenMetrics }
 	if a.opt.Registry != nil {
-		own := &nodeMetrics{clients: a.proxy.Stats, readers: a.readers.kept.List,
+		own := &nodeMetrics{clients: a.proxy.Stats, split: a.proxy.SplitReads, readers: a.readers.kept.List,
 			source: a.source.Stats, counters: a.db.Sessions.Counters, disks: map[string]string{
 				"log": datadir.LogDir(a.cfg.Node.DataDir), "data": filepath.Dir(a.cfg.SocketPath()),
 			}}

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"strconv"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -24,6 +25,7 @@ const countersTimeout = time.Second
 type nodeMetrics struct {
 	disks    map[string]string // directory of each disk, by metric label
 	clients  func() proxy.Stats
+	split    func() map[uint64]uint64
 	readers  func() []api.KeptReader
 	source   func() relay.SourceStats
 	counters func(ctx context.Context, names ...string) (map[string]float64, error)
@@ -63,6 +65,7 @@ func (m *nodeMetrics) gatherer() prometheus.Gatherer {
 		{"phxsql_read_port_staleness_seconds", "Upper bound on the age of this node's data.", nil},
 		{"phxsql_read_port_forwarding", "1 while the read-only port forwards new sessions to another member.", nil},
 		{"phxsql_read_port_forward_failures_total", "Sessions of the read-only port that another member did not accept.", nil},
+		{"phxsql_split_reads_total", "Reads on this node's splitting port, by the member that has served them.", []string{"member"}},
 		{"phxsql_reader_behind_bytes", "Size of the binary log after the position of a registered reader.", []string{"reader"}},
 		{"phxsql_reader_reads", "1 while the registered reader is connected to any member.", []string{"reader"}},
 		{"phxsql_relay_transactions_total", "Transactions that this node has sent to its own mysqld to apply.", nil},
@@ -107,6 +110,9 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 		send("phxsql_client_bytes_total", prometheus.CounterValue, float64(s.ToClient), port, "out")
 	}
 	collectReadPort(stats.Reads, send)
+	for member, reads := range m.split() {
+		send("phxsql_split_reads_total", prometheus.CounterValue, float64(reads), strconv.FormatUint(member, 10))
+	}
 	send("phxsql_sessions_migrated_total", prometheus.CounterValue, float64(stats.RW.Migrated))
 	for i, reason := range state.Reasons {
 		send("phxsql_sessions_not_migrated_total", prometheus.CounterValue, float64(stats.RW.NotMigrated[i]), string(reason))

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/activity"
 	"github.com/phxsql/phxsql/internal/cluster/backlog"
 	"github.com/phxsql/phxsql/internal/cluster/control"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
@@ -134,7 +135,7 @@ func (a *Agent) member() api.MemberStatus {
 	at := a.settings.At()
 	m.SettingsAt, m.AccountsAt = &at, a.accounts.Rotated()
 	m.Problems = append(m.Problems, a.retention.Problems(m.Log, s.Serves())...)
-	m.Rebuild, m.Load = a.rebuild.Progress(), a.activity.Load()
+	m.Rebuild, m.Load, m.Split = a.rebuild.Progress(), a.activity.Load(), a.activity.SplitReads()
 	m.Repaired, m.Audit = a.auditor.Repaired(), a.auditor.Progress()
 	if m.Follow = a.replicator.Status(); m.Follow != nil && m.Follow.Problem != nil {
 		m.Problems = append(m.Problems, *m.Follow.Problem)
@@ -198,7 +199,7 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 		st.Problems = append(st.Problems, slices.Concat(a.virtualIP.ClusterProblems(), placement.ZoneProblems(st.Members),
 			placement.PreferenceProblems(st.Members, a.settings.Now().Switchover.PreferZone))...)
 	}
-	st.ReadOnly = a.settings.ReadOnly()
+	st.ReadOnly, st.ReadShares = a.settings.ReadOnly(), activity.ReadShares(st.Members)
 	st.KeylessTables = a.keyless.Tables()
 	if st.Partition != nil {
 		st.Problems = slices.Insert(st.Problems, 0, st.Partition.Problem())

@@ -24,6 +24,8 @@ type balancer struct {
 	mu      sync.Mutex
 	members map[uint64]*memberLoad
 	reads   map[uint64]uint64 // the number of queries that each member has answered
+	// followerReads is the part of all reads that members have answered as followers.
+	followerReads uint64
 }
 
 // memberLoad is this node's use of one member.
@@ -84,6 +86,7 @@ func (b *balancer) finish(id uint64, answered, failed bool) {
 	switch m.running--; {
 	case answered:
 		b.reads[id]++
+		b.followerReads++
 		m.penalty = 0
 	case failed && !time.Now().Before(m.avoidUntil):
 		m.penalty = min(max(2*m.penalty, minPenalty), maxPenalty)
@@ -120,4 +123,12 @@ func (p *Proxy) SplitReads() map[uint64]uint64 {
 	p.balancer.mu.Lock()
 	defer p.balancer.mu.Unlock()
 	return maps.Clone(p.balancer.reads)
+}
+
+// FollowerReads returns the number of queries of this node's splitting port that followers have answered
+// since the proxy started.
+func (p *Proxy) FollowerReads() uint64 {
+	p.balancer.mu.Lock()
+	defer p.balancer.mu.Unlock()
+	return p.balancer.followerReads
 }

@@ -84,6 +84,8 @@ export const messages = {
   readOnlyMode: ["Read-only mode", "只读模式"],
   replicatingFrom: ["Replicating from {0}", "正在从 {0} 同步"],
   address: ["Address", "地址"],
+  zone: ["Zone", "可用区"],
+  readShare: ["Share of split reads", "读写分离读占比"],
   lastSeen: ["Last seen", "最后心跳"],
   load: ["Load", "负载"],
   queriesPerSecond: ["Queries/s", "QPS"],

@@ -71,6 +71,7 @@ describe("console", { timeout: 600_000 }, () => {
     assert.ok(!page.url().includes("code"));
     await page.getByText("3 of 3 voting members are serving").waitFor();
     await page.getByText("GMT+5:30").waitFor();
+    await region("Topology").getByText("Share of split reads").nth(2).waitFor();
 
     const other = await open(cluster.link);
     await other.getByText("this link has been used").waitFor();

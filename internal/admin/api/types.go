@@ -75,6 +75,9 @@ type Status struct {
 	Outage   *Outage   `json:"outage,omitempty"`
 	// VirtualIP is present if the responding node's configuration has a virtual IP.
 	VirtualIP *VirtualIP `json:"virtual_ip,omitempty"`
+	// ReadShares has an entry for each member with a server, sorted by ID. It is present if the
+	// splitting port of a reachable member has had a read in the last minute.
+	ReadShares []ReadShare `json:"read_shares,omitempty"`
 	// ReadOnly is set while the cluster is in read-only mode.
 	ReadOnly bool `json:"read_only,omitempty"`
 	// KeylessTables lists the large tables without a usable key on the responding node's mysqld.
@@ -125,6 +128,8 @@ type MemberStatus struct {
 	Commit Seconds `json:"commit_seconds,omitempty"`
 	// Load is the member's current load. Older releases omit it.
 	Load *Load `json:"load,omitempty"`
+	// Split is present once the member's splitting port has had a read.
+	Split *SplitReads `json:"split,omitempty"`
 	// Flow describes flow control. It is present only on the master, once the master has throttled
 	// commits.
 	Flow *Flow `json:"flow,omitempty"`

@@ -62,6 +62,7 @@ type Recorder struct {
 	o        Options
 	started  time.Time
 	load     atomic.Pointer[api.Load]
+	split    atomic.Pointer[api.SplitReads]
 	sessions sessionCache
 
 	mu      sync.Mutex
@@ -88,6 +89,9 @@ func New(o Options) *Recorder {
 // Load returns this member's latest load, or nil before the first measurement.
 func (r *Recorder) Load() *api.Load { return r.load.Load() }
 
+// SplitReads returns the latest counts of this member's splitting port, or nil if it has had no read.
+func (r *Recorder) SplitReads() *api.SplitReads { return r.split.Load() }
+
 // Run samples the load and the statement statistics until ctx ends.
 func (r *Recorder) Run(ctx context.Context) {
 	var wg sync.WaitGroup
@@ -104,6 +108,7 @@ func (r *Recorder) Run(ctx context.Context) {
 	}
 	var queries uint64
 	var outcomes sessionOutcomes
+	var reads readWindow
 	last := r.started
 	for range retry.Every(ctx, sampleEvery) {
 		now, stats := time.Now(), r.o.Proxy.Stats()
@@ -113,6 +118,8 @@ func (r *Recorder) Run(ctx context.Context) {
 			CommitMS: float64(r.o.CommitTime()) / float64(time.Millisecond),
 		})
 		queries, last = total, now
+		followerReads := r.o.Proxy.FollowerReads() // first, so that it cannot exceed the total
+		r.split.Store(reads.observe(now, r.o.Proxy.SplitReads(), followerReads))
 		if st, err := r.o.Status(ctx); err == nil {
 			r.addLoad(now, st.Members)
 			if e, due := outcomes.observe(now, st.Members, stats.RW); due {

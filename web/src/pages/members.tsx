@@ -21,6 +21,7 @@ export function Cluster(props: PageProps) {
 
 function Members({ status, may }: PageProps) {
   const [target, setTarget] = useState<Member>();
+  const hasZones = membersOf(status).some((m) => m.zone);
   const known = (m: Member, text: string) => (m.alive && m.role !== "witness" ? text : "–");
   return (
     <Panel title={t("members")}>
@@ -35,6 +36,7 @@ function Members({ status, may }: PageProps) {
             cell: (m) => <Badge tone={m.master ? "info" : toneOf(m)}>{term("state", m.state)}</Badge>,
           },
           { title: t("role"), cell: (m) => term("role", m.role) },
+          ...(hasZones ? [{ title: t("zone"), cell: (m: Member) => m.zone || "–" }] : []),
           { title: t("readWrite"), cell: (m) => m.rw_addr },
           { title: t("readOnly"), cell: (m) => m.ro_addr },
           { title: t("lag"), kind: "number", cell: (m) => known(m, lagOf(m)) },

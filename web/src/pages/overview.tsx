@@ -12,7 +12,7 @@ import {
   toneOf,
 } from "../cluster";
 import { Badge, Facts, Panel, Stat } from "../components/basics";
-import { ago, count, duration, secondsBetween } from "../format";
+import { ago, count, duration, percent, secondsBetween } from "../format";
 import { t, term } from "../i18n";
 import { usePoll } from "../poll";
 import { LoadCharts } from "./load";
@@ -130,7 +130,7 @@ function Topology({ status }: { status: Status }) {
   return (
     <div class="topology">
       {master ? (
-        <Node member={master} />
+        <Node status={status} member={master} />
       ) : (
         <div class="node vacant">{source ? t("replicatingFrom", source) : t("noMaster")}</div>
       )}
@@ -140,7 +140,7 @@ function Topology({ status }: { status: Status }) {
           (m) =>
             m !== master && (
               <li key={m.id}>
-                <Node member={m} />
+                <Node status={status} member={m} />
               </li>
             ),
         )}
@@ -150,7 +150,8 @@ function Topology({ status }: { status: Status }) {
 }
 
 /** Shows one member. The figures of an unreachable member are out of date, so they are hidden. */
-function Node({ member: m }: { member: Member }) {
+function Node({ status, member: m }: { status: Status; member: Member }) {
+  const reads = status.read_shares?.find((s) => s.id === m.id);
   const hasServer = m.alive && m.role !== "witness";
   return (
     <article class={`node ${toneOf(m)}`} aria-label={m.name}>
@@ -165,9 +166,11 @@ function Node({ member: m }: { member: Member }) {
       <Facts
         items={[
           [t("address"), m.role === "witness" ? m.peer_addr : m.rw_addr],
+          [t("zone"), m.zone],
           [t("lag"), hasServer && !m.master ? lagOf(m) : undefined],
           [t("queriesPerSecond"), hasServer && m.load ? count(Math.round(m.load.queries_per_second)) : undefined],
           [t("connections"), hasServer && m.load ? count(m.load.connections) : undefined],
+          [t("readShare"), hasServer && reads ? percent(reads.share) : undefined],
           [t("lastSeen"), m.alive || m.heard_seconds < 0 ? undefined : t("ago", duration(Math.round(m.heard_seconds)))],
         ]}
       />
