@@ -140,12 +140,8 @@ func (a *Agent) start() {
 	// stops the proxy.
 	a.admin = a.newAdminServer()
 	t.start(a.frontend.passwords.Run, a.frontend.connLog.Run, a.readers.ensureFilesKnown, a.readers.kept.Run)
-	t.startCritical(
-		func(context.Context) error { return a.proxy.ServeRW(a.listeners.rw) },
-		func(context.Context) error { return a.proxy.ServeRO(a.listeners.ro) },
-	)
-	if a.listeners.split != nil {
-		t.startCritical(func(context.Context) error { return a.proxy.ServeSplit(a.listeners.split) })
+	for _, port := range a.clientPorts() {
+		t.startCritical(func(context.Context) error { return port.serve(port.listener) })
 	}
 	t.start(a.virtualIP.Run, a.preference.Run, a.endAbandonedTransactions, a.forwarder.Run)
 	t.startCritical(func(ctx context.Context) error { return a.admin.Serve(ctx, a.listeners.admin) })

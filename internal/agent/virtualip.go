@@ -78,7 +78,11 @@ type clientPort struct {
 }
 
 func (a *Agent) clientPorts() []clientPort {
-	return []clientPort{{a.listeners.rw, a.proxy.ServeRW}, {a.listeners.ro, a.proxy.ServeRO}}
+	ports := []clientPort{{a.listeners.rw, a.proxy.ServeRW}, {a.listeners.ro, a.proxy.ServeRO}}
+	if a.listeners.split != nil {
+		ports = append(ports, clientPort{a.listeners.split, a.proxy.ServeSplit})
+	}
+	return ports
 }
 
 // listenOn makes the client ports accept connections to an additional address, and adds it to their

@@ -19,6 +19,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
@@ -35,7 +36,7 @@ type virtualIP struct {
 }
 
 func startWithVirtualIP(t *testing.T) virtualIP {
-	c := fixture.Start(t, drill.Options{Namespaces: true})
+	c := fixture.Start(t, drill.Options{Namespaces: true, Split: true})
 	ip := netip.MustParseAddrPort(c.Nodes[0].RW).Addr().As4()
 	ip[3] = 100
 	v := virtualIP{c, t, netip.AddrFrom4(ip).String()}
@@ -130,11 +131,24 @@ func TestVirtualIPAndPreferredZone(t *testing.T) {
 	v.awaitHolder(holder)
 	holder.Env = append(holder.Env, "PHXSQL_NODE_ZONE=east")
 	fixture.NoError(t, holder.Start())
-	for _, addr := range []string{holder.RW, holder.RO} {
+	for _, addr := range []string{holder.RW, holder.RO, holder.Split} {
 		db := v.open(addr)
 		db.SetMaxIdleConns(0)
 		testenv.EventuallyNil(t, "a client logs in at "+v.at(addr), func() error { return db.PingContext(t.Context()) })
 	}
+	split := v.open(holder.Split)
+	fixture.NoError(t, v.Exec(t.Context(), "CREATE DATABASE app", "CREATE TABLE app.t (id INT PRIMARY KEY)"))
+	testenv.EventuallyNil(t, "a follower serves a read of the splitting port on the virtual IP", func() error {
+		if _, err := split.ExecContext(t.Context(), "SELECT id FROM app.t"); err != nil {
+			return err
+		}
+		st, err := v.Status(t.Context())
+		if err == nil && !slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool { return m.Split != nil && m.Split.FollowerReads > 0 }) {
+			err = fmt.Errorf("the shares are %v", st.ReadShares)
+		}
+		return err
+	})
+	fixture.NoError(t, split.Close())
 	testenv.Eventually(t, "the status, the events and the metrics show the holder", func() bool {
 		list := v.holders()
 		if len(list) != 1 {
@@ -143,6 +157,7 @@ func TestVirtualIPAndPreferredZone(t *testing.T) {
 		status, _ := v.Run(t.Context(), "status")
 		history, _ := fixture.Events(t.Context(), v.Cluster, list[0])
 		return strings.Contains(status, fmt.Sprintf("virtual IP: %s on node%d", v.ip, list[0].ID)) &&
+			strings.Contains(status, "reads on the splitting ports") &&
 			strings.Contains(status, fmt.Sprintf("east: node%d", holder.ID)) &&
 			slices.ContainsFunc(history, func(e events.Event) bool { return e.Kind == events.VirtualIPAcquired && int(e.Node) == list[0].ID }) &&
 			strings.Contains(string(fixture.Metrics(t, list[0])), "phxsql_virtual_ip_held 1")
