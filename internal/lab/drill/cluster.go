@@ -67,6 +67,8 @@ type Cluster struct {
 	// awaitCommit waits until a workload's next write is acknowledged. A running drill sets this
 	// field.
 	awaitCommit func(context.Context) error
+	// faultyFollower is the ID of the node that onFollower has selected for the latest fault, or 0.
+	faultyFollower int
 }
 
 // New creates a cluster and writes the nodes' configuration files, but starts nothing. The caller

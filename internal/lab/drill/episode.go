@@ -77,7 +77,11 @@ func (r *run) inject(ctx context.Context, p Planned, overlaps bool, open *[]func
 	b := FaultRecord{N: len(r.verdict.Faults) + 1, Kind: p.Kind.Name, Family: p.Kind.Family, Outage: f.Outage, Text: f.Name,
 		Master: master.ID, Overlap: p.Overlap, InjectedAt: r.rec.Now()}
 	r.logf("fault %d: %s (master is node %d)%s", b.N, f.Name, master.ID, overlapNote(p.Overlap))
+	r.c.faultyFollower = 0
 	err = f.Inject(ctx, r.c, master)
+	if !overlaps && !f.Outage {
+		b.Follower = r.c.faultyFollower
+	}
 	if errors.Is(err, errRefused) {
 		b.Refused = err.Error()
 	} else if err != nil {
@@ -198,6 +202,7 @@ func (r *run) check(ctx context.Context) error {
 	defer cancel()
 	r.logf("checking the results")
 	stopLoads(r.loads)
+	r.checkSplitting()
 	if err := r.c.WaitHealthy(ctx); err != nil {
 		r.violation("after the workloads stopped: %v", err)
 		return nil

@@ -25,7 +25,12 @@ func shuffled(c *Cluster, except *Node, rng *rand.Rand) []*Node {
 	return ns
 }
 
-func onFollower(c *Cluster, m *Node, rng *rand.Rand) []*Node { return shuffled(c, m, rng)[:1] }
+// onFollower selects one follower. The fault must affect no other node; see checkFollowerFaults.
+func onFollower(c *Cluster, m *Node, rng *rand.Rand) []*Node {
+	victims := shuffled(c, m, rng)[:1]
+	c.faultyFollower = victims[0].ID
+	return victims
+}
 
 // onMinority selects the largest minority that includes the master.
 func onMinority(c *Cluster, m *Node, rng *rand.Rand) []*Node {

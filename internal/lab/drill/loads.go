@@ -104,7 +104,8 @@ type registersLoad struct{ *Registers }
 func (l registersLoad) Check(context.Context) (Finding, error) {
 	n, unknown := l.Counts()
 	f := Finding{Load: "registers", Acked: n - unknown,
-		Summary: fmt.Sprintf("%d operations, %d with an unknown outcome; %d reads on connections that were opened before a failover; %d on splitting ports",
+		Summary: fmt.Sprintf("%d operations, %d with an unknown outcome; %d reads on connections that were opened before a failover; "+
+			"%d reads on splitting ports",
 			n, unknown, l.staleReadProbes, l.SplitReads())}
 	err := l.Verify()
 	switch {

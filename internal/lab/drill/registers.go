@@ -54,7 +54,9 @@ type Registers struct {
 	lastResponse map[string]int64 // time of each port's last response
 	// staleReadProbes counts the reads sent on connections that were opened before a failover.
 	staleReadProbes int
-	splitReads      int // number of reads that a splitting port has answered
+	splitReads      int           // number of reads that a splitting port has answered
+	lastOperation   map[int]int64 // the Recorder's time at the end of each client's last operation
+	failed          []clientError
 }
 
 // ackedWrite is a write that was acknowledged.
@@ -83,7 +85,7 @@ func startRegistersOf(ctx context.Context, r *Registers, clients int) (*Register
 	}
 	r.clientGroup, r.begun, r.lastResponse = newClientGroup(ctx), time.Now(), map[string]int64{}
 	site := Site{Target: r.target, Rec: r.rec, Pace: r.pacer}
-	r.ports = r.target.Ports()
+	r.ports, r.lastOperation = r.target.Ports(), map[int]int64{}
 	for _, p := range r.ports {
 		err = r.startClients(site, p.RW, clients, r.idleClients)
 		if err == nil && p.Split != "" {
@@ -137,7 +139,7 @@ func (r *Registers) execute(conn *sql.Conn, port string, client int, op register
 	r.record(op, call, end, got, err)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err == nil {
+	if r.noteOutcome(port, client, err); err == nil {
 		r.lastResponse[port] = max(r.lastResponse[port], end)
 	}
 	switch {

@@ -56,7 +56,8 @@ type FaultRecord struct {
 	Family     string        `json:"family"`
 	Outage     bool          `json:"outage,omitempty"` // the cluster may be unavailable until the fault is repaired
 	Text       string        `json:"text"`
-	Master     int           `json:"master"` // the master before the fault; 0 if there was none
+	Master     int           `json:"master"`             // the master before the fault; 0 if there was none
+	Follower   int           `json:"follower,omitempty"` // the affected node, if it is a single follower and no other fault overlaps
 	Overlap    Overlap       `json:"overlap,omitempty"`
 	InjectedAt int64         `json:"broken"`
 	RepairedAt int64         `json:"mended"`
@@ -79,6 +80,7 @@ type Verdict struct {
 	Faults      []FaultRecord `json:"faults"`
 	Findings    []Finding     `json:"findings"`
 	Failovers   []Failover    `json:"failovers"`
+	Split       SplitResult   `json:"split,omitzero"`
 	// Changes are the state transitions of the nodes.
 	Changes []Change `json:"changes"`
 	// Violations lists the violations that belong to no workload, such as a cluster that did not
@@ -348,6 +350,9 @@ func (v *Verdict) String() string {
 	}
 	for _, f := range v.Findings {
 		b.WriteString(f.String())
+	}
+	if v.Split.Reads > 0 {
+		fmt.Fprintln(&b, v.Split)
 	}
 	for _, t := range v.Violations {
 		fmt.Fprintf(&b, "VIOLATION: %s\n", display.Clip(t, maxPrinted))

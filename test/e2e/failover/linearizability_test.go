@@ -2,9 +2,11 @@ package failover
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
@@ -31,9 +33,10 @@ func TestReadsAreLinearizable(t *testing.T) {
 	r.Stop()
 	all, unknown := r.Counts()
 	t.Logf("%d operations, %d of unknown outcome, %d reads on splitting ports", all, unknown, r.SplitReads())
-	if r.SplitReads() == 0 {
-		t.Error("no splitting port answered a read")
-	}
+	testenv.Eventually(t, "followers have served reads of the splitting ports", func() bool {
+		st, _ := c.Status(t.Context())
+		return slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool { return m.Split != nil && m.Split.FollowerReads > 0 })
+	})
 	if err := r.Verify(); err != nil {
 		t.Error(err)
 	}
