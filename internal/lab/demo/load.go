@@ -61,6 +61,7 @@ func startLoad(ctx context.Context, l Layout, wg *sync.WaitGroup) error {
 		}
 	}
 	for i := 1; i <= l.Nodes; i++ {
+		reads := cmp.Or(l.ListenAddresses(i).Split, l.Addresses(i).RO)
 		for _, c := range []struct {
 			addr  string
 			pause time.Duration
@@ -68,7 +69,8 @@ func startLoad(ctx context.Context, l Layout, wg *sync.WaitGroup) error {
 		}{
 			{l.Addresses(i).RW, 100 * time.Millisecond, placeOrder},
 			{l.Addresses(i).RW, 20 * time.Second, deleteOldOrders},
-			{cmp.Or(l.ListenAddresses(i).Split, l.Addresses(i).RO), 50 * time.Millisecond, browse},
+			{reads, 100 * time.Millisecond, browse},
+			{reads, 100 * time.Millisecond, browse}, // a session stays with one follower, so it takes two to use both
 			{l.Addresses(i).RO, 5 * time.Second, report},
 		} {
 			wg.Go(func() { runClient(ctx, c.addr, password, c.pause, c.work) })
