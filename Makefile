@@ -17,6 +17,7 @@ SNAPSHOT_SCHEDULES ?= 1000000
 SNAPSHOT_FAULTS    ?= 100
 DRIVERS_FLAGS ?=
 SESSIONS      ?= 100000
+SESSION_PORTS ?= applications|splitting_port
 SESSION_FLAGS ?=
 ACCOUNTS      ?= 10000
 ACCOUNT_FLAGS ?=
@@ -183,8 +184,9 @@ test-upgrade: ## upgrade MySQL from each of OLD_ENGINES under load; needs microm
 test-drivers: ## Go, Node.js, Python, PHP and Java pools across switchovers and kills
 	$(GO_ENV) $(GO) run ./test/drivers $(DRIVERS_FLAGS)
 
-test-sessions: ## compare SESSIONS generated sessions with a stock server across switchovers and kills
-	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/sessions -count=1 -v -timeout 3h -run TestSessionsMatchStockServer/applications -sessions $(SESSIONS) -sessions-batch 1000 $(SESSION_FLAGS)
+test-sessions: ## compare SESSIONS generated sessions on each of SESSION_PORTS with a stock server across switchovers and kills
+	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/sessions -count=1 -v -timeout 4h -run 'TestSessionsMatchStockServer/$(SESSION_PORTS)' \
+	  -sessions $(SESSIONS) -split-sessions $(SESSIONS) -sessions-batch 1000 $(SESSION_FLAGS)
 
 test-accounts: ## compare ACCOUNTS sequences of account statements with a stock server across switchovers and kills
 	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/sessions -count=1 -v -timeout 3h -run TestSessionsMatchStockServer/accounts -accounts $(ACCOUNTS) -accounts-batch 100 $(ACCOUNT_FLAGS)

@@ -99,6 +99,12 @@ func (c *splitCluster) CatchUp(ctx context.Context) (applied uint64, err error) 
 	return c.reads.Applied(), err
 }
 
+// ReadIndex implements proxy.Cluster.
+func (c *splitCluster) ReadIndex(ctx context.Context) (uint64, error) {
+	i, err := c.agent.group.ReadIndex(ctx)
+	return uint64(i), err
+}
+
 // Observe implements proxy.Cluster.
 func (c *splitCluster) Observe(ctx context.Context, through uint64) error {
 	if journal := c.agent.journal; uint64(journal.Through()) < through {

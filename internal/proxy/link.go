@@ -186,12 +186,11 @@ func (l *link) Do(payload []byte) (r *protocol.Response, err error) {
 	return r, err
 }
 
-// query runs a query with fresh data. It returns the response, and a log position that the master has
-// committed and that covers everything that the query can have seen.
-func (l *link) query(o *state.Offload) (r *protocol.Response, through uint64, err error) {
+// query runs a query with fresh data.
+func (l *link) query(o *state.Offload) (r followerResult, err error) {
 	payload, err := l.mirror.Command(l, o)
 	if err != nil {
-		return nil, 0, err
+		return r, err
 	}
 	acknowledgement := func(in *bufio.Reader, code byte) (uint64, error) {
 		a, err := l.response(in, code)
@@ -205,19 +204,19 @@ func (l *link) query(o *state.Offload) (r *protocol.Response, through uint64, er
 	}
 	l.running.Store(l.connection)
 	err = l.exchange(func(in *bufio.Reader) (err error) {
-		if _, err := acknowledgement(in, protocol.ComFresh); err != nil {
+		if r.from, err = acknowledgement(in, protocol.ComFresh); err != nil {
 			return err
 		}
 		stop := l.watch()
-		r, err = l.response(in, payload[0])
+		r.Response, err = l.response(in, payload[0])
 		if stop(); err != nil {
 			return err
 		}
 		l.running.Store(0)
-		through, err = acknowledgement(in, protocol.ComConfirm)
+		r.through, err = acknowledgement(in, protocol.ComConfirm)
 		return err
 	}, []byte{protocol.ComFresh}, payload, []byte{protocol.ComConfirm})
-	return r, through, err
+	return r, err
 }
 
 // watch lets a query run for as long as its follower is healthy. The returned function restores the time

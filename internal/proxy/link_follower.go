@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"context"
-	"math"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -17,9 +16,6 @@ import (
 // catchUpTimeout is how long a follower may take to become current, or to get the master's confirmation.
 // It is shorter than followerTimeout, which also covers the network.
 const catchUpTimeout = 300 * time.Millisecond
-
-// anyPosition is the argument of Cluster.Confirm for a caller that has not read anything.
-const anyPosition = math.MaxUint64
 
 // isLink reports whether the session is another session's link.
 func (o *origin) isLink() bool { return o.hop.Version == header.Reads }

@@ -35,6 +35,9 @@ type Cluster interface {
 	CatchUp(ctx context.Context) (applied uint64, err error)
 	// Confirm implements freshness.Confirmer.Confirm.
 	Confirm(ctx context.Context, applied uint64) (through uint64, err error)
+	// ReadIndex returns a log position that covers every transaction that the master had committed before
+	// the call.
+	ReadIndex(ctx context.Context) (uint64, error)
 	// Observe waits until Options.Changes and Options.Catalog reflect the log through a position.
 	Observe(ctx context.Context, through uint64) error
 }
@@ -139,11 +142,15 @@ func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered 
 		return false, nil
 	}
 	socket.Leave(s.socket)
-	var r *protocol.Response
-	var foundRows uint64
+	var r followerResult
 	failure := errUnsuitable
-	if ok, err = d.prepareMaster(o); ok {
-		r, foundRows, failure = d.runOn(follower, o, generation)
+	if err = d.keepMasterAlive(); err == nil {
+		r, failure = d.runOn(follower, o, generation)
+	}
+	if failure == nil && o.NeedsBegin() {
+		if ok, err = d.beginOnMaster(o, r.from, generation); !ok {
+			failure = errUnsuitable
+		}
 	}
 	s.mu.Lock()
 	killed, connected, code := split.killed, d.connected(), d.command.Code()
@@ -157,7 +164,7 @@ func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered 
 	case !connected:
 		return false, errDetached
 	case failure == nil:
-		return true, d.respond(o.Finish(r, foundRows))
+		return true, d.respond(o.Finish(r.Response, r.foundRows))
 	case killed:
 		refusal = &errKilled
 	case !refused || refusal.Code != errKilled.Code && refusal.Code != codeTimeout: // only an interrupted query must not run again
@@ -199,40 +206,51 @@ func (d *dispatcher) chooseFollower() (Follower, bool) {
 	return follower, ok
 }
 
-// prepareMaster brings the master's session into the state that it would have while running the query.
-// It returns false if the master must run the query after all.
-func (d *dispatcher) prepareMaster(o *state.Offload) (bool, error) {
-	s, opt := d.s, &d.s.port.proxy.opt.Split
-	if !o.NeedsBegin() {
-		sent, err := d.state.KeepAlive(d, time.Since(s.split.masterUsed))
-		if sent {
-			s.split.masterUsed = time.Now()
-		}
-		return err == nil, err
+// keepMasterAlive keeps the master from closing a session whose queries all run on followers.
+func (d *dispatcher) keepMasterAlive() error {
+	sent, err := d.state.KeepAlive(d, time.Since(d.s.split.masterUsed))
+	if sent {
+		d.s.split.masterUsed = time.Now()
+	}
+	return err
+}
+
+// beginOnMaster calls Offload.Begin. It returns false if the follower's result is not valid in the
+// transaction's new snapshot.
+func (d *dispatcher) beginOnMaster(o *state.Offload, floor, generation uint64) (bool, error) {
+	opt := &d.s.port.proxy.opt.Split
+	d.s.split.masterUsed = time.Now()
+	if ok, err := o.Begin(d, floor); !ok || !o.InSnapshot {
+		return ok, err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), followerTimeout)
 	defer cancel()
-	floor, err := opt.Cluster.Confirm(ctx, anyPosition)
-	if err != nil || o.InSnapshot && !opt.Changes.Unchanged(o.Names, floor) {
-		return false, nil //nolint:nilerr // the master runs the query instead
-	}
-	s.split.masterUsed = time.Now()
-	return o.Begin(d, floor)
+	through, unavailable := opt.Cluster.ReadIndex(ctx)
+	return unavailable == nil && opt.stillValid(o, generation, floor, through), nil
+}
+
+// followerResult is a follower's response to a query.
+type followerResult struct {
+	*protocol.Response
+	foundRows uint64
+	// The query has seen the log through the position from, and nothing after the position through. The
+	// master has committed both.
+	from, through uint64
 }
 
 // runOn runs a query on a follower, and checks that the result is valid. It returns a *wire.Error if the
 // follower has refused the query, and errUnsuitable if the result must not be used.
-func (d *dispatcher) runOn(follower Follower, o *state.Offload, generation uint64) (r *protocol.Response, foundRows uint64, err error) {
-	s, opt := d.s, &d.s.port.proxy.opt.Split
+func (d *dispatcher) runOn(follower Follower, o *state.Offload, generation uint64) (r followerResult, err error) {
+	s := d.s
 	l, err := d.linkTo(follower, o, generation)
-	var through uint64
 	if err == nil {
-		r, through, err = l.query(o)
+		r, err = l.query(o)
 	}
 	if err == nil && r.Err == nil {
-		foundRows, err = o.FoundRows(l, r)
+		r.foundRows, err = o.FoundRows(l, r.Response)
 	}
-	if errors.Is(err, errTooLarge) || err == nil && (r.Result.Warnings > 0 || foundRows > state.MaxRows) {
+	unsuitable := errors.Is(err, errTooLarge) || err == nil && (r.Result.Warnings > 0 || r.foundRows > state.MaxRows)
+	if unsuitable {
 		s.split.exclude(o)
 	}
 	if err != nil {
@@ -242,18 +260,28 @@ func (d *dispatcher) runOn(follower Follower, o *state.Offload, generation uint6
 			l.running.Store(0)
 		}
 		s.split.dropLink()
-		return nil, 0, err
+		return r, err
 	}
 	if r.Err != nil {
-		return nil, 0, r.Err
+		return r, r.Err
 	}
+	floor := o.Floor()
+	if o.NeedsBegin() {
+		floor = r.from
+	}
+	if unsuitable || !s.port.proxy.opt.Split.stillValid(o, generation, floor, r.through) {
+		return r, errUnsuitable
+	}
+	return r, nil
+}
+
+// stillValid reports whether the log has nothing through a position that invalidates a follower's result:
+// no change of definitions since a generation, and for a query in a snapshot, no change of its tables after
+// the position floor.
+func (opt *SplitOptions) stillValid(o *state.Offload, generation, floor, through uint64) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), followerTimeout)
 	defer cancel()
-	if r.Result.Warnings > 0 || foundRows > state.MaxRows || opt.Cluster.Observe(ctx, through) != nil ||
-		opt.Changes.Generation() != generation || o.InSnapshot && !opt.Changes.Unchanged(o.Names, o.Floor()) {
-		return nil, 0, errUnsuitable
-	}
-	return r, foundRows, nil
+	return opt.Cluster.Observe(ctx, through) == nil && opt.Changes.Generation() == generation && (!o.InSnapshot || opt.Changes.Unchanged(o.Names, floor))
 }
 
 // dropLink closes the session's link, and ends any query on it. The caller holds the session's mu.

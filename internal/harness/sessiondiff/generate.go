@@ -28,7 +28,9 @@ func (g *generator) percent(p int) bool { return g.IntN(100) < p }
 
 // Generate returns the session that a seed determines. If the skip pattern is not nil, the session
 // omits every statement, capability and protocol command that matches the pattern.
-func Generate(seed uint64, skip *regexp.Regexp) Session {
+func Generate(seed uint64, skip *regexp.Regexp) Session { return generate(seed, skip, false) }
+
+func generate(seed uint64, skip *regexp.Regexp, reader bool) Session {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0x5e55)), skip: skip}
 	g.seed, g.node, g.favorite = seed, pick(g, 0, 1, 1, 2, 2), pick(g, topics...)
 	for _, c := range capabilities {
@@ -40,8 +42,16 @@ func Generate(seed uint64, skip *regexp.Regexp) Session {
 	if g.percent(60) {
 		g.add(g.statement(g.favorite.templates[0]))
 	}
-	for length := 8 + g.IntN(7); len(g.commands) <= length; {
-		g.step()
+	length := 8 + g.IntN(7)
+	if reader {
+		length += 6
+	}
+	for len(g.commands) <= length {
+		if reader && g.percent(55) {
+			g.readerStep()
+		} else {
+			g.step()
+		}
 	}
 	g.commands = append(g.commands, query(stateProbe))
 	first := 1 + g.IntN(len(g.commands)-1)
@@ -74,7 +84,7 @@ func (g *generator) add(c command) {
 func (g *generator) step() {
 	switch n := g.IntN(100); {
 	case n < 9:
-		g.prepare()
+		g.prepareTemplate(pick(g, g.template(), pick(g, parameterized...)))
 	case n < 32 && len(g.prepared) > 0:
 		g.use(pick(g, g.prepared...))
 	case n >= 92:
@@ -115,8 +125,8 @@ func (g *generator) template() string {
 	}
 }
 
-func (g *generator) prepare() {
-	c := g.statement(pick(g, g.template(), pick(g, parameterized...)))
+func (g *generator) prepareTemplate(template string) {
+	c := g.statement(template)
 	c.op, c.slot = comPrepare, len(g.prepared)+1
 	// Decide once per prepared statement whether its executions use a cursor. If an execution with
 	// a cursor is followed by an execution without a cursor, MySQL 9.7 sends a malformed result

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,7 +26,7 @@ type Fault struct {
 type Target struct {
 	// DB has administrative privileges and must remain usable after a fault.
 	DB *sql.DB
-	// Endpoints returns the addresses of the read-write ports, starting with the master's port.
+	// Endpoints returns the addresses of the ports under test, starting with the master's port.
 	Endpoints func(context.Context) ([]Endpoint, error)
 }
 
@@ -40,7 +41,7 @@ type Tester struct {
 // objects that match the skip pattern.
 func (t *Tester) Setup(ctx context.Context, skip *regexp.Regexp) error {
 	optional := regexp.MustCompile(`^CREATE (FUNCTION|VIEW|TRIGGER)`)
-	for _, s := range schema {
+	for _, s := range slices.Concat(schema, readerSchema) {
 		if skip != nil && optional.MatchString(s) && skip.MatchString(s) {
 			continue
 		}

@@ -55,7 +55,7 @@ func testNoDifferences(t *testing.T, tester *Tester) {
 	for range *batches {
 		sessions := make([]Session, 500)
 		for i := range sessions {
-			sessions[i] = Generate(seed+uint64(report.Sessions+i), nil)
+			sessions[i] = generate(seed+uint64(report.Sessions+i), nil, i%3 == 0)
 		}
 		results, err := tester.Run(t.Context(), sessions, pause(true))
 		must(t, err)

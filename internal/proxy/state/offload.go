@@ -104,7 +104,7 @@ func (c *Command) Offload(catalog Catalog, generation uint64) *Offload {
 		return nil
 	}
 	effects, complete := catalog.Effects(o.Names)
-	if !complete || effects&statement.NeedsMaster != 0 || o.InSnapshot && effects&statement.HidesTables != 0 {
+	if !complete || effects&statement.NeedsMaster != 0 || (o.InSnapshot || o.NeedsBegin()) && effects&statement.HidesTables != 0 {
 		return nil
 	}
 	if p := s.split.profile; p == nil || p.settings != s.settings || p.role != s.role.argument {
@@ -196,7 +196,7 @@ func (o *Offload) analyze() bool {
 	return ok && o.types != nil
 }
 
-// NeedsBegin reports whether Begin must be called before the query runs on a follower.
+// NeedsBegin reports whether Begin must be called before the client gets a follower's result.
 func (o *Offload) NeedsBegin() bool {
 	s := o.command.session
 	return !s.tx.active() && !s.tx.autocommit() || o.InSnapshot && s.split.snapshot.floor == 0
@@ -206,8 +206,9 @@ func (o *Offload) NeedsBegin() bool {
 func (o *Offload) Floor() uint64 { return o.command.session.split.snapshot.floor }
 
 // Begin does on the master what the query would have done to the transaction: it starts the transaction
-// and establishes its snapshot. The master must have committed the log through the position floor. Begin
-// returns false if the query must run on the master after all.
+// and establishes its snapshot. A query that fails may do neither, so the query must have succeeded on a
+// follower. The master must have committed the log through the position floor. Begin returns false if the
+// query must run on the master after all.
 func (o *Offload) Begin(conn Conn, floor uint64) (bool, error) {
 	// Every account can read this view of an InnoDB table.
 	const consistentRead = selectClause + "1 FROM information_schema.character_sets LIMIT 1"

@@ -17,11 +17,11 @@ type Read struct {
 	SkipsRows bool
 }
 
-// ReadOf analyzes one statement. It returns nil unless the statement is a portable query that has a
-// FROM clause. Unlike Analyze, it accepts only what it knows.
+// ReadOf analyzes one statement. It returns nil unless the statement is a portable query that reads a
+// table or a view. Unlike Analyze, it accepts only what it knows.
 func ReadOf(text string, mode sqltext.Mode) *Read {
 	lexer := sqltext.NewLexer(text, mode)
-	if ahead := lexer; !ahead.Next().Is("select", "with", "table", "(") {
+	if ahead := lexer; !ahead.Next().Is("select", "with", "table", "(") || hasServerHint(text) {
 		return nil
 	}
 	r, portable, hasTables := scanRead(lexer)
@@ -31,14 +31,26 @@ func ReadOf(text string, mode sqltext.Mode) *Read {
 	return &r
 }
 
+// hasServerHint reports whether a text may have an optimizer hint that concerns the session or the
+// server, and not only the plan.
+func hasServerHint(text string) bool {
+	_, hints, _ := strings.Cut(text, "/*+")
+	hints = strings.ToLower(hints)
+	return strings.Contains(hints, "set_var") || strings.Contains(hints, "resource_group")
+}
+
 // scanRead examines the remaining tokens of a query or of a view's definition.
 func scanRead(lexer sqltext.Lexer) (r Read, portable, hasTables bool) {
 	var second, previous sqltext.Token // the two tokens before the current one
+	var sources, common []Name         // the names in the place of a table, and those of common table expressions
 	for t := lexer.Next(); t.Kind != sqltext.End; second, previous, t = previous, t, lexer.Next() {
 		switch {
 		case t.Is("@", "@@"), previous.Is(";"), previous.Is("for") && t.Is("share"):
 			return r, false, false
 		case t.Is("(") && previous.IsName():
+			if previous.Is("as") && second.IsName() {
+				common = append(common, NameOf(second.Value()))
+			}
 			if previous.Kind != sqltext.Word || second.Is(".") || !portableCalls[CallName(false, previous.Text)].is(previous) {
 				return r, false, false
 			}
@@ -48,11 +60,14 @@ func scanRead(lexer sqltext.Lexer) (r Read, portable, hasTables bool) {
 			if slices.Contains(systemSchemas[:], name) || t.Kind == sqltext.Word && masterWords[name] != "" && !previous.Is(".") {
 				return r, false, false
 			}
-			r.Names, hasTables = appendName(r.Names, name), hasTables || t.Is("from", "table")
+			r.Names = appendName(r.Names, name)
+			if ahead := lexer; previous.Is("from", "join", "table") && !t.Is("dual", "lateral") && !ahead.Next().Is("(") {
+				sources = appendName(sources, name)
+			}
 		}
 		r.SkipsRows = r.SkipsRows || t.Is("offset", "union", "except", "intersect") || t.Is(",") && second.Is("limit")
 	}
-	return r, !lexer.Unterminated(), hasTables
+	return r, !lexer.Unterminated(), slices.ContainsFunc(sources, func(n Name) bool { return !slices.Contains(common, n) })
 }
 
 // systemSchemas show the state of one server, or hold tables that are not replicated.

@@ -31,7 +31,7 @@ func compareAccounts(t *testing.T, c *drill.Cluster, stock *mysqltest.Server) {
 	if *accountBatch < 1 {
 		t.Fatal("-accounts-batch must be positive")
 	}
-	tester := &accountdiff.Tester{Target: sessionTarget(t, c), Stock: stock.DB, StockAddress: stock.Addr}
+	tester := &accountdiff.Tester{Target: sessionTarget(t, c, readWritePort), Stock: stock.DB, StockAddress: stock.Addr}
 	for _, n := range c.Nodes {
 		tester.ReadOnly = append(tester.ReadOnly, n.RO)
 	}

@@ -34,6 +34,9 @@ var sessionRegressions = map[string][]uint64{
 	"mysqld-unread": {103904, 103960, 139164},
 }
 
+// splitRegressions is like sessionRegressions, for the splitting port.
+var splitRegressions = map[string][]uint64{}
+
 // sessionLimits is a configuration template with generous time limits. It prevents timeouts and
 // unplanned failovers when a thousand sessions log in at once on a busy machine. Its format
 // arguments are the values of consensus.lease and switchover.drain.
@@ -50,6 +53,7 @@ drain = %q
 
 var (
 	sessionCount  = flag.Int("sessions", 1200, "number of sessions in TestSessionsMatchStockServer")
+	splitCount    = flag.Int("split-sessions", 600, "number of sessions on the splitting port")
 	sessionBatch  = flag.Int("sessions-batch", 300, "concurrent sessions per fault")
 	sessionSeed   = flag.Uint64("sessions-seed", 0, "seed of the first session; the others follow consecutively")
 	sessionOnly   = flag.Uint64("sessions-only", 0, "run only 32 copies of the session with this seed")
@@ -60,44 +64,61 @@ var (
 	sessionDrain  = flag.Duration("sessions-drain", 5*time.Second, "switchover.drain of the cluster")
 )
 
-// TestSessionsMatchStockServer compares one cluster with one stock server, first with application
-// sessions and then with account statements.
+// TestSessionsMatchStockServer compares one cluster with one stock server, with application sessions
+// on the read-write and splitting ports, and with account statements.
 func TestSessionsMatchStockServer(t *testing.T) {
-	c := fixture.Start(t, drill.Options{Extra: fmt.Sprintf(sessionLimits, fixture.Size("2s", "5s"), *sessionDrain)})
+	c := fixture.Start(t, drill.Options{Split: true, Extra: fmt.Sprintf(sessionLimits, fixture.Size("2s", "5s"), *sessionDrain)})
 	stock := mysqltest.Start(quietOracle{t}, mysqltest.Options{Template: mysqltest.Template{Engine: fixture.Engine}, Args: sessiondiff.OracleArgs, TCP: true})
-	t.Run("applications", func(t *testing.T) { compareSessions(t, c, stock) })
+	tester, skip := sessionTester(t, c, stock)
+	t.Run("splitting_rules", func(t *testing.T) { checkSplittingRules(t, c) })
+	t.Run("applications", func(t *testing.T) {
+		compareSessions(t, c, tester, *sessionCount, sessionRegressions, func(seed uint64) sessiondiff.Session { return sessiondiff.Generate(seed, skip) })
+	})
+	t.Run("splitting_port", func(t *testing.T) {
+		tester.Target = sessionTarget(t, c, func(n *drill.Node) string { return n.Split })
+		generate := func(seed uint64) sessiondiff.Session { return sessiondiff.GenerateReader(seed, skip) }
+		requireFollowerReads(t, c, tester, generate)
+		compareSessions(t, c, tester, *splitCount, splitRegressions, generate)
+	})
 	t.Run("accounts", func(t *testing.T) { compareAccounts(t, c, stock) })
 }
 
-// compareSessions runs client sessions across switchovers and kills. Each client must see either
-// the result that a stock server returns, or an error that correctly describes the outcome.
-func compareSessions(t *testing.T, c *drill.Cluster, stock *mysqltest.Server) {
+// sessionTester creates the sessions' objects on both sides. It also returns the pattern of -sessions-skip.
+func sessionTester(t *testing.T, c *drill.Cluster, stock *mysqltest.Server) (*sessiondiff.Tester, *regexp.Regexp) {
 	if *fixture.EngineSeries != "" {
 		// Skip COM_CHANGE_USER. After that command, stock MySQL 8.4.2 keeps the previous account's
 		// roles, so its results cannot serve as the reference.
 		*sessionSkip = cmp.Or(*sessionSkip, "CHANGE_USER")
 	}
 	skip, err := regexp.Compile(cmp.Or(*sessionSkip, "^$"))
-	if err != nil || *sessionBatch < 1 || *sessionCount < 1 {
-		t.Fatalf("-sessions and -sessions-batch must be positive, and -sessions-skip valid (%v)", err)
+	if err != nil || *sessionBatch < 1 || *sessionCount < 1 || *splitCount < 1 {
+		t.Fatalf("-sessions, -split-sessions and -sessions-batch must be positive, and -sessions-skip valid (%v)", err)
 	}
-	plans := sessionPlans(t, c, *sessionFaults)
 	tester := &sessiondiff.Tester{
-		Target: sessionTarget(t, c),
+		Target: sessionTarget(t, c, readWritePort),
 		Oracle: sessiondiff.Oracle{DB: stock.DB, Endpoint: sessiondiff.Endpoint{Network: "unix", Address: stock.Socket}},
 	}
 	if err := tester.Setup(t.Context(), skip); err != nil {
 		t.Fatal(err)
 	}
+	return tester, skip
+}
+
+// compareSessions runs client sessions across switchovers and kills. Each client must see either
+// the result that a stock server returns, or an error that correctly describes the outcome.
+func compareSessions(t *testing.T, c *drill.Cluster, tester *sessiondiff.Tester, count int, regressions map[string][]uint64,
+	generate func(seed uint64) sessiondiff.Session,
+) {
+	plans := sessionPlans(t, c, *sessionFaults)
 	var report sessiondiff.Report
-	for i, seeds := range slices.Collect(slices.Chunk(sessionSeeds(t), *sessionBatch)) {
+	for i, seeds := range slices.Collect(slices.Chunk(sessionSeeds(t, count), *sessionBatch)) {
 		plan := plans[i%len(plans)]
 		if len(plan) > 0 && *sessionOnly == 0 {
-			seeds = slices.Concat(seeds, sessionRegressions[plan[0].Name])
+			seeds = slices.Concat(seeds, regressions[plan[0].Name])
 		}
 		var sessions []sessiondiff.Session
 		for _, seed := range seeds {
-			sessions = append(sessions, sessiondiff.Generate(seed, skip))
+			sessions = append(sessions, generate(seed))
 		}
 		began := time.Now()
 		results, err := tester.Run(fixture.Timeout(t, 8*time.Minute), sessions, plan)
@@ -113,7 +134,7 @@ func compareSessions(t *testing.T, c *drill.Cluster, stock *mysqltest.Server) {
 	reportSessions(t, tester, &report)
 }
 
-func sessionSeeds(t *testing.T) []uint64 {
+func sessionSeeds(t *testing.T, count int) []uint64 {
 	if *sessionOnly != 0 {
 		return slices.Repeat([]uint64{*sessionOnly}, 32)
 	}
@@ -121,7 +142,7 @@ func sessionSeeds(t *testing.T) []uint64 {
 	if *sessionSeed == 0 {
 		seeds[0] = testenv.Seed(t, 1)
 	}
-	for len(seeds) < *sessionCount {
+	for len(seeds) < count {
 		seeds = append(seeds, seeds[0]+uint64(len(seeds)))
 	}
 	return seeds
@@ -143,7 +164,9 @@ func reportSessions(t *testing.T, tester *sessiondiff.Tester, report *sessiondif
 	}
 }
 
-func sessionTarget(t *testing.T, c *drill.Cluster) sessiondiff.Target {
+func readWritePort(n *drill.Node) string { return n.RW }
+
+func sessionTarget(t *testing.T, c *drill.Cluster, port func(*drill.Node) string) sessiondiff.Target {
 	db, err := c.Open(c.Nodes[0].RW, "")
 	if err != nil {
 		t.Fatal(err)
@@ -153,7 +176,7 @@ func sessionTarget(t *testing.T, c *drill.Cluster) sessiondiff.Target {
 	endpoints := func(ctx context.Context) (all []sessiondiff.Endpoint, err error) {
 		nodes, err := masterFirst(ctx, c)
 		for _, n := range nodes {
-			all = append(all, sessiondiff.Endpoint{Network: "tcp", Address: n.RW})
+			all = append(all, sessiondiff.Endpoint{Network: "tcp", Address: port(n)})
 		}
 		return all, err
 	}

@@ -1,0 +1,315 @@
+package sessions
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/harness/sessiondiff"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// servers holds direct connections to the nodes' servers, beginning with the master's. They show where a
+// query has run, independently of the proxy's own counters.
+type servers []*sql.DB
+
+func openServers(t *testing.T, c *drill.Cluster) (nodes drill.Nodes, all servers) {
+	nodes, err := masterFirst(t.Context(), c)
+	fixture.NoError(t, err)
+	for _, n := range nodes {
+		db := fixture.OpenSocket(t, n)
+		t.Cleanup(func() { db.Close() })
+		all = append(all, db)
+	}
+	return nodes, all
+}
+
+// count runs a query for a number on each server, and returns the master's result and the followers' sum.
+func (s servers) count(t *testing.T, query string) (master, followers int) {
+	for i, db := range s {
+		var n int
+		if fixture.NoError(t, db.QueryRowContext(t.Context(), query).Scan(&n)); i == 0 {
+			master = n
+		} else {
+			followers += n
+		}
+	}
+	return master, followers
+}
+
+// These queries count the sorted rows of a whole server, and those of the open sessions of splitUser.
+const (
+	serverSorts = "SELECT variable_value FROM performance_schema.global_status WHERE variable_name = 'Sort_rows'"
+	userSorts   = "SELECT CAST(IFNULL(SUM(variable_value), 0) AS SIGNED) FROM performance_schema.status_by_thread " +
+		"JOIN performance_schema.threads USING (thread_id) WHERE variable_name = 'Sort_rows' AND processlist_user = '" + splitUser + "'"
+)
+
+// requireFollowerReads compares one batch of sessions without a fault, and checks that followers have run
+// a part of their queries. Otherwise the comparison would prove nothing about splitting.
+func requireFollowerReads(t *testing.T, c *drill.Cluster, tester *sessiondiff.Tester, generate func(uint64) sessiondiff.Session) {
+	_, all := openServers(t, c)
+	var sessions []sessiondiff.Session
+	for seed := range uint64(200) {
+		sessions = append(sessions, generate(1<<40+seed))
+	}
+	masterBefore, followersBefore := all.count(t, serverSorts)
+	var report sessiondiff.Report
+	for batch := range slices.Chunk(sessions, 4) {
+		results, err := tester.Run(fixture.Timeout(t, 8*time.Minute), batch, nil)
+		fixture.NoError(t, err)
+		for _, f := range report.Add(results) {
+			t.Error(f.Describe())
+		}
+	}
+	master, followers := all.count(t, serverSorts)
+	master, followers = master-masterBefore, followers-followersBefore
+	if t.Logf("sorted rows without faults: %d on the master, %d on followers", master, followers); followers < len(sessions) {
+		t.Error("followers have run too few queries")
+	}
+}
+
+// splitting tests the rules of the splitting port that involve several sessions.
+type splitting struct {
+	*drill.Cluster
+	nodes   drill.Nodes // the master first
+	servers servers
+}
+
+const (
+	splitUser = "splitter"
+	// sumQuery sorts, so that userSorts counts it.
+	sumQuery = "SELECT SUM(n) OVER () FROM split.t ORDER BY n LIMIT 1"
+	// endlessQuery is portable, and runs for days.
+	endlessQuery = "SELECT COUNT(*) AS endless FROM split.many a, split.many b, split.many c, split.many d WHERE a.k + b.k + c.k + d.k < 0"
+)
+
+func checkSplittingRules(t *testing.T, c *drill.Cluster) {
+	s := &splitting{Cluster: c}
+	s.nodes, s.servers = openServers(t, c)
+	s.write(t, "CREATE DATABASE split", "CREATE TABLE split.t (k INT PRIMARY KEY, n INT)", "INSERT INTO split.t VALUES (1, 0), (2, 0)",
+		"CREATE TABLE split.many (k INT PRIMARY KEY, v VARCHAR(9))", "INSERT INTO split.many (k) "+fixture.Sequence(1), "UPDATE split.many SET v = 'a'",
+		"CREATE USER "+splitUser+" IDENTIFIED BY '"+c.Password+"'", "GRANT ALL ON split.* TO "+splitUser)
+	t.Run("snapshots", s.snapshots)
+	t.Run("table locks", s.tableLocks)
+	t.Run("temporary tables", s.temporaryTables)
+	t.Run("kill", s.kill)
+	t.Run("revoke", s.revoke)
+	t.Run("global variables", s.globalVariables)
+	t.Run("large results", s.largeResults)
+	t.Run("wait_timeout", s.waitTimeout)
+}
+
+func (s *splitting) write(t *testing.T, statements ...string) {
+	t.Helper()
+	fixture.NoError(t, s.Exec(t.Context(), statements...))
+}
+
+// session is a connection of splitUser.
+type session struct {
+	*sql.Conn
+	t *testing.T
+}
+
+func (s *splitting) connect(t *testing.T, addr string) session {
+	conn, err := fixture.OpenAs(t, addr, splitUser, s.Password).Conn(t.Context())
+	fixture.NoError(t, err)
+	t.Cleanup(func() { conn.Close() })
+	return session{conn, t}
+}
+
+func (s session) exec(statements ...string) {
+	s.t.Helper()
+	for _, statement := range statements {
+		if _, err := s.ExecContext(s.t.Context(), statement); err != nil {
+			s.t.Fatalf("%s: %v", statement, err)
+		}
+	}
+}
+
+func (s session) value(query string) (value string) {
+	s.t.Helper()
+	if err := s.QueryRowContext(s.t.Context(), query).Scan(&value); err != nil {
+		s.t.Fatalf("%s: %v", query, err)
+	}
+	return value
+}
+
+func (s session) require(query, want string) {
+	s.t.Helper()
+	if got := s.value(query); got != want {
+		s.t.Fatalf("%s returns %s, want %s", query, got, want)
+	}
+}
+
+// onFollower repeats a function until a follower has sorted rows for it. The master may run any query.
+func (s *splitting) onFollower(t *testing.T, run func()) {
+	t.Helper()
+	testenv.Eventually(t, "a query on a follower", func() bool {
+		_, before := s.servers.count(t, userSorts)
+		run()
+		_, after := s.servers.count(t, userSorts)
+		return after > before
+	})
+}
+
+// A read-only transaction keeps its snapshot, although its first query has run on a follower.
+func (s *splitting) snapshots(t *testing.T) {
+	for _, n := range s.nodes {
+		s.write(t, "UPDATE split.t SET n = 0")
+		reader := s.connect(t, n.Split)
+		for _, begin := range []string{"START TRANSACTION READ ONLY", "SET autocommit = 0, transaction_read_only = 1"} {
+			s.onFollower(t, func() {
+				reader.exec("COMMIT", begin)
+				reader.require(sumQuery, "0")
+			})
+			s.write(t, "UPDATE split.t SET n = 1")
+			reader.require(sumQuery, "0")
+			reader.exec("COMMIT")
+			reader.require(sumQuery, "2")
+			s.write(t, "UPDATE split.t SET n = 0")
+		}
+		s.onFollower(t, func() {
+			reader.exec("COMMIT", "SET transaction_isolation = 'READ-COMMITTED'")
+			reader.require(sumQuery, "0")
+		})
+		s.write(t, "UPDATE split.t SET n = 1")
+		reader.require(sumQuery, "2")
+		reader.exec("COMMIT")
+	}
+}
+
+// Changes under LOCK TABLES become visible together.
+func (s *splitting) tableLocks(t *testing.T) {
+	s.write(t, "UPDATE split.t SET n = 0")
+	for _, n := range s.nodes {
+		reader, writer := s.connect(t, n.Split), s.connect(t, s.nodes[1].RW)
+		s.onFollower(t, func() { reader.require(sumQuery, "0") })
+		writer.exec("LOCK TABLES split.t WRITE", "UPDATE split.t SET n = n + 5 WHERE k = 1")
+		var sum string
+		result := make(chan error, 1)
+		go func() { result <- reader.QueryRowContext(t.Context(), sumQuery).Scan(&sum) }()
+		testenv.Eventually(t, "a query that waits for the lock", func() bool {
+			waiting, _ := s.servers.count(t, "SELECT COUNT(*) FROM performance_schema.processlist WHERE state LIKE 'Waiting for table%' AND info = '"+sumQuery+"'")
+			return waiting > 0 || len(result) > 0
+		})
+		writer.exec("UPDATE split.t SET n = n - 5 WHERE k = 2", "UNLOCK TABLES")
+		if err := <-result; err != nil || sum != "0" {
+			t.Fatalf("node %d: the sum is %s (%v), want 0", n.ID, sum, err)
+		}
+		s.onFollower(t, func() { reader.require(sumQuery, "0") })
+	}
+}
+
+func (s *splitting) temporaryTables(t *testing.T) {
+	s.write(t, "UPDATE split.t SET n = 0", "CREATE PROCEDURE split.shadow() CREATE TEMPORARY TABLE split.t AS SELECT 7 AS n")
+	for _, create := range []string{"CALL split.shadow()", "CREATE TEMPORARY TABLE split.t AS SELECT 7 AS n",
+		"SET @s = CONCAT('CREATE TEMP', 'ORARY TABLE split.t AS SELECT 7 AS n'); PREPARE p FROM @s; EXECUTE p",
+		"CREATE TEMPORARY TABLE split.u AS SELECT 7 AS n; ALTER TABLE split.u RENAME TO split.t"} {
+		reader := s.connect(t, s.nodes[1].Split)
+		s.onFollower(t, func() { reader.require(sumQuery, "0") })
+		reader.exec(create)
+		reader.require(sumQuery, "7")
+		reader.exec("DROP TEMPORARY TABLE split.t")
+		reader.require(sumQuery, "0")
+	}
+}
+
+// KILL ends a query on a follower, from whichever port it is sent.
+func (s *splitting) kill(t *testing.T) {
+	const running = "SELECT COUNT(*) FROM performance_schema.processlist WHERE user = '" + splitUser + "' AND info LIKE '%AS endless%'"
+	for i, kill := range []string{"KILL QUERY ", "KILL QUERY ", "KILL QUERY ", "KILL ", "KILL "} {
+		reader, killer := s.connect(t, s.nodes[i%3].Split), s.connect(t, []string{s.nodes[1].Split, s.nodes[0].RW}[i%2])
+		id := reader.value("SELECT CONNECTION_ID()")
+		s.onFollower(t, func() { reader.value(sumQuery) })
+		result := make(chan error, 1)
+		go func() { result <- reader.QueryRowContext(t.Context(), endlessQuery).Scan(new(int)) }()
+		testenv.Eventually(t, "the query", func() bool {
+			master, followers := s.servers.count(t, running)
+			return master+followers > 0
+		})
+		killer.exec(kill + id)
+		testenv.Eventually(t, "the end of the query after "+kill, func() bool {
+			master, followers := s.servers.count(t, running)
+			return master+followers == 0 && len(result) > 0
+		})
+		if err := <-result; kill == "KILL QUERY " {
+			requireCode(t, err, 1317)
+			reader.require("SELECT CONNECTION_ID()", id)
+			reader.require("SELECT COUNT(*) FROM split.t", "2")
+		} else if err == nil || reader.PingContext(t.Context()) == nil {
+			t.Fatalf("the session has survived KILL (%v)", err)
+		}
+	}
+}
+
+func requireCode(t *testing.T, err error, code uint16) {
+	t.Helper()
+	if e, ok := errors.AsType[*mysql.MySQLError](err); !ok || e.Number != code {
+		t.Fatalf("got %v, want error %d", err, code)
+	}
+}
+
+func (s *splitting) revoke(t *testing.T) {
+	const query = "SELECT n FROM private.t ORDER BY n"
+	s.write(t, "CREATE DATABASE private", "CREATE TABLE private.t (k INT PRIMARY KEY, n INT)", "INSERT INTO private.t VALUES (1, 3)")
+	for _, n := range s.nodes {
+		s.write(t, "GRANT SELECT ON private.t TO "+splitUser)
+		reader := s.connect(t, n.Split)
+		s.onFollower(t, func() { reader.require(query, "3") })
+		s.write(t, "REVOKE SELECT ON private.t FROM "+splitUser)
+		requireCode(t, reader.QueryRowContext(t.Context(), query).Scan(new(int)), 1142)
+	}
+}
+
+// A session keeps the values that the global variables had at its login.
+func (s *splitting) globalVariables(t *testing.T) {
+	const query = "SELECT k / 3 FROM split.t ORDER BY n, k LIMIT 1"
+	s.write(t, "UPDATE split.t SET n = 0")
+	early := s.connect(t, s.nodes[1].Split)
+	s.write(t, "SET GLOBAL div_precision_increment = 2")
+	defer s.write(t, "SET GLOBAL div_precision_increment = DEFAULT")
+	late := s.connect(t, s.nodes[1].Split)
+	s.onFollower(t, func() { early.require(query, "0.3333") })
+	s.onFollower(t, func() { late.require(query, "0.33") })
+}
+
+func (s *splitting) largeResults(t *testing.T) {
+	reader := s.connect(t, s.nodes[1].Split)
+	for query, want := range map[string]int{
+		"SELECT a.k FROM split.many a, split.many b WHERE b.k < 10": 10_000,
+		"SELECT a.k FROM split.many a, split.many b WHERE b.k < 50": 50_000,
+		"SELECT REPEAT(v, 20000000) FROM split.many WHERE k < 2":    2,
+	} {
+		rows, err := reader.QueryContext(t.Context(), query)
+		fixture.NoError(t, err)
+		got := 0
+		for rows.Next() {
+			got++
+		}
+		if err := errors.Join(rows.Err(), rows.Close()); err != nil || got != want {
+			t.Fatalf("%s returns %d rows (%v), want %d", query, got, err, want)
+		}
+		reader.require("SELECT FOUND_ROWS()", fmt.Sprint(want))
+	}
+}
+
+// A session whose queries all run on a follower is not idle.
+func (s *splitting) waitTimeout(t *testing.T) {
+	reader := s.connect(t, s.nodes[1].Split)
+	reader.exec("SET wait_timeout = 4, @kept = 1")
+	id := reader.value("SELECT CONNECTION_ID()")
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
+	for tick := time.Tick(20 * time.Millisecond); ctx.Err() == nil; <-tick {
+		reader.require("SELECT COUNT(*) FROM split.t", "2")
+	}
+	reader.require("SELECT CONCAT(CONNECTION_ID(), '/', @kept)", id+"/1")
+}
