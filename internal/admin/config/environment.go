@@ -55,10 +55,7 @@ func (b *binder) environment(environ []string, c *Config) {
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
 		rest, ours := strings.CutPrefix(name, envPrefix)
-		section, key, _ := strings.Cut(strings.ToLower(rest), "_")
-		if word, after, _ := strings.Cut(key, "_"); tables[section+"_"+word].IsValid() { // the section's name has two words
-			section, key = section+"_"+word, after
-		}
+		section, key := splitVariable(rest, tables)
 		table, known := tables[section]
 		if !ours || !known || key == "" || serviceLink.MatchString(variable) {
 			continue
@@ -77,6 +74,15 @@ func (b *binder) environment(environ []string, c *Config) {
 			b.faults[first+i].Reason += ", in " + name
 		}
 	}
+}
+
+// splitVariable splits the name of an environment variable, without its prefix, into a section and a key.
+func splitVariable(name string, tables map[string]reflect.Value) (section, key string) {
+	section, key, _ = strings.Cut(strings.ToLower(name), "_")
+	if word, after, _ := strings.Cut(key, "_"); tables[section+"_"+word].IsValid() { // the section's name has two words
+		return section + "_" + word, after
+	}
+	return section, key
 }
 
 // typed converts the text of an environment variable to the TOML type of a field. If the conversion

@@ -31,6 +31,9 @@ func TestEveryKeyCanComeFromTheEnvironment(t *testing.T) {
 	if d := cmp.Diff(want, got); err != nil || d != "" {
 		t.Errorf("%v\n%s", err, d)
 	}
+	if faults := ignoredVariables(environ); len(faults) > 0 {
+		t.Errorf("variables are reported as ignored: %v", faults)
+	}
 }
 
 func TestEnvironmentVariablesOverrideConfigFile(t *testing.T) {

@@ -90,7 +90,7 @@ func ignoredVariables(environ []string) (faults Faults) {
 		if !meant || value == "" || serviceLink.MatchString(variable) {
 			continue
 		}
-		section, key, _ := strings.Cut(strings.ToLower(rest), "_")
+		section, key := splitVariable(rest, tables)
 		_, known := tables[section]
 		used := known && key != "" || slices.Contains(otherVariables, rest) || section == "test"
 		if !used || !strings.HasPrefix(name, envPrefix) {
