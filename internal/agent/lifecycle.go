@@ -25,11 +25,7 @@ const stopTimeout = 20 * time.Second
 // stops mysqld, and returns nil. If the node stops for any other reason, Run returns an error; see
 // ErrRestart.
 func Run(ctx context.Context, cfg config.Config, opt Options) error {
-	a := &Agent{
-		cfg: cfg, opt: opt, log: opt.Logger.With(telemetry.KeyNode, uint64(cfg.Node.ID)), boot: rand.Text(),
-		commonOptions: sync.OnceValue(cfg.Common), tasks: newTasks(ctx),
-		canaries: health.New(time.Duration(cfg.Health.StallLimit), int64(cfg.Health.MinFree)),
-	}
+	a := newAgent(ctx, cfg, opt)
 	defer a.close()
 	if err := a.check(ctx); err != nil {
 		return err
@@ -60,6 +56,15 @@ func Run(ctx context.Context, cfg config.Config, opt Options) error {
 		return err
 	}
 	return nil
+}
+
+// newAgent returns a node whose components are not built yet. The caller must call Agent.close.
+func newAgent(ctx context.Context, cfg config.Config, opt Options) *Agent {
+	return &Agent{
+		cfg: cfg, opt: opt, log: opt.Logger.With(telemetry.KeyNode, uint64(cfg.Node.ID)), boot: rand.Text(),
+		commonOptions: sync.OnceValue(cfg.Common), tasks: newTasks(ctx),
+		canaries: health.New(time.Duration(cfg.Health.StallLimit), int64(cfg.Health.MinFree)),
+	}
 }
 
 // inbound dispatches messages from other nodes to the components that handle them.

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -22,6 +23,7 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 // realTimeout is the timeout for each wait in tests that use a real mysqld.
@@ -167,8 +169,15 @@ func TestSingleNodeLifecycle(t *testing.T) {
 	if res, err := api.RotateAccounts.Call(ctx, n.client, api.RotateRequest{}); err != nil || len(res.Done) != 1 {
 		t.Errorf("rotation: %+v, %v", res, err)
 	}
+	startupOptions := map[string]string{"engine.time_zone": "Asia/Shanghai", "mysqld.innodb_ft_min_token_size": "2"}
+	if _, err := api.ChangeSettings.Call(ctx, n.client, api.SettingsRequest{Set: startupOptions}); err != nil {
+		t.Fatal(err)
+	}
 	if err := n.end(); err != nil {
 		t.Fatal(err)
+	}
+	if got := queryAfterSlowStart(t, ctx, cfg, "SELECT CONCAT(@@system_time_zone, ' ', @@innodb_ft_min_token_size)"); got != "CST 2" {
+		t.Errorf("the server has started without the cluster's options: %s", got)
 	}
 	if err := os.Remove(cfg.Cluster.SecretFile); err != nil {
 		t.Fatal(err)
@@ -193,6 +202,29 @@ func TestSingleNodeLifecycle(t *testing.T) {
 	if kinds["epoch"] != 3 || kinds["membership"] != 1 || kinds["transactions"] < 5 {
 		t.Errorf("the log holds %v", kinds)
 	}
+}
+
+// queryAfterSlowStart starts the server of a stopped node while the node is slow to read its log, and
+// returns the result of a query.
+func queryAfterSlowStart(t *testing.T, ctx context.Context, cfg config.Config, query string) (result string) {
+	t.Helper()
+	const delay = 500 * time.Millisecond
+	a := newAgent(ctx, cfg, Options{Logger: slog.New(slog.DiscardHandler)})
+	defer a.close()
+	if err := a.check(ctx); err != nil {
+		t.Fatal(err)
+	}
+	if err := a.build(a.tasks.ctx); err != nil {
+		t.Fatal(err)
+	}
+	a.tasks.startCritical(func(ctx context.Context) error { return errors.Join(retry.Sleep(ctx, delay), a.journal.Run(ctx)) })
+	if err := a.db.Start(ctx, func(string) {}); err != nil {
+		t.Fatal(err)
+	}
+	if err := a.db.QueryRow(ctx, "query", query, &result); err != nil {
+		t.Fatal(err)
+	}
+	return result
 }
 
 // plantGrants simulates a server that crashed during DROP PROCEDURE or DROP FUNCTION: the routine

@@ -25,6 +25,8 @@ type localServer struct {
 	*mysqld.Server
 	log    *slog.Logger
 	events scheduledEvents
+	// configure, if not nil, gives the server the cluster's current options before each start.
+	configure func(context.Context)
 	// retries reports whether restarting the applier is enough to recover from a replication error;
 	// see upstream.Replicator.Retries. The field is set before the server first starts.
 	retries func(executed *gtid.Set, errno int, message string) bool
@@ -74,6 +76,9 @@ func (d *localServer) Init(ctx context.Context, unproved bool) error {
 }
 
 func (d *localServer) Start(ctx context.Context, exited func(reason string)) error {
+	if d.configure != nil {
+		d.configure(ctx)
+	}
 	if err := d.Server.Start(ctx); err != nil {
 		return err
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -39,6 +40,9 @@ const leaseKey = "consensus.lease"
 
 // changeTimeout is how long a change may take to be chosen.
 const changeTimeout = 30 * time.Second
+
+// catchUpTimeout is how long reading the log may delay the start of the server.
+const catchUpTimeout = 10 * time.Second
 
 // Group is the replicated log; see host.Group.
 type Group interface {
@@ -123,6 +127,18 @@ func (sh *Shared) Run(ctx context.Context, loop *control.Control, follow func(*c
 			return
 		}
 	}
+}
+
+// CatchUp configures the server with the settings in all log entries that this node knows to be chosen.
+// It must precede each start of the server, which reads some options only then. If the log cannot be
+// read within catchUpTimeout, the settings read so far apply, and Problems reports any difference later.
+func (sh *Shared) CatchUp(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	chosen := sh.o.Group.Chosen()
+	// Poll, because reading a damaged entry blocks the journal until another member has sent a copy.
+	_ = retry.Until(ctx, effectPoll, func() bool { return sh.o.Journal.Through() >= chosen })
+	sh.reload()
 }
 
 // reload makes the current settings effective, and returns a channel that is closed when they
