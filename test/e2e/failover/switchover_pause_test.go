@@ -122,24 +122,6 @@ func insertThreeRows(db *sql.DB) error {
 	return tx.Commit()
 }
 
-// awaitTimeZones waits until a new cluster has filled its time zone tables. Otherwise each
-// switchover would interrupt the transaction that fills those tables, and each new master would
-// rerun that transaction during the measurement.
-func awaitTimeZones(t *testing.T, c *drill.Cluster) {
-	t.Helper()
-	db, err := c.Open(c.Nodes[0].RW, "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
-	testenv.EventuallyNil(t, "the time zone tables", func() error {
-		return db.QueryRowContext(t.Context(), "SELECT 1 FROM mysql.time_zone_name LIMIT 1").Scan(new(int))
-	})
-	if err := c.WaitHealthy(fixture.Timeout(t, 2*time.Minute)); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // TestSwitchoverPause measures the pause in commits during a planned switchover, and prints its
 // median, 90th percentile and maximum. It runs with a pool of 12 connections, and with 16 and 64
 // separate clients. It asserts nothing. PHX_SWITCHOVERS sets the number of switchovers (default
@@ -158,7 +140,7 @@ func TestSwitchoverPause(t *testing.T) {
 	if err := c.Exec(ctx, "CREATE DATABASE pause", "CREATE TABLE pause.t (id BIGINT PRIMARY KEY AUTO_INCREMENT, v VARCHAR(100))"); err != nil {
 		t.Fatal(err)
 	}
-	awaitTimeZones(t, c)
+	fixture.AwaitTimeZones(t, c) // otherwise each switchover would interrupt their load, and each new master would repeat it
 	for _, clients := range []int{12, 16, 64} {
 		startLoad := startCommits
 		if clients == 12 {

@@ -44,6 +44,7 @@ func TestRestoreReplaysWithOptionsOfMaster(t *testing.T) {
 	convert("pending") // the row format has changed, but the time zone needs a restart
 	restart()
 	convert("last")
+	fixture.AwaitTimeZones(t, old) // both restarts can have interrupted their load
 	check(old.Exec(ctx, "SET GLOBAL time_zone = 'Europe/Paris'", "INSERT INTO d.words VALUES ('go away')", "SET GLOBAL time_zone = DEFAULT"))
 	s.At = time.Now()
 	s.Await(t)
