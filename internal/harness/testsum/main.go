@@ -67,10 +67,11 @@ type summary struct {
 func main() {
 	show := flag.String("show", "", "write the output of packages whose path contains this as it comes")
 	strict := flag.Bool("strict", false, "count a skipped test as failed, unless it belongs to another suite")
+	recap := flag.String("recap", "", "also append the excerpts of the failures to this file")
 	flag.Parse()
 	s := newSummary(os.Stdout, *show)
 	s.strict = *strict
-	if err := s.read(os.Stdin); err != nil {
+	if err := errors.Join(s.read(os.Stdin), s.appendRecap(*recap)); err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
 		os.Exit(1)
 	}
@@ -228,6 +229,7 @@ func (s *summary) endPackage(e event) {
 		if s.failures[e.Package] == 0 { // no test failed, so the package failed to build, panicked, or timed out
 			s.failed++
 			fmt.Fprint(s.w, strings.Join(s.output[e.Package+" "], ""))
+			s.recap = append(s.recap, fmt.Sprintf("FAILED  %s\n%s", e.Package, excerpt(s.output[e.Package+" "])))
 		}
 		s.unfinished(e.Package)
 		fmt.Fprintf(s.w, "FAIL  %s %.1fs\n", e.Package, e.Elapsed)
@@ -239,7 +241,7 @@ func (s *summary) unfinished(pkg string) {
 	for key, lines := range s.output {
 		if strings.HasPrefix(key, pkg+" ") && key != pkg+" " {
 			fmt.Fprintf(s.w, "UNFINISHED  %s\n%s", key, strings.Join(lines, ""))
-			s.recap = append(s.recap, "UNFINISHED  "+key+"\n")
+			s.recap = append(s.recap, "UNFINISHED  "+key+"\n"+excerpt(reasons(lines)))
 		}
 	}
 }
@@ -252,6 +254,9 @@ const (
 )
 
 func excerpt(lines []string) string {
+	if len(lines) == 0 {
+		return ""
+	}
 	var b strings.Builder
 	lines = strings.SplitAfter(strings.TrimSuffix(strings.Join(lines, ""), "\n")+"\n", "\n") // split again, because an event may contain only part of a line
 	lines = lines[:len(lines)-1]
@@ -268,6 +273,20 @@ func excerpt(lines []string) string {
 		}
 	}
 	return b.String()
+}
+
+// appendRecap appends the excerpts of the failures to a file, so that a script that runs several suites
+// can repeat them at its end. It does nothing if the name is empty.
+func (s *summary) appendRecap(name string) error {
+	if name == "" {
+		return nil
+	}
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return fmt.Errorf("save the failures: %w", err)
+	}
+	_, err = f.WriteString(strings.Join(s.recap, ""))
+	return errors.Join(err, f.Close())
 }
 
 // finish writes the final summary and reports whether the run succeeded.

@@ -3,6 +3,8 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -67,10 +69,10 @@ func TestEveryKindOfFailureIsReported(t *testing.T) {
 {"Action":"start","Package":"q"}
 {"Action":"output","Package":"q","Output":"FAIL\tq [build failed]\n"}
 {"Action":"fail","Package":"q","Elapsed":0,"FailedBuild":"q"}
-`, []string{"q.go:1: undefined: x\n", "[build failed]", "1 passed, 1 failed, 1 skipped\n"}},
+`, []string{"q.go:1: undefined: x\n", "FAILED  q\nFAIL\tq [build failed]\n1 passed, 1 failed, 1 skipped\n"}},
 		"panic": {good + `{"Action":"output","Package":"q","Test":"TestD","Output":"panic: lost\n"}
 {"Action":"fail","Package":"q","Elapsed":0.2}
-`, []string{"UNFINISHED  q TestD\npanic: lost\n", "1 passed, 1 failed, 1 skipped\n"}},
+`, []string{"UNFINISHED  q TestD\npanic: lost\n1 passed, 1 failed, 1 skipped\n"}},
 		"repeat": {good + `{"Action":"output","Package":"q","Test":"TestC",` +
 			`"Output":"    c_test.go:1: seed 7 breaks \"order\"; repeat with: go run ./q -seed 7\n"}
 {"Action":"output","Package":"q","Test":"TestC","Output":"    more\n"}
@@ -109,6 +111,21 @@ func TestFailuresAreRepeatedAtTheEnd(t *testing.T) {
 			!strings.HasSuffix(end, "line 99\n2 passed, 1 failed, 1 skipped\n") || strings.Count(out, "line 50\n") != 1 {
 			t.Errorf("shown %q: %s", show, out)
 		}
+	}
+}
+
+func TestFailuresOfSeveralRunsAreCollected(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "recap")
+	for _, test := range []string{"TestA", "TestB"} {
+		s := newSummary(&bytes.Buffer{}, "")
+		s.line(`{"Action":"output","Package":"p","Test":"` + test + `","Output":"wrong\n"}`)
+		s.line(`{"Action":"fail","Package":"p","Test":"` + test + `"}`)
+		if err := s.appendRecap(name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, err := os.ReadFile(name); err != nil || string(got) != "FAILED  p TestA\nwrong\nFAILED  p TestB\nwrong\n" {
+		t.Errorf("%q, %v", got, err)
 	}
 }
 
