@@ -9,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/cluster/membership"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -28,7 +29,16 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 		DrainNotices: true, Links: true, ReadHops: true, Log: a.wal.Identity(), Member: a.member(), Options: a.commonOptions(),
 		ReadOnlyMode: true, Key: a.key.Public(), Barred: new(a.group.Barred()), Outage: s.AnnouncedOutage(time.Now()),
 		RetentionPeriods: true, ConvertsGrants: true, BackupMember: a.backups.named(), Globals: true, Placement: true,
+		SystemTimeZone: a.systemTimeZone(),
 	}, true
+}
+
+// systemTimeZone returns the SYSTEM time zone that the server uses.
+func (a *Agent) systemTimeZone() string {
+	if zone := a.db.Options.Zone(); zoneinfo.OnMachine(zone) {
+		return zone
+	}
+	return "UTC"
 }
 
 // witness reports whether the node is a witness or is joining as one. A witness needs no MySQL.

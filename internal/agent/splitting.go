@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -67,8 +68,7 @@ func (c *splitCluster) confirmCommitted(ctx context.Context, _ paxos.NodeID, thr
 	return freshness.Confirmation{Through: through, LockedUntil: a.proxy.TablesLockedUntil()}, err
 }
 
-// Readers implements proxy.Cluster. A member takes part only if it can parse its clients' statements,
-// which it cannot with TLS passthrough.
+// Readers implements proxy.Cluster.
 func (c *splitCluster) Readers() (master uint64, followers []proxy.Follower) {
 	servers := c.agent.peers.ReadServers()
 	if len(servers) == 0 {
@@ -77,20 +77,32 @@ func (c *splitCluster) Readers() (master uint64, followers []proxy.Follower) {
 	if l := c.readers.Load(); l != nil && l.first == &servers[0] {
 		return l.master, l.followers
 	}
-	l, confirms := &readerList{first: &servers[0]}, false
-	for _, s := range servers {
-		switch able := s.Announcement.Links && s.Announcement.EndsTLS; {
-		case s.Announcement.Member.State == api.StateMaster:
-			l.master, confirms = uint64(s.ID), able
-		case able:
-			l.followers = append(l.followers, proxy.Follower{ID: uint64(s.ID), Addr: s.ROAddr})
-		}
-	}
-	if !confirms {
-		l.followers = nil
-	}
+	l := &readerList{first: &servers[0]}
+	l.master, l.followers = splitReaders(servers)
 	c.readers.Store(l)
 	return l.master, l.followers
+}
+
+// splitReaders returns the master's ID, and the followers whose results can replace the master's. A member
+// takes part only if it can parse its clients' statements, which it cannot with TLS passthrough. A follower
+// also needs the master's SYSTEM time zone, in which TIMESTAMP values are shown by default.
+func splitReaders(servers []peers.ReadServer) (master uint64, followers []proxy.Follower) {
+	isMaster := func(s peers.ReadServer) bool { return s.Announcement.Member.State == api.StateMaster }
+	able := func(s peers.ReadServer) bool { return s.Announcement.Links && s.Announcement.EndsTLS }
+	i := slices.IndexFunc(servers, isMaster)
+	if i < 0 {
+		return 0, nil
+	}
+	m := servers[i]
+	if slices.ContainsFunc(servers[i+1:], isMaster) { // one of the announcements is outdated
+		return uint64(m.ID), nil
+	}
+	for _, s := range servers {
+		if s.ID != m.ID && able(m) && able(s) && s.Announcement.SystemTimeZone == m.Announcement.SystemTimeZone {
+			followers = append(followers, proxy.Follower{ID: uint64(s.ID), Addr: s.ROAddr})
+		}
+	}
+	return uint64(m.ID), followers
 }
 
 // CatchUp implements proxy.Cluster.

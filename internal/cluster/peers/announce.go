@@ -93,6 +93,9 @@ type Announcement struct {
 	ReadHops bool `json:"read_hops,omitempty"`
 	// Links is set if the sender supports version 5 of the hop header, and confirms reads as the master.
 	Links bool `json:"links,omitempty"`
+	// SystemTimeZone is the SYSTEM time zone of the sender's server. It differs from the cluster's setting
+	// until that server restarts.
+	SystemTimeZone string `json:"system_time_zone,omitempty"`
 	// ConvertsGrants is set if the sender protects the mysql schema without partial revokes, and
 	// turns partial_revokes off where the log says so.
 	ConvertsGrants bool `json:"converts_grants,omitempty"`

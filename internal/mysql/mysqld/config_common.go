@@ -176,17 +176,23 @@ func ZoneName(option, value string) string {
 	return value
 }
 
-// environment adds the configured time zone to env as TZ.
-func (o *Options) environment(env []string) []string {
+// Zone returns the system time zone with which the server was last started, or "" for the machine's zone.
+func (o *Options) Zone() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.zone == "" {
+	return o.applied.zone
+}
+
+// environment adds the result of Zone to env as TZ.
+func (o *Options) environment(env []string) []string {
+	zone := o.Zone()
+	if zone == "" {
 		return env
 	}
 	if env == nil {
 		env = os.Environ()
 	}
-	return append(slices.Clone(env), "TZ="+o.zone)
+	return append(slices.Clone(env), "TZ="+zone)
 }
 
 // PasswordPolicyOption is the name under which Apply reports a rejected password policy.
