@@ -7,6 +7,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
 
 // withoutGrantor removes the agent's account as the grantor from the events of a transaction. For a
@@ -35,12 +36,13 @@ var newPrivileges = []string{"ALLOW_NONEXISTENT_DEFINER", "FLUSH_PRIVILEGES", "S
 // parameter b, see withoutGrantor.
 func withNewPrivilegesInComment(b []byte) []byte {
 	return editGrant(b, func(text string) string {
-		list, rest, global := strings.Cut(strings.TrimPrefix(text, "GRANT "), " ON *.* TO ")
-		if !global || strings.ContainsAny(list, "`'\"/(") {
+		privileges := rewrite.GlobalPrivileges(text)
+		list := strings.Join(privileges, ",")
+		if strings.ContainsAny(list, "/(") {
 			return text
 		}
 		var known, hidden []string
-		for name := range strings.SplitSeq(list, ",") {
+		for _, name := range privileges {
 			if name = strings.TrimSpace(name); slices.Contains(newPrivileges, name) {
 				hidden = append(hidden, name)
 			} else {
@@ -50,7 +52,7 @@ func withNewPrivilegesInComment(b []byte) []byte {
 		if len(known) == 0 || len(hidden) == 0 {
 			return text
 		}
-		return "GRANT " + strings.Join(known, ",") + "/*!," + strings.Join(hidden, ",") + "*/ ON *.* TO " + rest
+		return "GRANT " + strings.Join(known, ",") + "/*!," + strings.Join(hidden, ",") + "*/" + text[len("GRANT "+list):]
 	})
 }
 
