@@ -25,9 +25,6 @@ var ignoredOptions = []string{
 // have both.
 var renamedOptions = map[string]string{"tx_isolation": "transaction_isolation", "tx_read_only": "transaction_read_only"}
 
-// tokenOptions are the options of full-text parsers, which cannot change while a server runs.
-var tokenOptions = []string{"innodb_ft_max_token_size", "innodb_ft_min_token_size", "ngram_token_size"}
-
 // isCompared reports whether the finding "options" covers an option.
 func isCompared(name string) bool {
 	_, common := mysqld.CommonOption(name)
@@ -47,7 +44,7 @@ func (c *checker) options(context.Context) error {
 		if !isCompared(name) || !known || sameValue(name, theirs, ours) {
 			continue
 		}
-		if slices.Contains(tokenOptions, name) {
+		if slices.Contains(mysqld.TokenOptions(), name) {
 			tokens = append(tokens, name)
 		}
 		differ = append(differ, fmt.Sprintf("%s: %q on the source server, %q in the cluster", name, theirs, ours))

@@ -39,6 +39,11 @@ func CommonOption(name string) (normalized string, common bool) {
 	return normalized, commonOptions[normalized]
 }
 
+// TokenOptions returns the common options of the full-text parsers, which cannot change while a server runs.
+func TokenOptions() []string {
+	return []string{"innodb_ft_max_token_size", "innodb_ft_min_token_size", "ngram_token_size"}
+}
+
 // runtimeOptions are the options and the time zone of a running server.
 type runtimeOptions struct {
 	options map[string]string // by normalized name

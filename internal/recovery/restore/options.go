@@ -23,7 +23,7 @@ import (
 
 // startupOptions take effect only when mysqld starts, so the master keeps its earlier values until the
 // next epoch.
-var startupOptions = []string{config.ZoneOption, "innodb_ft_max_token_size", "innodb_ft_min_token_size", "ngram_token_size"}
+var startupOptions = append(mysqld.TokenOptions(), config.ZoneOption)
 
 // clientOptions are common options that cannot affect a replay, because they concern only client
 // sessions, or because each statement is logged with their values.
