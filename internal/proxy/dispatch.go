@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
@@ -44,8 +45,10 @@ type dispatcher struct {
 	globals    preparedGlobals
 	bound      boundStatements
 	// locksTables is set while the session may hold write locks from LOCK TABLES; see tableLocks.
-	locksTables bool
-	applied     uint64 // for a link, the result of the last Cluster.CatchUp
+	// unlocksTables is set while a command that releases them is in progress.
+	locksTables, unlocksTables bool
+	applied                    uint64      // for a link, the result of the last Cluster.CatchUp
+	linkWatch                  *time.Timer // for a link, calls killIfAbandoned
 }
 
 // maxIdleBuffer is the largest command buffer that an idle session keeps.

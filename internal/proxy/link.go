@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -27,7 +27,10 @@ const (
 	livenessInterval = 100 * time.Millisecond
 )
 
-var errTooLarge = fmt.Errorf("its result is too large: %w", errUnsuitable)
+var (
+	errTooLarge    = fmt.Errorf("its result is too large: %w", errUnsuitable)
+	errUnconfirmed = fmt.Errorf("tables are locked on the master: %w", errUnsuitable)
+)
 
 // link is the connection on which a session of the splitting port runs queries on a follower. It is
 // logged in with the client's account. Only the goroutine that has acquired the session's dispatcher uses
@@ -38,14 +41,13 @@ type link struct {
 	opened     time.Time
 	generation uint64   // the value of Changes.Generation before the login
 	socket     net.Conn // the TCP connection
-	// running is the link's connection ID on the follower while a query may be running there, and
-	// otherwise 0.
-	running atomic.Uint32
 
-	conn       net.Conn // the socket, or the TLS connection on top of it
-	connection uint32
-	caps       uint32
-	mirror     state.Mirror
+	conn net.Conn // the socket, or the TLS connection on top of it
+	// waiting is set during a query, and is called whenever the follower has been silent for
+	// livenessInterval. An error ends the query.
+	waiting func() error
+	caps    uint32
+	mirror  state.Mirror
 }
 
 // linkTo returns a link to a follower that has the settings for a query. A link is replaced after each
@@ -110,24 +112,34 @@ func (d *dispatcher) openLink(f Follower, generation uint64) (*link, error) {
 	if g.Version != version {
 		return nil, fmt.Errorf("the follower runs MySQL %s, and the master %s", g.Version, version)
 	}
-	l.conn, l.connection = secured, g.Connection
+	l.conn = secured
 	return l, nil
 }
 
 // idle reports whether the follower has neither closed the link nor sent anything since the last query.
 func (l *link) idle() bool { return !unread(l.socket) && !newConnReader(l.socket).ended() }
 
-// close ends the link without blocking. A query that is still running is killed.
+// close ends the link without blocking. The follower then kills any query that is still running.
 func (l *link) close() {
-	p := l.proxy
-	p.balancer.addLinks(l.member, -1)
+	l.proxy.balancer.addLinks(l.member, -1)
 	_ = l.socket.Close()
-	if id := l.running.Load(); id != 0 && p.opt.Members != nil {
-		go func() {
-			ctx, cancel := context.WithTimeout(context.Background(), membersTimeout)
-			defer cancel()
-			_ = p.opt.Members.Kill(ctx, l.member, Kill{ID: id}) // an unreachable follower runs the query to its end
-		}()
+}
+
+// Read implements io.Reader. Only a query may keep the follower silent for longer than followerTimeout.
+func (l *link) Read(b []byte) (int, error) {
+	for {
+		limit := followerTimeout
+		if l.waiting != nil {
+			limit = livenessInterval
+		}
+		_ = l.socket.SetReadDeadline(time.Now().Add(limit))
+		n, err := l.conn.Read(b)
+		if n > 0 || l.waiting == nil || !errors.Is(err, os.ErrDeadlineExceeded) {
+			return n, err
+		}
+		if err := l.waiting(); err != nil {
+			return 0, err
+		}
 	}
 }
 
@@ -142,12 +154,12 @@ func (l *link) exchange(receive func(*bufio.Reader) error, payloads ...[]byte) e
 		}
 		packets = wire.AppendPacket(packets, 0, payload)
 	}
-	_ = l.socket.SetDeadline(time.Now().Add(followerTimeout))
+	_ = l.socket.SetWriteDeadline(time.Now().Add(followerTimeout))
 	if _, err := l.conn.Write(packets); err != nil {
 		return err
 	}
 	in := linkReaders.Get().(*bufio.Reader)
-	in.Reset(l.conn)
+	in.Reset(l)
 	defer func() { in.Reset(nil); linkReaders.Put(in) }()
 	return receive(in)
 }
@@ -186,62 +198,45 @@ func (l *link) Do(payload []byte) (r *protocol.Response, err error) {
 	return r, err
 }
 
-// query runs a query with fresh data.
-func (l *link) query(o *state.Offload) (r followerResult, err error) {
+// query runs a query with fresh data, for as long as the follower is healthy. It calls keepAlive while it
+// waits.
+func (l *link) query(o *state.Offload, keepAlive func() error) (r followerResult, err error) {
 	payload, err := l.mirror.Command(l, o)
 	if err != nil {
 		return r, err
 	}
-	acknowledgement := func(in *bufio.Reader, code byte) (uint64, error) {
+	position := func(in *bufio.Reader, code byte) (uint64, error) {
 		a, err := l.response(in, code)
-		if err == nil && a.Err != nil {
-			err = errors.New(a.Err.Message)
-		}
 		if err != nil {
 			return 0, err
 		}
+		if a.Err != nil {
+			return 0, errUnconfirmed
+		}
 		return a.Result.AffectedRows, nil
 	}
-	l.running.Store(l.connection)
 	err = l.exchange(func(in *bufio.Reader) (err error) {
-		if r.from, err = acknowledgement(in, protocol.ComFresh); err != nil {
+		if r.from, err = position(in, protocol.ComFresh); err != nil {
 			return err
 		}
-		stop := l.watch()
+		healthy := time.Now()
+		l.waiting = func() error {
+			_, followers := l.proxy.opt.Split.Cluster.Readers()
+			if slices.ContainsFunc(followers, func(f Follower) bool { return f.ID == l.member }) {
+				healthy = time.Now()
+			} else if time.Since(healthy) > followerTimeout {
+				return errors.New("the follower is no longer healthy")
+			}
+			if keepAlive() != nil { // the next command for the master reports the failure
+				return errUnsuitable
+			}
+			return nil
+		}
 		r.Response, err = l.response(in, payload[0])
-		if stop(); err != nil {
-			return err
+		if l.waiting = nil; err == nil {
+			r.through, err = position(in, protocol.ComConfirm)
 		}
-		l.running.Store(0)
-		r.through, err = acknowledgement(in, protocol.ComConfirm)
 		return err
 	}, []byte{protocol.ComFresh}, payload, []byte{protocol.ComConfirm})
 	return r, err
-}
-
-// watch lets a query run for as long as its follower is healthy. The returned function restores the time
-// limit.
-func (l *link) watch() (stop func()) {
-	var mu sync.Mutex
-	var timer *time.Timer
-	stopped := false
-	_ = l.socket.SetDeadline(time.Now().Add(followerTimeout))
-	mu.Lock()
-	defer mu.Unlock()
-	timer = time.AfterFunc(livenessInterval, func() {
-		_, followers := l.proxy.opt.Split.Cluster.Readers()
-		mu.Lock()
-		defer mu.Unlock()
-		if !stopped && slices.ContainsFunc(followers, func(f Follower) bool { return f.ID == l.member }) {
-			_ = l.socket.SetDeadline(time.Now().Add(followerTimeout))
-			timer.Reset(livenessInterval)
-		}
-	})
-	return func() {
-		mu.Lock()
-		defer mu.Unlock()
-		stopped = true
-		timer.Stop()
-		_ = l.socket.SetDeadline(time.Now().Add(followerTimeout))
-	}
 }

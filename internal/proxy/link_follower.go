@@ -2,10 +2,12 @@ package proxy
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/freshness"
 	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
@@ -49,15 +51,41 @@ func (s *session) advanceLink(code byte) (position uint64, err error) {
 // serveLink dispatches a command of a link.
 func (d *dispatcher) serveLink(payload []byte) error {
 	if len(payload) != 1 || payload[0] != protocol.ComFresh && payload[0] != protocol.ComConfirm {
+		if d.linkWatch == nil {
+			d.s.mu.Lock()
+			d.linkWatch = time.AfterFunc(livenessInterval, d.killIfAbandoned)
+			d.s.mu.Unlock()
+		}
+		defer d.linkWatch.Reset(livenessInterval)
 		return d.forward(payload, nil)
 	}
 	position, err := d.s.advanceLink(payload[0])
+	if errors.Is(err, freshness.ErrLocked) {
+		return d.respond(wire.AppendError(nil, 1, failure(codeUnknown, stateGeneral, err.Error())))
+	}
 	if err != nil {
 		d.s.port.proxy.log.Debug("link closed", "client", d.s.addr(), "err", err)
 		d.s.finish(ending{kind: endClosed})
 		return errDetached
 	}
 	return d.respond(wire.AppendPacket(nil, 1, (&protocol.Result{AffectedRows: position}).Append(nil)))
+}
+
+// killIfAbandoned ends a query whose link has been closed. The server would run the query to its end, and
+// its metadata locks could stop replication until then.
+func (d *dispatcher) killIfAbandoned() {
+	s, opt := d.s, &d.s.port.proxy.opt
+	s.mu.Lock()
+	running, id, abandoned := s.conversation.Pending(), s.handshake.Greeting.Connection, s.ending != nil || hungUp(s.socket)
+	if running && !abandoned {
+		d.linkWatch.Reset(livenessInterval)
+	}
+	s.mu.Unlock()
+	if running && abandoned && opt.Members != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), membersTimeout)
+		defer cancel()
+		_ = opt.Members.Kill(ctx, opt.Node, Kill{ID: id, Query: true}) // fails if the server has stopped or the query has ended
+	}
 }
 
 // closeLinks closes the links to this node, so that the sessions that migrate to a new master find free

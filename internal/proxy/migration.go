@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -87,7 +86,7 @@ func (m *migration) detach() {
 	s.server, s.conversation, s.position, s.drainer.closing = nil, protocol.Conversation{}, 0, nil
 	s.kill.listed = false
 	s.split.dropLink()
-	s.port.proxy.tableLocks.release(s, math.MaxUint64)
+	s.port.proxy.tableLocks.release(s)
 	m.enter(detached)
 }
 

@@ -43,9 +43,7 @@ func (s *session) greet(b []byte) (again bool) {
 		case <-s.inbound.loginSent:
 			return s.relay()
 		case <-late: // the hop header arrived late, so resend the greeting; the forwarding member discards the first copy
-			if !s.isLink() {
-				s.port.ids.repeatHandshakeID(s, greeting)
-			}
+			s.port.ids.repeatHandshakeID(s, greeting)
 			if again, ok := s.markGreeting(greeting); !ok {
 				return again
 			}
@@ -129,9 +127,8 @@ func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step)
 	if h.Phase < protocol.PhaseCommand {
 		greets := h.Phase == protocol.PhaseGreeting
 		step, b = h.FromServer(c.SkipMessages(b))
-		// With TLS passthrough, the server would receive a KILL with an ID that it does not know. A link
-		// needs the server's own ID for Members.Kill.
-		if greets && h.Phase == protocol.PhaseLogin && !s.port.rw && !s.relaysReads() && !s.isLink() && h.EndsTLS && s.port.proxy.opt.Members != nil {
+		// With TLS passthrough, the server would receive a KILL with an ID that it does not know.
+		if greets && h.Phase == protocol.PhaseLogin && !s.port.rw && !s.relaysReads() && h.EndsTLS && s.port.proxy.opt.Members != nil {
 			s.port.ids.replaceHandshakeID(s, step.ToClient)
 		}
 		s.authenticated(step)
@@ -159,6 +156,7 @@ func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step)
 	case c.Upstream.Closed:
 		s.migration.handleDrainMarker()
 	case done && forClient:
+		s.dispatcher.settleTableLocks()
 		step.ToClient = s.appendMessages(step.ToClient)
 		s.drainer.responded()
 	case h.Phase == protocol.PhaseOpaque && s.target.Kind == RouteRemote && s.serverReader.ended():

@@ -3,7 +3,6 @@ package proxy
 import (
 	"context"
 	"crypto/x509"
-	"math"
 	"net"
 	"net/netip"
 	"sync"
@@ -275,7 +274,7 @@ func (s *session) end() {
 		_ = server.Close()
 	}
 	<-s.inbound.stopped
-	s.port.proxy.tableLocks.release(s, math.MaxUint64)
+	s.port.proxy.tableLocks.release(s)
 	skipped := s.inbound.skipLongCommand()
 	s.mu.Lock()
 	s.ending.closing = true

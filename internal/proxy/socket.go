@@ -268,6 +268,17 @@ func unread(c net.Conn) bool {
 	return n > 0
 }
 
+// hungUp reports whether the peer has closed the connection, even if some of its data is still unread.
+func hungUp(c net.Conn) (closed bool) {
+	if raw := socket.Raw(c); raw != nil {
+		_ = raw.Control(func(fd uintptr) {
+			n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0)
+			closed = n > 0
+		})
+	}
+	return closed
+}
+
 // cork sets TCP_CORK, which holds back a short write until the connection is closed. The peer then
 // gets the data and the EOF in one segment.
 func cork(c net.Conn) {

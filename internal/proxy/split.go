@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -20,6 +21,7 @@ import (
 //   - After the query, the master had committed everything that the follower had applied.
 //   - The result is complete, and has no error and no warning.
 //   - No definition or privilege has changed since the query was analyzed and the link was opened.
+//   - In a transaction, the master's session holds the metadata locks of the query's tables.
 //   - In a transaction with a snapshot, none of the query's tables has changed since that snapshot.
 //
 // Otherwise the master runs the query, which is always correct.
@@ -134,7 +136,7 @@ func shapeOf(o *state.Offload) (hash uint32) {
 // tryFollower runs a query on a follower, and sends a valid result to the client.
 func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered bool, err error) {
 	s, split, p := d.s, &d.s.split, d.s.port.proxy
-	if o.InSnapshot && !o.NeedsBegin() && !p.opt.Split.Changes.Unchanged(o.Names, o.Floor()) {
+	if o.InSnapshot && o.Floor() != 0 && !p.opt.Split.Changes.Unchanged(o.Names, o.Floor()) {
 		return false, nil
 	}
 	follower, ok := d.chooseFollower()
@@ -147,17 +149,17 @@ func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered 
 	if err = d.keepMasterAlive(); err == nil {
 		r, failure = d.runOn(follower, o, generation)
 	}
-	if failure == nil && o.NeedsBegin() {
-		if ok, err = d.beginOnMaster(o, r.from, generation); !ok {
-			failure = errUnsuitable
-		}
+	_, refused := errors.AsType[*wire.Error](failure)
+	followerFailed := failure != nil && !refused && !errors.Is(failure, errUnsuitable)
+	if failure == nil && o.InTransaction() {
+		failure, err = d.joinTransaction(o, r.from, generation)
 	}
 	s.mu.Lock()
 	killed, connected, code := split.killed, d.connected(), d.command.Code()
 	split.running, split.killed, d.last = false, false, code
 	s.mu.Unlock()
+	p.balancer.finish(follower.ID, failure == nil, followerFailed && connected && !killed)
 	refusal, refused := errors.AsType[*wire.Error](failure)
-	p.balancer.finish(follower.ID, failure == nil, failure != nil && !errors.Is(failure, errUnsuitable) && !refused && connected && !killed)
 	switch {
 	case err != nil:
 		return false, err
@@ -165,9 +167,11 @@ func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered 
 		return false, errDetached
 	case failure == nil:
 		return true, d.respond(o.Finish(r.Response, r.foundRows))
+	case refused && (refusal.Code == errKilled.Code || refusal.Code == state.RolledBack.Code && r.Response != nil && r.Err == nil):
+		// The query must not run again after an interruption, or after a deadlock on the master.
 	case killed:
 		refusal = &errKilled
-	case !refused || refusal.Code != errKilled.Code && refusal.Code != codeTimeout: // only an interrupted query must not run again
+	default:
 		p.log.Debug("query not served by a follower", "member", follower.ID, "client", s.addr(), "err", failure)
 		if refused {
 			split.exclude(o)
@@ -215,18 +219,24 @@ func (d *dispatcher) keepMasterAlive() error {
 	return err
 }
 
-// beginOnMaster calls Offload.Begin. It returns false if the follower's result is not valid in the
-// transaction's new snapshot.
-func (d *dispatcher) beginOnMaster(o *state.Offload, floor, generation uint64) (bool, error) {
+// joinTransaction calls Offload.Join, and checks that the follower's result is still valid. If it is not,
+// the first result is errUnsuitable or the master's *wire.Error. The second result ends the session.
+func (d *dispatcher) joinTransaction(o *state.Offload, floor, generation uint64) (invalid, err error) {
 	opt := &d.s.port.proxy.opt.Split
+	ok, err := o.Join(d, floor)
 	d.s.split.masterUsed = time.Now()
-	if ok, err := o.Begin(d, floor); !ok || !o.InSnapshot {
-		return ok, err
+	if refusal, refused := errors.AsType[*wire.Error](err); refused {
+		return refusal, nil
+	}
+	if !ok {
+		return errUnsuitable, err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), followerTimeout)
 	defer cancel()
-	through, unavailable := opt.Cluster.ReadIndex(ctx)
-	return unavailable == nil && opt.stillValid(o, generation, floor, through), nil
+	if through, err := opt.Cluster.ReadIndex(ctx); err == nil && opt.stillValid(o, generation, o.Floor(), through) {
+		return nil, nil
+	}
+	return errUnsuitable, nil
 }
 
 // followerResult is a follower's response to a query.
@@ -244,32 +254,25 @@ func (d *dispatcher) runOn(follower Follower, o *state.Offload, generation uint6
 	s := d.s
 	l, err := d.linkTo(follower, o, generation)
 	if err == nil {
-		r, err = l.query(o)
+		r, err = l.query(o, d.keepMasterAlive)
 	}
 	if err == nil && r.Err == nil {
 		r.foundRows, err = o.FoundRows(l, r.Response)
 	}
-	unsuitable := errors.Is(err, errTooLarge) || err == nil && (r.Result.Warnings > 0 || r.foundRows > state.MaxRows)
+	unsuitable := errors.Is(err, errTooLarge) || errors.Is(err, errUnconfirmed) || err == nil && (r.Result.Warnings > 0 || r.foundRows > state.MaxRows)
 	if unsuitable {
 		s.split.exclude(o)
 	}
 	if err != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if l != nil { // after a failure, the connection ID may belong to another session
-			l.running.Store(0)
-		}
 		s.split.dropLink()
 		return r, err
 	}
 	if r.Err != nil {
 		return r, r.Err
 	}
-	floor := o.Floor()
-	if o.NeedsBegin() {
-		floor = r.from
-	}
-	if unsuitable || !s.port.proxy.opt.Split.stillValid(o, generation, floor, r.through) {
+	if unsuitable || !s.port.proxy.opt.Split.stillValid(o, generation, cmp.Or(o.Floor(), r.from), r.through) {
 		return r, errUnsuitable
 	}
 	return r, nil

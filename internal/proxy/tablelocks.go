@@ -15,8 +15,8 @@ import (
 // shows the changes one by one.
 type tableLocks struct {
 	mu       sync.Mutex
-	holders  map[*session]uint64 // the number of locking commands that each holder has sent
-	released uint64              // the log position at the last release
+	holders  map[*session]bool
+	released uint64 // the log position at the last release
 }
 
 // TablesLockedUntil returns the value of freshness.Confirmation.LockedUntil.
@@ -40,26 +40,36 @@ func (d *dispatcher) watchTableLocks(payload []byte) {
 	if at, ok := protocol.ArgumentOffset(payload, s.handshake.Caps); ok && payload[0] == wire.ComQuery {
 		acquires, releases = changesTableLocks(string(payload[at:]))
 	}
-	if !acquires && !(releases && d.locksTables) {
+	s.mu.Lock()
+	d.locksTables = d.locksTables || acquires
+	d.unlocksTables = d.locksTables && releases
+	s.mu.Unlock()
+	if !acquires {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.holders == nil {
-		t.holders = map[*session]uint64{}
+		t.holders = map[*session]bool{}
 	}
-	t.holders[s]++
-	if d.locksTables = !releases; releases {
-		count := t.holders[s]
-		go d.afterCommand(func() { t.release(s, count) })
-	}
+	t.holders[s] = true
 }
 
-// release removes a holder, unless it has sent more than the given number of locking commands.
-func (t *tableLocks) release(s *session, count uint64) {
+// settleTableLocks is called at the end of the response to a client's command. A command that has failed
+// may not have reached the statement that releases the locks. The caller holds the session's mu.
+func (d *dispatcher) settleTableLocks() {
+	if d.unlocksTables && !d.s.conversation.Failed() {
+		d.locksTables = false
+		d.s.port.proxy.tableLocks.release(d.s)
+	}
+	d.unlocksTables = false
+}
+
+// release removes a session from the holders.
+func (t *tableLocks) release(s *session) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if n, holds := t.holders[s]; holds && n <= count {
+	if t.holders[s] {
 		delete(t.holders, s)
 		t.released = max(t.released, s.port.chosen(true))
 	}

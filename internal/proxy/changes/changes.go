@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
-	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
@@ -44,15 +43,15 @@ type Index struct {
 	listing  bool
 }
 
-// New returns an empty index. The first call of Record must have no events, and stands for the
+// New returns an empty index. The first call of Record must be for a statement, and stands for the
 // earlier log.
 func New(cascades Cascades) *Index {
 	return &Index{cascades: cascades, tables: map[statement.Name]uint64{}}
 }
 
 // Record adds a transaction at a log position. The events are nil if they are not available.
-// Transactions must be recorded in log order.
-func (x *Index) Record(position uint64, events []byte) {
+// Transactions must be recorded in log order; see journal.Recorder.
+func (x *Index) Record(position uint64, events []byte, isStatement bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	attributed := false
@@ -61,7 +60,7 @@ func (x *Index) Record(position uint64, events []byte) {
 			x.tables[statement.NameOf(string(m.Name))], attributed = position, true
 		}
 	}
-	if events == nil || queryevent.IsStatement(events) {
+	if isStatement {
 		x.generation.Add(1)
 		attributed = false
 	}

@@ -217,6 +217,9 @@ func (c *Conversation) Streaming() bool { return c.Pending() && IsStream(c.parse
 // Ending reports whether either side has announced the end of the session.
 func (c *Conversation) Ending() bool { return c.unsolicited || c.parser.command == wire.ComQuit }
 
+// Failed reports whether the last complete response has ended with an error.
+func (c *Conversation) Failed() bool { return c.parser.failed }
+
 // Status returns the status flags of the last result.
 func (c *Conversation) Status() uint16 { return c.parser.result.Status }
 

@@ -48,6 +48,7 @@ type parser struct {
 	stage    stage
 	left     int // number of packets that remain in stageColumns or stageDefinitions
 	result   Result
+	failed   bool // the last response has ended with an error
 }
 
 // isData reports whether a packet of n bytes is a row or a column definition, given its first byte.
@@ -198,7 +199,7 @@ func (p *parser) endResult(payload []byte) []byte {
 }
 
 func (p *parser) finish(code uint16) {
-	if p.stage = stageDone; p.observer != nil {
+	if p.stage, p.failed = stageDone, code != 0; p.observer != nil {
 		p.observer.Done(code)
 	}
 }

@@ -23,7 +23,8 @@ type profile struct {
 }
 
 // followerSettings are the assignments that make a follower run each query as a transaction of its own.
-const followerSettings = "autocommit = ON, transaction_read_only = ON, transaction_isolation = 'REPEATABLE-READ', " +
+// A query does not wait long for a lock there, because the master may not have that lock.
+const followerSettings = "autocommit = ON, transaction_read_only = ON, transaction_isolation = 'REPEATABLE-READ', lock_wait_timeout = 1, " +
 	trackVariables + " = '', " + trackTransaction + " = OFF"
 
 func profileOf(s *Session) *profile {
@@ -85,7 +86,7 @@ func (m *Mirror) Update(follower Conn, o *Offload) error {
 		func() error { return server.exec("SET " + p.assignments) },
 	}
 	if m.profile == nil {
-		steps = slices.Insert(steps, 0, func() error { return s.restoreConnection(server) })
+		steps = slices.Insert(steps, 0, func() error { return s.restoreConnection(server) }, func() error { return checkResultsCharset(server, p) })
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {
@@ -94,6 +95,19 @@ func (m *Mirror) Update(follower Conn, o *Offload) error {
 	}
 	m.profile, m.schema = p, e.schema
 	return nil
+}
+
+// checkResultsCharset refuses a new connection whose character_set_results may differ from the session's.
+// Unless the client has set that variable, its value can come from each server's own options.
+func checkResultsCharset(server server, p *profile) error {
+	if p.settings.results != "" {
+		return nil
+	}
+	values, err := server.values("@@character_set_results")
+	if err == nil && values[0] != p.settings.client {
+		return &wire.Error{Message: "the follower's character_set_results is " + values[0]}
+	}
+	return err
 }
 
 // closeStatements closes prepared statements until the given number remains.

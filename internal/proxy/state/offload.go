@@ -1,6 +1,8 @@
 package state
 
 import (
+	"cmp"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -48,7 +50,7 @@ type splitting struct {
 // snapshot describes the consistent read view of the current transaction on the master.
 type snapshot struct {
 	// floor is a log position through which the snapshot contains all transactions. It is 0 unless
-	// Offload.Begin has established the snapshot.
+	// Offload.Join has established the snapshot.
 	floor uint64
 	// uncertain is set if a statement may have established the snapshot instead.
 	uncertain bool
@@ -104,7 +106,7 @@ func (c *Command) Offload(catalog Catalog, generation uint64) *Offload {
 		return nil
 	}
 	effects, complete := catalog.Effects(o.Names)
-	if !complete || effects&statement.NeedsMaster != 0 || (o.InSnapshot || o.NeedsBegin()) && effects&statement.HidesTables != 0 {
+	if !complete || effects&statement.NeedsMaster != 0 || (o.InSnapshot || o.InTransaction() && !s.tx.active()) && effects&statement.HidesTables != 0 {
 		return nil
 	}
 	if p := s.split.profile; p == nil || p.settings != s.settings || p.role != s.role.argument {
@@ -196,32 +198,49 @@ func (o *Offload) analyze() bool {
 	return ok && o.types != nil
 }
 
-// NeedsBegin reports whether Begin must be called before the client gets a follower's result.
-func (o *Offload) NeedsBegin() bool {
-	s := o.command.session
-	return !s.tx.active() && !s.tx.autocommit() || o.InSnapshot && s.split.snapshot.floor == 0
+// InTransaction reports whether the query begins or continues a transaction. Join must then be called
+// before the client gets a follower's result.
+func (o *Offload) InTransaction() bool {
+	t := &o.command.session.tx
+	return t.active() || !t.autocommit()
 }
 
-// Floor returns the argument of the call of Begin that has established the transaction's snapshot.
-func (o *Offload) Floor() uint64 { return o.command.session.split.snapshot.floor }
+// Floor returns the argument of the call of Join that has established the transaction's snapshot, or 0.
+func (o *Offload) Floor() uint64 {
+	if s := o.command.session; s.tx.active() {
+		return s.split.snapshot.floor
+	}
+	return 0
+}
 
-// Begin does on the master what the query would have done to the transaction: it starts the transaction
-// and establishes its snapshot. A query that fails may do neither, so the query must have succeeded on a
-// follower. The master must have committed the log through the position floor. Begin returns false if the
-// query must run on the master after all.
-func (o *Offload) Begin(conn Conn, floor uint64) (bool, error) {
-	// Every account can read this view of an InnoDB table.
-	const consistentRead = selectClause + "1 FROM information_schema.character_sets LIMIT 1"
-	s := o.command.session
-	server := server{conn, s.caps}
+// Join does on the master what the query would have done to the transaction: it starts the transaction,
+// establishes its snapshot, and acquires the metadata locks that keep the query's tables from being altered.
+// A query that fails may do none of this, so the query must have succeeded on a follower. The master must
+// have committed the log through the position floor.
+//
+// Join returns false if the query must run on the master after all. A *wire.Error means that the master has
+// refused to open the tables.
+func (o *Offload) Join(conn Conn, floor uint64) (bool, error) {
+	// Every account can read this view of an InnoDB table. The optimizer removes the subquery after its
+	// tables have been opened.
+	const consistentRead = "SELECT 1 FROM information_schema.character_sets WHERE TRUE OR EXISTS "
+	c, s := o.command, o.command.session
+	server, text := server{conn, s.caps}, c.Text
+	if c.prepared != nil {
+		text = c.prepared.text
+	}
+	if text = statement.AsSubquery(text, c.Mode); len(text) >= wire.MaxPayload/2 {
+		return false, nil
+	}
 	if err := s.flush(server); err != nil {
 		return false, restoreFailed(err)
 	}
-	r, err := server.query(consistentRead)
+	floor = cmp.Or(o.Floor(), floor)
+	r, err := server.query(consistentRead + text + " LIMIT 1")
 	s.last.elsewhere, s.last.lost = false, s.last.lost|statement.ReadsFoundRows
-	if refused(err) {
+	if refusal, ok := errors.AsType[*wire.Error](err); ok {
 		s.trackers.pending, s.split.snapshot = true, snapshot{uncertain: true}
-		return false, nil
+		s.tx.failed(c, refusal.Code)
 	}
 	if err != nil {
 		return false, err

@@ -31,6 +31,23 @@ func ReadOf(text string, mode sqltext.Mode) *Read {
 	return &r
 }
 
+// AsSubquery returns a portable query in a form that opens the same tables inside another statement, but
+// that is not meant to be evaluated: it has constants in place of its parameters.
+func AsSubquery(text string, mode sqltext.Mode) string {
+	lexer := sqltext.NewLexer(text, mode)
+	var out []byte
+	from := 0
+	for t := lexer.Next(); t.Kind != sqltext.End; t = lexer.Next() {
+		if t.Is("?", ";") {
+			out, from = append(append(out, text[from:t.From]...), ' '), t.To()
+		}
+		if t.Is("?") {
+			out = append(out, "1 "...)
+		}
+	}
+	return "(" + string(out) + text[from:] + "\n)" // the text can end with a comment
+}
+
 // hasServerHint reports whether a text may have an optimizer hint that concerns the session or the
 // server, and not only the plan.
 func hasServerHint(text string) bool {

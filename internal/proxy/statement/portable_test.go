@@ -19,6 +19,13 @@ func TestReadOfAcceptsPortableQueries(t *testing.T) {
 	}
 }
 
+func TestAsSubqueryReplacesParameters(t *testing.T) {
+	got := AsSubquery("SELECT '?;' FROM t WHERE a=?OR b /* ? */ LIMIT ?; -- end", sqltext.Mode{})
+	if want := "(SELECT '?;' FROM t WHERE a= 1 OR b /* ? */ LIMIT  1   -- end\n)"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestReadOfRejectsOtherStatements(t *testing.T) {
 	for reason, texts := range map[string][]string{
 		"writes or locks": {"SELECT a FROM t FOR UPDATE", "SELECT a FROM t FOR SHARE", "SELECT a FROM t /*!80000 LOCK IN SHARE MODE */",

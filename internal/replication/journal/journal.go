@@ -122,8 +122,9 @@ func (j *Journal) OnStatement(f func(Statement)) {
 
 // Recorder receives the events of each valid transaction, and the instance that completes it. The events
 // are nil for a transaction that spans several entries, and for instances that the journal has skipped.
-// Like a Listener, it must not block or call the journal. It must not retain the events.
-type Recorder func(instance uint64, events []byte)
+// The last parameter is false only if no statement, such as DDL, can be among them. Like a Listener, a
+// Recorder must not block or call the journal. It must not retain the events.
+type Recorder func(instance uint64, events []byte, statement bool)
 
 // OnTransaction arranges for f to be called for each transaction from now on. The first call stands for
 // all earlier instances.
@@ -131,12 +132,12 @@ func (j *Journal) OnTransaction(f Recorder) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.record = f
-	j.recordTransaction(j.next-1, nil)
+	j.recordTransaction(j.next-1, nil, true)
 }
 
-func (j *Journal) recordTransaction(i paxos.Instance, events []byte) {
+func (j *Journal) recordTransaction(i paxos.Instance, events []byte, statement bool) {
 	if j.record != nil {
-		j.record(uint64(i), events)
+		j.record(uint64(i), events, statement)
 	}
 }
 
@@ -178,7 +179,7 @@ func (j *Journal) Rebase(b Base, install func() error) error {
 	if b.Next > j.next {
 		j.begin(b)
 		j.Statements.skipped()
-		j.recordTransaction(j.next-1, nil)
+		j.recordTransaction(j.next-1, nil, true)
 		j.failed = nil
 	}
 	return nil
@@ -301,11 +302,11 @@ func (j *Journal) apply(i paxos.Instance, v *entry.Value) {
 						j.observe(s)
 					}
 				}
-				j.recordTransaction(i, rest[:n])
+				j.recordTransaction(i, rest[:n], queryevent.IsStatement(rest[:n]))
 				rest = rest[n:]
 			} else {
 				j.Statements.lastChunk()
-				j.recordTransaction(i, nil)
+				j.recordTransaction(i, nil, j.Statements.large)
 			}
 			j.counts.Transactions++
 			j.counts.Bytes += v.Txns[k].Size

@@ -98,6 +98,9 @@ func checkSplittingRules(t *testing.T, c *drill.Cluster) {
 		"CREATE TABLE split.many (k INT PRIMARY KEY, v VARCHAR(9))", "INSERT INTO split.many (k) "+fixture.Sequence(1), "UPDATE split.many SET v = 'a'",
 		"CREATE USER "+splitUser+" IDENTIFIED BY '"+c.Password+"'", "GRANT ALL ON split.* TO "+splitUser)
 	t.Run("snapshots", s.snapshots)
+	t.Run("metadata locks", s.metadataLocks)
+	t.Run("cascades", s.cascades)
+	t.Run("locks on followers", s.followerLocks)
 	t.Run("table locks", s.tableLocks)
 	t.Run("temporary tables", s.temporaryTables)
 	t.Run("kill", s.kill)
@@ -186,6 +189,78 @@ func (s *splitting) snapshots(t *testing.T) {
 	}
 }
 
+// awaitLockWait waits until a statement is waiting for a table's lock on the master, or has ended.
+func (s *splitting) awaitLockWait(t *testing.T, statement string, ended chan error) {
+	t.Helper()
+	testenv.Eventually(t, "a wait for a lock", func() bool {
+		waiting, _ := s.servers.count(t, "SELECT COUNT(*) FROM performance_schema.processlist WHERE state LIKE 'Waiting for table%' AND info = '"+statement+"'")
+		return waiting > 0 || len(ended) > 0
+	})
+}
+
+// DDL waits for a transaction that has read the table on a follower.
+func (s *splitting) metadataLocks(t *testing.T) {
+	const swap = "RENAME TABLE split.t TO split.x, split.other TO split.t, split.x TO split.other"
+	s.write(t, "UPDATE split.t SET n = 0", "CREATE TABLE split.other LIKE split.t", "INSERT INTO split.other VALUES (1, 99)")
+	for i, isolation := range []string{"REPEATABLE READ", "READ COMMITTED"} {
+		reader := s.connect(t, s.nodes[i].Split)
+		reader.exec("SET SESSION TRANSACTION ISOLATION LEVEL " + isolation)
+		prepared, err := reader.PrepareContext(t.Context(), "SELECT SUM(n) OVER () FROM split.t WHERE k > ? ORDER BY n LIMIT ?; -- end")
+		fixture.NoError(t, err)
+		s.onFollower(t, func() {
+			reader.exec("START TRANSACTION READ ONLY")
+			reader.require("SELECT COUNT(*) FROM split.many", "1000")
+			fixture.NoError(t, prepared.QueryRowContext(t.Context(), 0, 1).Scan(new(int)))
+		})
+		renamed := make(chan error, 1)
+		go func() { renamed <- s.Exec(t.Context(), swap) }()
+		s.awaitLockWait(t, swap, renamed)
+		reader.require(sumQuery, "0")
+		reader.exec("COMMIT")
+		fixture.NoError(t, errors.Join(<-renamed, prepared.Close()))
+		reader.require(sumQuery, "99")
+		s.write(t, swap)
+	}
+}
+
+// A snapshot does not show the effect of a foreign key action, or of a transaction that spans log entries.
+func (s *splitting) cascades(t *testing.T) {
+	const query = "SELECT COUNT(*) OVER () FROM split.child ORDER BY parent LIMIT 1"
+	s.write(t, "CREATE TABLE split.parent (k INT PRIMARY KEY, b LONGBLOB)", "INSERT INTO split.parent (k) VALUES (1), (2)",
+		"CREATE TABLE split.child (k INT PRIMARY KEY, parent INT, FOREIGN KEY (parent) REFERENCES split.parent (k) ON DELETE CASCADE)",
+		"INSERT INTO split.child VALUES (1, 1), (2, 2)", "UPDATE split.t SET n = 0")
+	reader := s.connect(t, s.nodes[1].Split)
+	s.onFollower(t, func() {
+		reader.exec("START TRANSACTION READ ONLY")
+		reader.require(sumQuery, "0")
+	})
+	s.write(t, "DELETE FROM split.parent WHERE k = 1")
+	reader.require(query, "2")
+	s.write(t, "UPDATE split.parent p, split.t SET p.b = RANDOM_BYTES(1000), p.b = REPEAT(p.b, 9000), t.n = 1")
+	reader.require(sumQuery, "0")
+}
+
+// A lock that only followers have, such as that of a dump, does not block a query.
+func (s *splitting) followerLocks(t *testing.T) {
+	s.write(t, "UPDATE split.t SET n = 0")
+	reader := s.connect(t, s.nodes[0].Split)
+	reader.exec("SET max_execution_time = 60000")
+	s.onFollower(t, func() { reader.require(sumQuery, "0") })
+	for _, n := range s.nodes[1:] {
+		db := fixture.OpenSocket(t, n)
+		defer db.Close()
+		_, err := db.ExecContext(t.Context(), "HANDLER split.t OPEN AS h")
+		fixture.NoError(t, err)
+		flusher := fixture.OpenSocket(t, n)
+		defer flusher.Close()
+		_, err = flusher.ExecContext(t.Context(), "SET lock_wait_timeout = 1")
+		fixture.NoError(t, err)
+		_, err = flusher.ExecContext(t.Context(), "FLUSH LOCAL TABLES split.t") // later queries wait until the handler is closed
+		requireCode(t, err, 1205)
+	}
+	reader.require(sumQuery, "0")
+}
+
 // Changes under LOCK TABLES become visible together.
 func (s *splitting) tableLocks(t *testing.T) {
 	s.write(t, "UPDATE split.t SET n = 0")
@@ -193,18 +268,16 @@ func (s *splitting) tableLocks(t *testing.T) {
 		reader, writer := s.connect(t, n.Split), s.connect(t, s.nodes[1].RW)
 		s.onFollower(t, func() { reader.require(sumQuery, "0") })
 		writer.exec("LOCK TABLES split.t WRITE", "UPDATE split.t SET n = n + 5 WHERE k = 1")
+		_, err := writer.ExecContext(t.Context(), "UPDATE split.t SET absent = 1; UNLOCK TABLES")
+		requireCode(t, err, 1054)
 		var sum string
 		result := make(chan error, 1)
 		go func() { result <- reader.QueryRowContext(t.Context(), sumQuery).Scan(&sum) }()
-		testenv.Eventually(t, "a query that waits for the lock", func() bool {
-			waiting, _ := s.servers.count(t, "SELECT COUNT(*) FROM performance_schema.processlist WHERE state LIKE 'Waiting for table%' AND info = '"+sumQuery+"'")
-			return waiting > 0 || len(result) > 0
-		})
+		s.awaitLockWait(t, sumQuery, result)
 		writer.exec("UPDATE split.t SET n = n - 5 WHERE k = 2", "UNLOCK TABLES")
 		if err := <-result; err != nil || sum != "0" {
 			t.Fatalf("node %d: the sum is %s (%v), want 0", n.ID, sum, err)
 		}
-		s.onFollower(t, func() { reader.require(sumQuery, "0") })
 	}
 }
 
@@ -301,15 +374,22 @@ func (s *splitting) largeResults(t *testing.T) {
 	}
 }
 
-// A session whose queries all run on a follower is not idle.
+// A session is not idle while its queries run on a follower, whether they are short or long.
 func (s *splitting) waitTimeout(t *testing.T) {
-	reader := s.connect(t, s.nodes[1].Split)
-	reader.exec("SET wait_timeout = 4, @kept = 1")
-	id := reader.value("SELECT CONNECTION_ID()")
+	short, long, killer := s.connect(t, s.nodes[1].Split), s.connect(t, s.nodes[0].Split), s.connect(t, s.nodes[0].RW)
+	ids := [...]string{short.value("SELECT CONNECTION_ID()"), long.value("SELECT CONNECTION_ID()")}
+	short.exec("SET wait_timeout = 4")
+	long.exec("SET wait_timeout = 4", "START TRANSACTION READ ONLY")
+	result := make(chan error, 1)
+	go func() { result <- long.QueryRowContext(t.Context(), endlessQuery).Scan(new(int)) }()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
 	for tick := time.Tick(20 * time.Millisecond); ctx.Err() == nil; <-tick {
-		reader.require("SELECT COUNT(*) FROM split.t", "2")
+		short.require("SELECT COUNT(*) FROM split.t", "2")
 	}
-	reader.require("SELECT CONCAT(CONNECTION_ID(), '/', @kept)", id+"/1")
+	killer.exec("KILL QUERY " + ids[1])
+	requireCode(t, <-result, 1317)
+	short.require("SELECT CONNECTION_ID()", ids[0])
+	long.require("SELECT CONNECTION_ID()", ids[1])
+	long.exec("COMMIT")
 }
