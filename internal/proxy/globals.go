@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
@@ -240,9 +241,10 @@ func (d *dispatcher) isAdministrator() (bool, error) {
 		return false, err
 	}
 	return slices.ContainsFunc(r.Rows, func(row []byte) bool {
-		privileges, account, global := strings.Cut(string(protocol.Fields(row)[0]), " ON *.* TO ")
-		return global && !strings.ContainsAny(privileges, "`'\"") && strings.HasSuffix(account, " WITH GRANT OPTION") &&
-			(strings.Contains(privileges, "CREATE USER") || strings.Contains(privileges, "ALL PRIVILEGES"))
+		grant := string(protocol.Fields(row)[0])
+		return strings.HasSuffix(grant, " WITH GRANT OPTION") && slices.ContainsFunc(rewrite.GlobalPrivileges(grant), func(p string) bool {
+			return strings.TrimSpace(p) == "CREATE USER" || p == "ALL PRIVILEGES"
+		})
 	}), nil
 }
 

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"encoding/binary"
 	"slices"
 	"strings"
 
@@ -117,7 +116,7 @@ func (m *Mirror) closeStatements(server server, keep int) error {
 			break
 		}
 		delete(m.statements, key)
-		if _, err := server.do(binary.LittleEndian.AppendUint32([]byte{wire.ComStmtClose}, id)); err != nil {
+		if err := server.closeStatement(id); err != nil {
 			return err
 		}
 	}

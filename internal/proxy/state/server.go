@@ -42,6 +42,11 @@ func (s server) command(code byte, argument string) error {
 	return err
 }
 
+func (s server) closeStatement(id uint32) error {
+	_, err := s.do(protocol.WithStatementID([]byte{wire.ComStmtClose, 4: 0}, id))
+	return err
+}
+
 func (s server) query(text string) (*protocol.Response, error) {
 	return s.do(protocol.Query(text, s.caps))
 }

@@ -2,6 +2,7 @@ package state
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sort"
 	"strings"
@@ -47,6 +48,9 @@ func (c *Command) protectSystemSchema(server server, programs Programs) error {
 	if refusal != nil && err == nil && c.Code() == wire.ComQuery && c.session.multi {
 		allowed, refusal, err = allowedPrefix(text, c.Mode, checked.CheckSystemSchema)
 	}
+	if refusal != nil && err == nil {
+		refusal, err = c.preferServerError(&in, allowed, refusal)
+	}
 	if err := unlessRefused(err); err != nil {
 		return err
 	}
@@ -57,6 +61,44 @@ func (c *Command) protectSystemSchema(server server, programs Programs) error {
 		return &Shortened{slices.Concat(c.payload[:len(c.payload)-len(c.Text)+allowed], []byte(signalText(refusal)))}
 	}
 	return refusal
+}
+
+// codeTableDenied is ER_TABLEACCESS_DENIED_ERROR.
+const codeTableDenied = 1142
+
+// preferServerError gives MySQL's own errors precedence over the refusal of DML at an offset in the
+// command's text. It prepares the statement to find such an error. The result is nil if the command can be
+// sent, because the server will refuse its first statement.
+func (c *Command) preferServerError(in *inspection, offset int, refusal *wire.Error) (*wire.Error, error) {
+	text := c.Text[offset:]
+	lexer := sqltext.NewLexer(text, c.Mode)
+	t := lexer.Next()
+	if !t.Is("insert", "replace", "update", "delete") || len(text) >= wire.MaxPayload/2 {
+		return refusal, nil
+	}
+	for ; t.Kind != sqltext.End; t = lexer.Next() {
+		if t.Is(";") && lexer.InExecutableComment() { // a part of the text would have a syntax error that the whole lacks
+			return refusal, nil
+		}
+		if t.Is(";") {
+			text = text[:t.From]
+			break
+		}
+	}
+	if err := in.save(); err != nil {
+		return refusal, err
+	}
+	r, err := in.server.do(append([]byte{wire.ComStmtPrepare}, text...))
+	if err == nil {
+		return refusal, in.server.closeStatement(r.Statement)
+	}
+	switch own, ok := errors.AsType[*wire.Error](err); {
+	case ok && offset == 0 && (own.Code == codeSyntax || own.Code == codeTableDenied):
+		return nil, nil //nolint:nilnil // no refusal
+	case ok && own.Code == codeSyntax: // the earlier statements can change privileges and syntax, so the command must not be sent whole
+		return own, nil
+	}
+	return refusal, err
 }
 
 // callsDynamicSQL reports whether the command may run dynamic SQL through a stored program. Unlike
