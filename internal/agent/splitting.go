@@ -85,7 +85,8 @@ func (c *splitCluster) Readers() (master uint64, followers []proxy.Follower) {
 
 // splitReaders returns the master's ID, and the followers whose results can replace the master's. A member
 // takes part only if it can parse its clients' statements, which it cannot with TLS passthrough. A follower
-// also needs the master's SYSTEM time zone, in which TIMESTAMP values are shown by default.
+// also needs the master's SYSTEM time zone, in which TIMESTAMP values are shown by default. A query waits for
+// its follower only as long as that is in the result, so its server must respond.
 func splitReaders(servers []peers.ReadServer) (master uint64, followers []proxy.Follower) {
 	isMaster := func(s peers.ReadServer) bool { return s.Announcement.Member.State == api.StateMaster }
 	able := func(s peers.ReadServer) bool { return s.Announcement.Links && s.Announcement.EndsTLS }
@@ -98,7 +99,7 @@ func splitReaders(servers []peers.ReadServer) (master uint64, followers []proxy.
 		return uint64(m.ID), nil
 	}
 	for _, s := range servers {
-		if s.ID != m.ID && able(m) && able(s) && s.Announcement.SystemTimeZone == m.Announcement.SystemTimeZone {
+		if s.ID != m.ID && able(m) && able(s) && !s.Announcement.Unresponsive && s.Announcement.SystemTimeZone == m.Announcement.SystemTimeZone {
 			followers = append(followers, proxy.Follower{ID: uint64(s.ID), Addr: s.ROAddr})
 		}
 	}

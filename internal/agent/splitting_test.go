@@ -22,12 +22,15 @@ func TestSplitReadersHaveTimeZoneOfMaster(t *testing.T) {
 		a.EndsTLS = false
 		return a
 	}
+	hung := follower("UTC")
+	hung.Unresponsive = true
 	for name, c := range map[string]struct {
 		members []peers.Announcement // with the IDs 1, 2, and so on
 		want    []uint64
 	}{
 		"same zone":                {[]peers.Announcement{follower("UTC"), master("UTC"), follower("UTC")}, []uint64{1, 3}},
 		"one follower restarted":   {[]peers.Announcement{follower("Asia/Shanghai"), master("UTC"), follower("UTC")}, []uint64{3}},
+		"unresponsive server":      {[]peers.Announcement{hung, master("UTC"), follower("UTC")}, []uint64{3}},
 		"no master":                {[]peers.Announcement{follower("UTC"), follower("UTC")}, nil},
 		"two masters":              {[]peers.Announcement{master("UTC"), master("Asia/Shanghai"), follower("UTC")}, nil},
 		"passthrough on master":    {[]peers.Announcement{passthrough(master("UTC")), follower("UTC")}, nil},

@@ -13,6 +13,8 @@ const (
 	stallLimit = 6 * time.Second       // a server that has not responded for this long is stalled, even if it uses CPU
 	idleAfter  = time.Second           // after this long without a response, the server's CPU time is monitored
 	idleBusy   = 30 * time.Millisecond // a server that uses no more CPU time than this counts as idle
+
+	unresponsiveAfter = 1500 * time.Millisecond // see Snapshot.Unresponsive
 )
 
 // healthState holds the problems of this node.

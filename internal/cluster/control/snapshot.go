@@ -18,6 +18,8 @@ type Snapshot struct {
 	Lag      time.Duration  // the replication lag
 	Counted  paxos.Instance // the log position through which the backlog is counted
 	Problems []decide.Problem
+	// Unresponsive is set while the server's poll is overdue. That begins before the server counts as hung.
+	Unresponsive bool
 
 	Data       int    // generation of the server's data; reports about other generations are ignored
 	Unverified bool   // the data is new and has not been compared with the master's yet
@@ -34,7 +36,7 @@ func (l *loop) publish() {
 		View: l.view(), Seen: l.server.seen, Applied: l.server.applied.through,
 		Lag: l.server.applied.lag(l.now), Counted: l.server.counted, Problems: l.problems,
 		Data: l.data.generation, Unverified: l.data.unverified, Followed: l.data.followed, FromLog: l.data.fromLog,
-		Skipped: l.data.gap, outage: l.outage,
+		Skipped: l.data.gap, outage: l.outage, Unresponsive: l.health.silent > unresponsiveAfter,
 	}
 	old := l.last.Swap(s)
 	if old == nil || old.announcedState() != s.announcedState() || !reflect.DeepEqual(old.Problems, s.Problems) {
@@ -47,6 +49,7 @@ type announcedState struct {
 	gate   decide.Gate
 	able   bool
 	reads  bool
+	silent bool
 	leader paxos.NodeID
 	epoch  uint64
 	state  api.State
@@ -58,6 +61,7 @@ type announcedState struct {
 func (s *Snapshot) announcedState() announcedState {
 	n := announcedState{
 		gate: s.View.Gate, able: s.View.Candidacy.Able, reads: s.View.Reads, leader: s.View.Lead.Leader, epoch: s.View.Epoch.Newest, state: s.State(),
+		silent: s.Unresponsive,
 	}
 	if s.View.Engine.Behind == 0 {
 		n.applied = s.Applied
