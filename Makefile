@@ -46,6 +46,11 @@ READER_SEEDS  ?= 1 2 3 4
 READER_CLASSPATH ?=
 READER_PYTHON    ?=
 
+# Optional drivers of test-connecting: a class path with MySQL Connector/J, and a Python interpreter
+# that can import MySQL Connector/Python 9.2 or later.
+CONNECTOR_J      ?=
+CONNECTOR_PYTHON ?=
+
 FAILOVERS        ?= 500
 FOLLOWER_SEED    ?= 1
 FOLLOWER_SERIES  ?=
@@ -148,7 +153,7 @@ lint: ## run golangci-lint; the first run builds it, which takes minutes
 
 ##@ Long tests
 
-LONG_PARTS ?= test-fresh test-mysql84 sim fuzz test-s3 test-upgrade test-mixed test-drivers test-sessions
+LONG_PARTS ?= test-fresh test-mysql84 sim fuzz test-s3 test-upgrade test-mixed test-drivers test-connecting test-sessions
 
 test-long: export SESSIONS = 12000
 test-long: ## the long tests that help-all lists; continues after a failure
@@ -183,6 +188,9 @@ test-upgrade: ## upgrade MySQL from each of OLD_ENGINES under load; needs microm
 
 test-drivers: ## Go, Node.js, Python, PHP and Java pools across switchovers and kills
 	$(GO_ENV) $(GO) run ./test/drivers $(DRIVERS_FLAGS)
+
+test-connecting: ## the examples of the page Connecting while nodes fail; needs root, HAProxy and the drivers of test-drivers
+	$(GO_ENV) $(GO) test ./test/drivers -count=1 -v -timeout 40m -connecting -connector-j '$(CONNECTOR_J)' -connector-python '$(CONNECTOR_PYTHON)' $(TEST_FLAGS)
 
 test-sessions: ## compare SESSIONS generated sessions on each of SESSION_PORTS with a stock server across switchovers and kills
 	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/sessions -count=1 -v -timeout 4h -run 'TestSessionsMatchStockServer/$(SESSION_PORTS)' \

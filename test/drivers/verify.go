@@ -84,25 +84,30 @@ func (b *bench) start(ctx context.Context, d driver, tls bool, phase string, at 
 	if err != nil {
 		return nil, err
 	}
-	p.errs = filepath.Join(b.dir, phase+" "+p.name+".log")
-	errs, err := os.Create(p.errs)
+	return p, p.run(filepath.Join(b.dir, phase+" "+p.name+".log"))
+}
+
+// run starts the client's process, and collects its results. The file errs receives its standard error.
+func (p *pool) run(errs string) error {
+	p.errs = errs
+	file, err := os.Create(errs)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	defer errs.Close()
-	p.cmd.Stderr = errs
+	defer file.Close()
+	p.cmd.Stderr = file
 	out, err := p.cmd.StdoutPipe()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if err := p.cmd.Start(); err != nil {
-		return nil, err
+		return err
 	}
 	go func() {
 		defer close(p.ended)
 		p.result = errors.Join(p.readResults(out), p.cmd.Wait())
 	}()
-	return p, nil
+	return nil
 }
 
 // readResults parses the client's output.

@@ -1,0 +1,132 @@
+package main
+
+import (
+	"database/sql"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/lab/netlab"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+// startHAProxy runs the page's configuration, and returns a pool for each of its ports. The pools
+// keep no idle connection, and have no timeouts of their own.
+func startHAProxy(t *testing.T, c *drill.Cluster) map[string]*sql.DB {
+	ports, err := netlab.FreePorts(netlab.Loopback(), 3)
+	fixture.NoError(t, err)
+	pairs, pools := hostNames(c, ":"), map[string]*sql.DB{}
+	for i, port := range []string{"3305", "3306", "3307"} {
+		addr := net.JoinHostPort(netlab.Loopback(), strconv.Itoa(ports[i]))
+		pairs = append(pairs, "bind :"+port, "bind "+addr)
+		db, err := sql.Open("mysql", fmt.Sprintf("%s:%s@tcp(%s)/", c.User, c.Password, addr))
+		fixture.NoError(t, err)
+		t.Cleanup(func() { db.Close() })
+		db.SetMaxIdleConns(0)
+		pools[port] = db
+	}
+	path := filepath.Join(t.TempDir(), "haproxy.cfg")
+	fixture.NoError(t, os.WriteFile(path, []byte(strings.NewReplacer(pairs...).Replace(example(t, "Load balancer", "haproxy"))), 0o600))
+	cmd := exec.CommandContext(t.Context(), "haproxy", "-dW", "-db", "-f", path) // -dW refuses a configuration with warnings
+	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
+	fixture.NoError(t, cmd.Start())
+	t.Cleanup(func() { _ = cmd.Wait() })
+	return pools
+}
+
+// awaitUsable waits until ten new sessions in a row work on each port. HAProxy gives at least one
+// of them to each node that it considers healthy.
+func awaitUsable(t *testing.T, pools map[string]*sql.DB) {
+	for port, db := range pools {
+		testenv.EventuallyNil(t, "new sessions work on port "+port, func() error {
+			ctx := fixture.Timeout(t, 20*time.Second)
+			for range 10 {
+				if _, err := db.ExecContext(ctx, "SELECT 1"); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+}
+
+func TestConnectingThroughHAProxy(t *testing.T) {
+	// Trust the range of all test networks, which includes the members, as a cloud's subnet would.
+	c := startCluster(t, strings.Replace(example(t, "Load balancer", "toml"), "192.0.2.7", "10.128.0.0/9", 1))
+	pools := startHAProxy(t, c)
+	awaitUsable(t, pools)
+	for _, statement := range []string{"CREATE DATABASE shop", "CREATE TABLE shop.t (id INT AUTO_INCREMENT PRIMARY KEY)"} {
+		_, err := pools["3306"].ExecContext(t.Context(), statement)
+		fixture.NoError(t, err)
+	}
+	const insert = "INSERT INTO shop.t VALUES ()"
+	for port, db := range pools {
+		var user string
+		fixture.NoError(t, db.QueryRowContext(t.Context(), "SELECT USER()").Scan(&user))
+		if want := c.User + "@127.0.0.1"; user != want {
+			t.Errorf("port %s: the server sees %s, want %s", port, user, want)
+		}
+		_, err := db.ExecContext(t.Context(), "CREATE DATABASE d"+port)
+		if refused, ok := errors.AsType[*mysql.MySQLError](err); (port == "3307") != (ok && refused.Number == 1290) || !ok && err != nil {
+			t.Errorf("port %s: a write returns %v", port, err)
+		}
+	}
+	for _, x := range []struct {
+		name  string
+		fault fault
+		ends  bool // the node's sessions end without a timeout in the client
+	}{{"kill", kill, true}, {"power", cutPower, true}, {"freeze", freeze, false}, {"partition", partition, false}} {
+		t.Run(x.name, func(t *testing.T) {
+			ctx := fixture.Timeout(t, 3*time.Minute)
+			sessions := spreadSessions(t, pools)
+			master := fixture.Master(t, c, ctx)
+			heal := x.fault(t, master)
+			if x.ends {
+				var continued int
+				for _, conn := range sessions {
+					if _, err := conn.ExecContext(ctx, insert); err == nil {
+						continued++
+					}
+				}
+				if ctx.Err() != nil || continued != 2 {
+					t.Errorf("%d of 3 sessions continue, want the 2 on the followers: %v", continued, ctx.Err())
+				}
+			}
+			awaitUsable(t, pools)
+			_, err := pools["3306"].ExecContext(ctx, insert)
+			fixture.NoError(t, errors.Join(err, heal()))
+			fixture.AwaitServing(t, c)
+		})
+	}
+}
+
+// spreadSessions returns one read-write session on each node. It waits until the read-only port,
+// which tracks the same checks, leads to all three servers.
+func spreadSessions(t *testing.T, pools map[string]*sql.DB) (sessions []*sql.Conn) {
+	servers := map[string]bool{}
+	testenv.Eventually(t, "HAProxy uses all nodes", func() bool {
+		var dir string
+		if pools["3307"].QueryRowContext(t.Context(), "SELECT @@datadir").Scan(&dir) == nil {
+			servers[dir] = true
+		}
+		return len(servers) == 3
+	})
+	for range servers {
+		conn, err := pools["3306"].Conn(t.Context())
+		fixture.NoError(t, err)
+		t.Cleanup(func() { conn.Close() })
+		sessions = append(sessions, conn)
+	}
+	return sessions
+}
