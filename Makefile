@@ -303,7 +303,7 @@ bench-proxy: build ## the proxy against HAProxy, which must be installed
 	$(GO) run ./test/bench -door -threads 1,16,64 $(BENCH_FLAGS)
 
 bench-split: build ## reads on the splitting port against the read-write port; needs root, cgroup v1
-	$(GO) run ./test/bench -split -cores 0.4 -threads 24 -tables 2 -rounds 5 $(BENCH_FLAGS)
+	$(GO) run ./test/bench -split -cores 0.4 -threads 24 -tables 2 -rounds 5 -time 5s $(BENCH_FLAGS)
 
 bench-console: build web/node_modules ## the CPU time of an open web console, also with 5,000 sessions; needs Node.js and Chromium
 	npm --prefix web run bench
