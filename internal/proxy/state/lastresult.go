@@ -144,8 +144,8 @@ func (l *lastResult) restoreFoundRows(server server) error {
 	}
 	query := fmt.Sprintf("1 LIMIT %d", l.foundRows)
 	if l.foundRows > 1 { // produce the count without returning rows: FOUND_ROWS() includes the rows that the LIMIT offset skips
-		query = fmt.Sprintf("n FROM JSON_TABLE(CONCAT(_utf8mb4'[0', REPEAT(_utf8mb4',0', %d), _utf8mb4']'), '$[*]' COLUMNS (n FOR ORDINALITY)) j LIMIT %d, 1",
-			l.foundRows-1, l.foundRows)
+		query = fmt.Sprintf("n FROM JSON_TABLE(CONCAT(_utf8mb4'[0', REPEAT(_utf8mb4',0', %d), _utf8mb4']'), "+
+			"_utf8mb4'$[*]' COLUMNS (n FOR ORDINALITY)) j LIMIT %d, 1", l.foundRows-1, l.foundRows)
 	}
 	err := server.exec(selectClause + query)
 	if refused(err) {
