@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -18,8 +19,13 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
+// The main goroutine keeps the main thread, so that TestMain can choose another one.
+func init() { runtime.LockOSThread() } //nolint:gochecknoinits // only init is certain to run on the main thread
+
 func TestMain(m *testing.M) {
-	Launch()
+	launched := make(chan struct{})
+	go func() { Launch(); close(launched) }() // the harder case: exec then replaces the process's main thread
+	<-launched
 	if len(os.Args) == 3 && os.Args[1] == "small-server" {
 		smallServer(os.Args[2])
 	}

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // smallServer is a minimal stand-in for mysqld. It sends each client the address that getpeername
@@ -92,6 +94,29 @@ func TestGetpeernameReturnsClientAddress(t *testing.T) {
 	_ = c.SetDeadline(time.Now().Add(30 * time.Second))
 	if b, _ := io.ReadAll(c); string(b) != "invalid AddrPort transport endpoint is not connected" {
 		t.Errorf("a direct connection: %q", b)
+	}
+}
+
+// The check of the server's descriptors races with the launcher's exec.
+func TestEveryStartPassesAddresses(t *testing.T) {
+	a, err := New()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range 120 {
+		cmd := exec.Command("sleep", "60")
+		started := a.Wrap(cmd)
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Duration(i) * 40 * time.Microsecond) // vary the moment of the check
+		started()
+		testenv.Eventually(t, "the check", func() bool { return !errors.Is(a.Err(), errNotRunning) })
+		err := a.Err()
+		_ = cmd.Process.Kill()
+		if _ = cmd.Wait(); err != nil {
+			t.Fatalf("start %d: %v", i, err)
+		}
 	}
 }
 
