@@ -182,12 +182,18 @@ func TestStalenessLimit(t *testing.T) {
 
 	// If a new connection would reach another member, the session ends, whether or not it was forwarded.
 	r.staleness[0].Store(0)
-	local := r.open(t, 0, 0, nil)
+	local, pinned := r.open(t, 0, 0, nil), r.open(t, 0, 0, nil)
+	if _, err := pinned.ExecContext(t.Context(), "CREATE TEMPORARY TABLE scratch (a INT)"); err != nil {
+		t.Fatal(err)
+	}
 	r.all[0].ForwardReads(r.all[1].ro)
 	for i, conn := range []*sql.Conn{local, r.open(t, 0, 1, nil)} {
 		r.staleness[i].Store(int64(time.Minute))
 		if _, err := conn.ExecContext(t.Context(), read); !wire.HasCode(err, codeShutdown) || conn.PingContext(t.Context()) == nil {
 			t.Errorf("session %d: %v", i, err)
 		}
+	}
+	if _, err := pinned.ExecContext(t.Context(), read); !wire.HasCode(err, codeTimeout) || pinned.PingContext(t.Context()) != nil {
+		t.Errorf("a session with a temporary table: %v", err)
 	}
 }

@@ -99,7 +99,7 @@ func awaitStaleness(s *session, limit time.Duration) error {
 		return nil
 	}
 	problem := fmt.Sprintf("%s, and read_port.max_staleness is %v", describeStaleness(p.opt.Staleness()), limit)
-	if (forwarded || p.ReadsForwardedTo() != "") && s.dispatcher.state.Holds() == nil {
+	if (forwarded || p.ReadsForwardedTo() != "") && !s.dispatcher.state.MayHold() {
 		s.finish(ending{kind: endCut, failure: failure(codeShutdown, stateLost, problem+": the statement was not executed; connect again")})
 		return errDetached
 	}

@@ -70,6 +70,11 @@ func (s *Session) Holds() error {
 	return s.held.check()
 }
 
+// MayHold is like Holds, but also counts the temporary tables and locks that could not be recorded.
+func (s *Session) MayHold() bool {
+	return s.Holds() != nil || s.unknown&(statement.CreatesTemporaryTables|statement.TakesLocks) != 0
+}
+
 // Check returns an Obstacle if the session's state is not known well enough for Restore to recreate
 // it. It considers only the session's own statements; see CheckPrograms.
 func (s *Session) Check() error {
