@@ -42,6 +42,7 @@ func (d *dispatcher) announceIndirectKill(c *state.Command) error {
 // master, it also returns the read-only sessions, which are the only ones that can have such an ID by
 // now.
 func (p *Proxy) expectIndirectKill() (known []Client) {
+	p.recallQueries()
 	for _, s := range p.rw.all() {
 		ids := p.rw.ids.of(s)
 		s.mu.Lock()

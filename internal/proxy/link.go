@@ -65,7 +65,7 @@ func (d *dispatcher) linkTo(f Follower, o *state.Offload, generation uint64) (l 
 			return nil, err
 		}
 	}
-	if err := l.mirror.Update(l, o); err != nil {
+	if err := l.mirror.Update(l, d, o); err != nil {
 		if _, refused := errors.AsType[*wire.Error](err); refused {
 			s.split.exclude(o)
 			err = fmt.Errorf("%w: %s", errUnsuitable, err.Error())
@@ -88,7 +88,7 @@ func (d *dispatcher) openLink(f Follower, generation uint64) (*link, error) {
 	s.mu.Lock()
 	s.split.link = l
 	password, err := s.migration.password()
-	login, version, wanted := s.handshake.Relogin(), s.handshake.Greeting.Version, d.connected() && !s.split.killed
+	login, version, wanted := s.handshake.Relogin(), s.handshake.Greeting.Version, d.connected() && !s.split.killed && !s.split.recalled
 	l.caps = s.handshake.Caps
 	s.mu.Unlock()
 	if err != nil || !wanted {

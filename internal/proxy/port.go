@@ -209,7 +209,7 @@ func (pt *port) accept(c net.Conn, splits bool) {
 		_ = tcp.SetKeepAliveConfig(keepAlive)
 	}
 	s := newSession(pt, c)
-	s.split.enabled = splits
+	s.split.enabled = splits && pt.proxy.opt.Split.Changes != nil
 	err := pt.add(s)
 	switch {
 	case err == nil:

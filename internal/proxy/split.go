@@ -78,6 +78,8 @@ const (
 	// up to maxExclusions such queries, and then forgets all.
 	exclusionTime = 10 * time.Second
 	maxExclusions = 64
+	// recallInterval is how often recallQueries checks a session.
+	recallInterval = 10 * time.Millisecond
 )
 
 // splitState is the part of a session that runs queries on followers.
@@ -85,9 +87,10 @@ type splitState struct {
 	enabled bool // the client has connected to the splitting port
 
 	// The session's mu guards the following fields.
-	link    *link
-	running bool // a query is on its way to a follower, or is running there
-	killed  bool // KILL QUERY has ended that query
+	link     *link
+	running  bool // a query is on its way to a follower, or is running there
+	killed   bool // KILL QUERY has ended that query
+	recalled bool // that query must run on the master instead; see recallQueries
 
 	// The following fields belong to the goroutine that has acquired the dispatcher.
 	masterUsed time.Time            // when the last command was sent to the master
@@ -101,7 +104,7 @@ var errUnsuitable = errors.New("the query must run on the master")
 // the session is ready for the command to be sent to the master.
 func (d *dispatcher) offload(c *state.Command) (answered bool, err error) {
 	p, split := d.s.port.proxy, &d.s.split
-	if !split.enabled || p.opt.Split.Changes == nil {
+	if !split.enabled {
 		return false, nil
 	}
 	generation := p.opt.Split.Changes.Generation()
@@ -156,9 +159,10 @@ func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered 
 	}
 	s.mu.Lock()
 	killed, connected, code := split.killed, d.connected(), d.command.Code()
-	split.running, split.killed, d.last = false, false, code
+	followerFailed = followerFailed && connected && !killed && !split.recalled
+	split.running, split.killed, split.recalled, d.last = false, false, false, code
 	s.mu.Unlock()
-	p.balancer.finish(follower.ID, failure == nil, followerFailed && connected && !killed)
+	p.balancer.finish(follower.ID, failure == nil, followerFailed)
 	refusal, refused := errors.AsType[*wire.Error](failure)
 	switch {
 	case err != nil:
@@ -169,6 +173,8 @@ func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered 
 		return true, d.respond(o.Finish(r.Response, r.foundRows))
 	case refused && (refusal.Code == errKilled.Code || refusal.Code == state.RolledBack.Code && r.Response != nil && r.Err == nil):
 		// The query must not run again after an interruption, or after a deadlock on the master.
+	case refused && refusal.Code == codeTimeout && hungUp(s.socket):
+		// The client has stopped waiting.
 	case killed:
 		refusal = &errKilled
 	default:
@@ -307,5 +313,28 @@ func (p *Proxy) killOnFollower(id uint32) {
 	if s.split.running && s.handshake.Greeting.Connection == id {
 		s.split.killed = true
 		s.split.dropLink()
+	}
+}
+
+// recallQueries moves all queries that are running on followers to the master, where a KILL with an
+// unknown operand can find them. It waits briefly until they have been sent.
+func (p *Proxy) recallQueries() {
+	var recalled []*session
+	for _, s := range p.rw.all() {
+		s.mu.Lock()
+		if s.split.running {
+			s.split.recalled, recalled = true, append(recalled, s)
+			s.split.dropLink()
+		}
+		s.mu.Unlock()
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), followerTimeout)
+	defer cancel()
+	for _, s := range recalled {
+		for sent := false; !sent && await(nil, ctx.Done(), recallInterval); {
+			s.mu.Lock()
+			sent = !s.dispatcher.busy
+			s.mu.Unlock()
+		}
 	}
 }

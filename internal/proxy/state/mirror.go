@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -70,7 +71,7 @@ func (m *Mirror) Serves(o *Offload) bool {
 }
 
 // Update gives the connection the session's settings. After an error, the connection must be closed.
-func (m *Mirror) Update(follower Conn, o *Offload) error {
+func (m *Mirror) Update(follower, master Conn, o *Offload) error {
 	s, p := o.command.session, o.profile
 	server := server{follower, s.caps}
 	if m.profile != nil && m.profile.key == p.key {
@@ -85,7 +86,10 @@ func (m *Mirror) Update(follower Conn, o *Offload) error {
 		func() error { return server.exec("SET " + p.assignments) },
 	}
 	if m.profile == nil {
-		steps = slices.Insert(steps, 0, func() error { return s.restoreConnection(server) }, func() error { return checkResultsCharset(server, p) })
+		steps = slices.Insert(steps, 0, func() error { return s.restoreConnection(server) })
+	}
+	if m.profile == nil || m.profile.role != p.role {
+		steps = append(steps, func() error { return s.checkIdentity(server, master) })
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {
@@ -96,15 +100,21 @@ func (m *Mirror) Update(follower Conn, o *Offload) error {
 	return nil
 }
 
-// checkResultsCharset refuses a new connection whose character_set_results may differ from the session's.
-// Unless the client has set that variable, its value can come from each server's own options.
-func checkResultsCharset(server server, p *profile) error {
-	if p.settings.results != "" {
-		return nil
+// checkIdentity compares what the logins at the master and at a follower have determined. They can match
+// different accounts and activate different roles, and a server's own options can set the character set.
+func (s *Session) checkIdentity(follower server, master Conn) error {
+	identity := []string{"CURRENT_USER()", "CURRENT_ROLE()", "@@character_set_results"}
+	in := inspection{session: s, server: server{master, s.caps}}
+	if err := in.save(); err != nil {
+		return err
 	}
-	values, err := server.values("@@character_set_results")
-	if err == nil && values[0] != p.settings.client {
-		return &wire.Error{Message: "the follower's character_set_results is " + values[0]}
+	want, err := in.server.values(identity...)
+	if err := cmp.Or(in.restore(), err); err != nil {
+		return err
+	}
+	got, err := follower.values(identity...)
+	if err == nil && !slices.Equal(got, want) {
+		return &wire.Error{Message: "the follower's login has resulted in " + strings.Join(got, ", ")}
 	}
 	return err
 }

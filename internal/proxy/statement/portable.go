@@ -64,6 +64,10 @@ func scanRead(lexer sqltext.Lexer) (r Read, portable, hasTables bool) {
 		switch {
 		case t.Is("@", "@@"), previous.Is(";"), previous.Is("for") && t.Is("share"):
 			return r, false, false
+		case t.Is("(") && previous.IsName() && second.Is("with", "recursive"): // a list of columns
+			common = append(common, NameOf(previous.Value()))
+		case t.Is(")") && second.Is("unix_timestamp"): // without an argument, it reads the clock
+			return r, false, false
 		case t.Is("(") && previous.IsName():
 			if previous.Is("as") && second.IsName() {
 				common = append(common, NameOf(second.Value()))
@@ -133,7 +137,7 @@ var portableCalls = wordsByName(func(w string) Name { return CallName(false, w) 
 	adddate addtime convert_tz date date_add date_format date_sub datediff day dayname dayofmonth dayofweek dayofyear
 	extract from_days from_unixtime get_format hour last_day makedate maketime microsecond minute month monthname
 	period_add period_diff quarter sec_to_time second str_to_date subdate subtime time time_format time_to_sec timediff
-	timestamp timestampadd timestampdiff to_days to_seconds week weekday weekofyear year yearweek
+	timestamp timestampadd timestampdiff to_days to_seconds unix_timestamp week weekday weekofyear year yearweek
 	json_array json_array_append json_array_insert json_contains json_contains_path json_depth json_extract json_insert
 	json_keys json_length json_merge_patch json_merge_preserve json_object json_overlaps json_pretty json_quote
 	json_remove json_replace json_search json_set json_table json_type json_unquote json_valid json_value

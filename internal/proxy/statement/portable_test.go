@@ -11,6 +11,7 @@ func TestReadOfAcceptsPortableQueries(t *testing.T) {
 	for _, text := range []string{
 		"SELECT * FROM t", "table t", "(SELECT a FROM db.t) UNION (SELECT 1);", "/* FOR UPDATE */ SELECT 'into', t.update FROM `t`",
 		"WITH c AS (SELECT a FROM t) SELECT COUNT(*), SUM(a) OVER (ORDER BY a) FROM c WHERE a IN (1, ?)",
+		"WITH RECURSIVE c (n) AS (SELECT 1) SELECT UNIX_TIMESTAMP(a) FROM c JOIN t",
 		"SELECT /*+ NO_INDEX(t) MAX_EXECUTION_TIME(9) */ a FROM (SELECT 1) d JOIN t USING (a)",
 	} {
 		if r := ReadOf(text, sqltext.Mode{}); r == nil || !slices.Contains(r.Names, NameOf("t")) {
@@ -32,11 +33,11 @@ func TestReadOfRejectsOtherStatements(t *testing.T) {
 			"WITH c AS (SELECT 1 FROM t) DELETE FROM t", "SELECT a INTO OUTFILE 'f' FROM t", "SELECT a FROM t; DO 1", "INSERT u SELECT a FROM t"},
 		"depends on the session": {"SELECT @a FROM t", "SELECT @@server_id FROM t", "SELECT LAST_INSERT_ID() FROM t", "SELECT CURRENT_USER FROM t",
 			"SELECT GET_LOCK('a', 1) FROM t", "SELECT SQL_CALC_FOUND_ROWS a FROM t", "SELECT /*+ Set_Var(sort_buffer_size = 1M) */ a FROM t"},
-		"depends on the server": {"SELECT NOW() FROM t", "SELECT a FROM t WHERE b < CURRENT_DATE", "SELECT * FROM `MySQL`.user",
+		"depends on the server": {"SELECT NOW() FROM t", "SELECT UNIX_TIMESTAMP( ) FROM t", "SELECT a FROM t WHERE b < CURRENT_DATE", "SELECT * FROM `MySQL`.user",
 			"SELECT a FROM t WHERE MATCH (b) AGAINST ('c')", "SELECT /*+ RESOURCE_GROUP(g) */ a FROM t"},
 		"may call a stored function": {"SELECT f(a) FROM t", "SELECT db.abs(a) FROM t", "SELECT `abs`(a) FROM t"},
 		"reads no table": {"SELECT 1", "SELECT 1 FROM DUAL", "SELECT * FROM (SELECT 1) d", "WITH c AS (SELECT 1) SELECT * FROM c",
-			"SELECT * FROM JSON_TABLE('[1]', '$[*]' COLUMNS (n FOR ORDINALITY)) j"},
+			"WITH c (n) AS (SELECT 1) TABLE c", "SELECT * FROM JSON_TABLE('[1]', '$[*]' COLUMNS (n FOR ORDINALITY)) j"},
 		"is incomplete": {"SELECT a FROM t WHERE b = 'c"},
 	} {
 		for _, text := range texts {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -105,6 +106,7 @@ func checkSplittingRules(t *testing.T, c *drill.Cluster) {
 	t.Run("temporary tables", s.temporaryTables)
 	t.Run("kill", s.kill)
 	t.Run("revoke", s.revoke)
+	t.Run("new accounts and roles", s.newIdentity)
 	t.Run("global variables", s.globalVariables)
 	t.Run("large results", s.largeResults)
 	t.Run("wait_timeout", s.waitTimeout)
@@ -298,7 +300,7 @@ func (s *splitting) temporaryTables(t *testing.T) {
 // KILL ends a query on a follower, from whichever port it is sent.
 func (s *splitting) kill(t *testing.T) {
 	const running = "SELECT COUNT(*) FROM performance_schema.processlist WHERE user = '" + splitUser + "' AND info LIKE '%AS endless%'"
-	for i, kill := range []string{"KILL QUERY ", "KILL QUERY ", "KILL QUERY ", "KILL ", "KILL "} {
+	for i, kill := range []string{"KILL QUERY ", "KILL QUERY ", "KILL QUERY ", "KILL ", "KILL ", "DO SLEEP(0.5); KILL QUERY "} {
 		reader, killer := s.connect(t, s.nodes[i%3].Split), s.connect(t, []string{s.nodes[1].Split, s.nodes[0].RW}[i%2])
 		id := reader.value("SELECT CONNECTION_ID()")
 		s.onFollower(t, func() { reader.value(sumQuery) })
@@ -313,7 +315,7 @@ func (s *splitting) kill(t *testing.T) {
 			master, followers := s.servers.count(t, running)
 			return master+followers == 0 && len(result) > 0
 		})
-		if err := <-result; kill == "KILL QUERY " {
+		if err := <-result; strings.Contains(kill, "QUERY") {
 			requireCode(t, err, 1317)
 			reader.require("SELECT CONNECTION_ID()", id)
 			reader.require("SELECT COUNT(*) FROM split.t", "2")
@@ -339,6 +341,22 @@ func (s *splitting) revoke(t *testing.T) {
 		s.onFollower(t, func() { reader.require(query, "3") })
 		s.write(t, "REVOKE SELECT ON private.t FROM "+splitUser)
 		requireCode(t, reader.QueryRowContext(t.Context(), query).Scan(new(int)), 1142)
+	}
+}
+
+// A session keeps the account and the roles of its login, although a new login would get others.
+func (s *splitting) newIdentity(t *testing.T) {
+	const other = splitUser + "@'127.%'"
+	s.write(t, "CREATE DATABASE hidden", "CREATE TABLE hidden.t (k INT PRIMARY KEY)", "INSERT INTO hidden.t VALUES (1), (2)")
+	for undo, change := range map[string][]string{
+		"DROP USER " + other: {"CREATE USER " + other + " IDENTIFIED BY '" + s.Password + "'", "GRANT SELECT ON *.* TO " + other},
+		"DROP ROLE insider":  {"CREATE ROLE insider", "GRANT SELECT ON *.* TO insider", "GRANT insider TO " + splitUser, "SET DEFAULT ROLE ALL TO " + splitUser},
+	} {
+		reader := s.connect(t, s.nodes[1].Split)
+		s.write(t, change...)
+		s.onFollower(t, func() { s.connect(t, s.nodes[1].Split).value("SELECT k FROM hidden.t ORDER BY k + 1") })
+		requireCode(t, reader.QueryRowContext(t.Context(), "SELECT k FROM hidden.t").Scan(new(int)), 1142)
+		s.write(t, undo)
 	}
 }
 
