@@ -126,6 +126,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		Batches: a.db.Batches, BatchedApply: func() bool { return a.settings.Now().Replication.BatchedApply },
 		Variables: a.db.Variables, VariableColumns: a.db.Replica.VariableColumns, EndPartialRevokes: a.db.Accounts.EndPartialRevokes,
 		OmitSkipped: func() bool { s := a.loop.Last(); return s != nil && s.View.Restore.Accepted },
+		Options:     replicaOptions{a.settings, a},
 		CaughtUp:    a.caughtUp, Errant: a.db.errant.Harmless, OnRefuse: a.sourceRefused,
 		HoldForAudit: func(ctx context.Context, text []byte) { a.auditor.Hold(ctx, text) }, Logger: a.component("source"),
 	})

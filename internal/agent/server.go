@@ -27,6 +27,8 @@ type localServer struct {
 	events scheduledEvents
 	// configure, if not nil, gives the server the cluster's current options before each start.
 	configure func(context.Context)
+	// recordOptions, if not nil, puts the server's startup options in the log before it becomes writable.
+	recordOptions func(context.Context) error
 	// retries reports whether restarting the applier is enough to recover from a replication error;
 	// see upstream.Replicator.Retries. The field is set before the server first starts.
 	retries func(executed *gtid.Set, errno int, message string) bool
@@ -142,8 +144,8 @@ func (d *localServer) lastReason() string {
 
 // OwnPrepared makes the server take over the prepared XA transactions that it has received through
 // replication. The takeover happens once, before the server becomes the master, and can require a
-// restart of the server. OwnPrepared first completes any interrupted DROP statements for stored
-// routines; see finishDrops.
+// restart of the server, as does a change of its startup options. OwnPrepared first completes any
+// interrupted DROP statements for stored routines; see finishDrops.
 func (d *localServer) OwnPrepared(ctx context.Context) error {
 	d.role.Lock()
 	err := errors.Join(d.finishDrops(ctx), d.reconcilePrepared(ctx))
@@ -242,6 +244,11 @@ func (d *localServer) MakeWritable(ctx context.Context) error {
 	d.role.Lock()
 	defer d.role.Unlock()
 	d.xa.done.Store(false)
+	if d.recordOptions != nil {
+		if err := d.recordOptions(ctx); err != nil {
+			return fmt.Errorf("record the server's options: %w", err)
+		}
+	}
 	d.applyOptions(ctx)
 	d.reloadGrants(ctx)
 	if err := d.GTIDTable.Protect(ctx); err != nil {

@@ -17,8 +17,10 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/upstream"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/display"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // buildSettings builds the cluster settings, and the registry of the nodes' public keys, which is
@@ -33,13 +35,34 @@ func (a *Agent) buildSettings() (err error) {
 		},
 		Logger: a.log,
 	})
-	a.db.configure = a.settings.CatchUp
+	a.db.configure, a.db.recordOptions = a.settings.CatchUp, a.settings.RecordRunning
 	a.keys, err = membership.NewKeys(membership.KeysOptions{
 		Self: a.cfg.Node.ID, Dir: a.cfg.Node.DataDir, Log: a.wal.Identity(), Key: a.key, Secret: a.secret, SecretFile: a.cfg.Cluster.SecretFile,
 		Group: a.group, Peers: a.peers,
 		Settings: a.journal.Settings, Change: a.settings.Change, Logger: a.log,
 	})
 	return err
+}
+
+// replicaOptions implements relay.ServerOptions for the node's server.
+type replicaOptions struct {
+	*settings.Shared
+	agent *Agent
+}
+
+func (r replicaOptions) Change(ctx context.Context, executed string, at journal.Point) error {
+	pid := r.agent.db.PID()
+	if err := r.PrepareRestart(ctx, executed, at); err != nil {
+		return err
+	}
+	// Repeat the request, because the loop ignores it until it knows that replication has started.
+	for range retry.Every(ctx, time.Second) {
+		if r.agent.db.PID() != pid {
+			break
+		}
+		r.agent.loop.RestartServer(settings.RestartReason)
+	}
+	return errors.New("mysqld restarts with different options")
 }
 
 // setGlobals makes the change that an administrator has requested with SET GLOBAL, and records it in

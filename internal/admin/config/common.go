@@ -19,7 +19,7 @@ import (
 type Common map[string]string
 
 // ZoneOption is the key under which Common holds the machine's time zone.
-const ZoneOption = "system_time_zone"
+const ZoneOption = mysqld.ZoneOption
 
 const (
 	optionPrefix = "engine.options."

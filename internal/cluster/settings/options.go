@@ -54,14 +54,17 @@ func (k optionKeeper) run(ctx context.Context) {
 			}
 		}
 		left, restart := k.applyOptions(ctx)
+		newest := k.inForce(k.o.Journal.Point())
+		// A server with a backlog may still need earlier values; see Shared.Differ.
+		outdated := k.loop.Last().View.Engine.Behind == 0 && !maps.Equal(newest, k.o.Server.Options.Running())
 		switch {
-		case !restart:
+		case !restart && !outdated:
 			since = time.Time{}
 		case since.IsZero():
 			since = time.Now()
 		case time.Since(since) > k.restartDelay() && k.follows():
 			k.o.Logger.Info("restarting mysqld to apply the cluster's options", telemetry.KeyReason, strings.Join(left, ", "))
-			k.loop.RestartServer("it must restart with different options")
+			k.loop.RestartServer(RestartReason)
 			since = time.Time{}
 		}
 	}
@@ -169,8 +172,8 @@ func (sh *Shared) Problems(master bool) []api.Problem {
 	ps := sh.pauseProblem()
 	if left := sh.unapplied.Load(); left != nil && len(*left) > 0 {
 		hint := "mysqld restarts with them automatically, one member at a time"
-		if master {
-			hint = "run 'phxsql switchover': the former master then restarts with them; in a single-member cluster, restart the node"
+		if master || sh.awaitsPromotion() {
+			hint = "run 'phxsql switchover': members then restart with them; in a single-member cluster, restart the node"
 		}
 		ps = append(ps, api.Problem{Name: "options_differ",
 			Reason: "mysqld is not running with the cluster's options yet: " + strings.Join(*left, ", "), Hint: hint})

@@ -79,7 +79,8 @@ type Shared struct {
 	// resumedAt is the log position of the last pause that an operator has ended; see Pause.
 	resumedAt atomic.Uint64
 	unapplied atomic.Pointer[[]string] // the common options that the running server does not use yet
-	followed  atomic.Uint64            // the log position of the last change that Run has passed to its callback
+	replica   replicaOptions
+	followed  atomic.Uint64 // the log position of the last change that Run has passed to its callback
 }
 
 // effective holds a node's effective configuration, and the cluster settings from which it was
@@ -139,6 +140,7 @@ func (sh *Shared) CatchUp(ctx context.Context) {
 	// Poll, because reading a damaged entry blocks the journal until another member has sent a copy.
 	_ = retry.Until(ctx, effectPoll, func() bool { return sh.o.Journal.Through() >= chosen })
 	sh.reload()
+	sh.pinForStart()
 }
 
 // reload makes the current settings effective, and returns a channel that is closed when they
@@ -374,6 +376,9 @@ func (sh *Shared) Change(ctx context.Context, change func(now *journal.Settings)
 	c, err := change(now)
 	if err != nil || len(c.Set)+len(c.Unset) == 0 {
 		return now, err
+	}
+	if err := sh.keepRunning(&c); err != nil {
+		return nil, err
 	}
 	c.After, c.At = uint64(now.At), time.Now().UTC().Truncate(time.Millisecond)
 	at, err := sh.proposeChange(ctx, c)

@@ -146,7 +146,7 @@ func PreparedFile(serverVersion string, serverID uint32, now time.Time, executed
 			break
 		}
 	}
-	if g.GNO == 0 || g.Tag != "" {
+	if len(prepared) > 0 && (g.GNO == 0 || g.Tag != "") {
 		return nil, errors.New("build binlog of prepared transactions: no untagged GTID has been executed")
 	}
 	for n, x := range prepared {

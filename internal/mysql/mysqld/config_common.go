@@ -44,6 +44,38 @@ func TokenOptions() []string {
 	return []string{"innodb_ft_max_token_size", "innodb_ft_min_token_size", "ngram_token_size"}
 }
 
+// ZoneOption is the name that stands for the system time zone in a set of options.
+const ZoneOption = "system_time_zone"
+
+// StartupOptions returns the common options that take effect only when a server starts.
+func StartupOptions() []string { return append(TokenOptions(), ZoneOption) }
+
+// Startup holds values of the StartupOptions, by name. An option that has its default value is omitted.
+type Startup map[string]string
+
+// StartupOf returns the StartupOptions among a set of options with normalized names.
+func StartupOf(options map[string]string) Startup {
+	s := Startup{}
+	for _, name := range StartupOptions() {
+		if value := options[name]; value != "" {
+			s[name] = value
+		}
+	}
+	return s
+}
+
+// Over returns a copy of a set of options in which the StartupOptions have the values of s.
+func (s Startup) Over(options map[string]string) map[string]string {
+	all := map[string]string{}
+	for name, value := range options {
+		if !slices.Contains(StartupOptions(), NormalizeOption(name)) {
+			all[name] = value
+		}
+	}
+	maps.Copy(all, s)
+	return all
+}
+
 // runtimeOptions are the options and the time zone of a running server.
 type runtimeOptions struct {
 	options map[string]string // by normalized name
@@ -62,6 +94,14 @@ func newRuntimeOptions(options map[string]string, zone string) runtimeOptions {
 	return l
 }
 
+func (l runtimeOptions) startup() Startup {
+	s := StartupOf(l.options)
+	if l.zone != "" {
+		s[ZoneOption] = l.zone
+	}
+	return s
+}
+
 // Options manages the server options that can change at run time, including the common options,
 // which must be equal on all members. It tracks both the desired values and the values of the
 // running process.
@@ -76,6 +116,7 @@ type Options struct {
 	options map[string]string // desired options, set by Configure; if nil, Config.Options applies
 	forAll  map[string]string // options that operators have set for all members; see ForAll
 	zone    string
+	pinned  Startup        // set by Pin
 	applied runtimeOptions // the values of the most recently started server
 	// maxConnections is set by SetMaxConnections; if it is zero, Config.MaxConnections applies.
 	maxConnections int
@@ -98,6 +139,27 @@ func (o *Options) ForAll(options map[string]string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.forAll = maps.Clone(options)
+}
+
+// Pin makes the following starts use the given values instead of the desired ones. Nil cancels that.
+func (o *Options) Pin(s Startup) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.pinned = s
+}
+
+// Running returns the values with which the server was last started.
+func (o *Options) Running() Startup {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.applied.startup()
+}
+
+// outdated reports whether the server was last started with other StartupOptions than the desired ones.
+func (o *Options) outdated() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return !maps.Equal(o.applied.startup(), newRuntimeOptions(o.wanted(), o.zone).startup())
 }
 
 // wanted returns the desired options. The caller holds o.mu.
@@ -128,7 +190,12 @@ func (o *Options) configured() Config {
 	defer o.mu.Unlock()
 	c := o.cfg
 	c.Options, c.MaxConnections = o.wanted(), o.wantedConnections()
-	o.applied = newRuntimeOptions(c.Options, o.zone)
+	zone := o.zone
+	if o.pinned != nil {
+		c.Options, zone = o.pinned.Over(c.Options), o.pinned[ZoneOption]
+		delete(c.Options, ZoneOption)
+	}
+	o.applied = newRuntimeOptions(c.Options, zone)
 	o.applied.connections = c.MaxConnections
 	for _, name := range setAfterStart(c.Options) {
 		delete(o.applied.options, name)
@@ -205,7 +272,8 @@ const PasswordPolicyOption = "validate_password"
 
 // Apply sets the options from Configure and ForAll, the limit on connections and the password policy
 // on the running server. It returns the names of the options that the server rejected, and whether a
-// restart would put any rejected option into effect.
+// restart would put any rejected option into effect. The StartupOptions do not count for the latter,
+// because a replica must keep the values of its source.
 func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err error) {
 	o.applying.Lock()
 	defer o.applying.Unlock()
@@ -217,7 +285,7 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 		return nil, false, nil
 	}
 	if told.zone != want.zone {
-		left, restart = append(left, "time_zone"), true
+		left = append(left, "time_zone")
 	}
 	now := maps.Clone(told.options)
 	for _, name := range assignmentOrder(told.options, want.options) {
@@ -227,7 +295,8 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 		var refused *mysql.MySQLError
 		switch {
 		case errors.As(err, &refused):
-			left, restart = append(left, name), restart || refused.Number == errReadOnlyVariable || refused.Number == errUnknownVariable
+			static := refused.Number == errReadOnlyVariable || refused.Number == errUnknownVariable
+			left, restart = append(left, name), restart || static && !slices.Contains(TokenOptions(), name)
 			continue
 		case err != nil:
 			return left, restart, err

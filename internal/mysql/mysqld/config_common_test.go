@@ -33,7 +33,7 @@ func TestApplyCommonOptions(t *testing.T) {
 	s.Options.Configure(map[string]string{
 		"sql_mode": "", "character_set_server": "latin1", "max_allowed_packet": "32M", "div_precision_increment": "7", "innodb_ft_min_token_size": "2",
 	}, "UTC")
-	apply(true, "time_zone", "innodb_ft_min_token_size")
+	apply(false, "time_zone", "innodb_ft_min_token_size")
 	var mode, set, collation string
 	var packet, precision int
 	if err := s.QueryRow(sqltest.Context(t), "look", `SELECT @@GLOBAL.sql_mode, @@GLOBAL.character_set_server, @@GLOBAL.collation_server,
@@ -52,7 +52,7 @@ func TestApplyCommonOptions(t *testing.T) {
 		t.Errorf("after a new start: %d hours off UTC", n)
 	}
 	s.Options.Configure(nil, "UTC")
-	apply(true, "default_time_zone", "innodb_ft_min_token_size")
+	apply(false, "default_time_zone", "innodb_ft_min_token_size")
 	s.Options.Configure(map[string]string{"innodb_ft_min_token_size": "2"}, "UTC")
 
 	// ForAll also accepts options that may differ between members.

@@ -24,11 +24,16 @@ import (
 var errNotQuiesced = errors.New("the server is writable or replicating")
 
 // AdoptPrepared restarts the server with a binary log that lists the server's prepared XA
-// transactions. If no transaction is prepared, AdoptPrepared does nothing. The server must be
-// read-only, with replication stopped. After an error, the server might be stopped.
+// transactions. The server must be read-only,
+// with replication stopped. After an error, the server might be stopped.
+//
+// The restart also puts the desired StartupOptions into effect. If the server already has them and no
+// transaction is prepared, AdoptPrepared does nothing.
 func (s *Server) AdoptPrepared(ctx context.Context) (restarted bool, err error) {
+	s.Options.Pin(nil)
 	list, err := s.Prepared(ctx)
-	if err != nil || len(list) == 0 {
+	outdated := s.Options.outdated()
+	if err != nil || len(list) == 0 && !outdated {
 		return false, err
 	}
 	file, err := s.preparedFile(ctx, list)
@@ -37,7 +42,11 @@ func (s *Server) AdoptPrepared(ctx context.Context) (restarted bool, err error) 
 	}
 	s.work.Lock()
 	defer s.work.Unlock()
-	s.cfg.Logger.Info("restarting mysqld to adopt prepared transactions", "transactions", len(list))
+	if outdated {
+		s.cfg.Logger.Info("restarting mysqld to apply the cluster's options")
+	} else {
+		s.cfg.Logger.Info("restarting mysqld to adopt prepared transactions", "transactions", len(list))
+	}
 	if err := s.Kill(); err != nil {
 		return true, fmt.Errorf("adopt prepared transactions: %w", err)
 	}

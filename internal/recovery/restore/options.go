@@ -21,10 +21,6 @@ import (
 // The result of a logged statement can depend on the server's time zone and options. The server that
 // replays the log must therefore have the values that the master had at each position.
 
-// startupOptions take effect only when mysqld starts, so the master keeps its earlier values until the
-// next epoch.
-var startupOptions = append(mysqld.TokenOptions(), config.ZoneOption)
-
 // clientOptions are common options that cannot affect a replay, because they concern only client
 // sessions, or because each statement is logged with their values.
 var clientOptions = []string{
@@ -44,19 +40,21 @@ type optionPeriod struct {
 type optionHistory struct {
 	file config.Config // supplies the options until the log has recorded any
 
-	mu       sync.Mutex
-	periods  []optionPeriod // in log order; never empty
-	recorded bool           // the log has recorded the common options
-	// The running server has the options that were in effect at the instance appliedAt.
-	applied   config.Common
-	appliedAt paxos.Instance
+	mu      sync.Mutex
+	periods []optionPeriod // in log order; never empty
+	epoch   paxos.Instance // the instance that began the newest epoch
+	applied config.Common  // the options of the running server
+	// restartedAt is the instance for which the server was last restarted, or 0 after its first start.
+	restartedAt paxos.Instance
 	// missingZone is a named default_time_zone that the server's time zone tables did not have yet.
 	missingZone string
 }
 
-func newOptionHistory(file config.Config, base *journal.Settings) *optionHistory {
-	h := &optionHistory{file: file}
-	h.observe(0, base, true)
+// newOptionHistory returns the history at a base. The parameter first holds the first common options
+// that the log records, with which the master has also run before that record. It may be nil.
+func newOptionHistory(file config.Config, first config.Common, base journal.Base) *optionHistory {
+	h := &optionHistory{file: file.WithCommon(first), epoch: base.Epoch.Instance}
+	h.observe(0, cmp.Or(base.Settings, &journal.Settings{}), false)
 	return h
 }
 
@@ -69,15 +67,14 @@ func (h *optionHistory) observe(i paxos.Instance, s *journal.Settings, newEpoch 
 	})
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !newEpoch && h.recorded { // the first record holds the values with which the master already runs
-		running := h.periods[len(h.periods)-1].options
-		for _, name := range startupOptions {
-			if delete(options, name); running[name] != "" {
-				options[name] = running[name]
-			}
-		}
+	if newEpoch {
+		h.epoch = i
 	}
-	h.recorded = commonValue(s) != ""
+	if running, ok := settings.Recorded(journal.Point{Instance: i, Epoch: h.epoch, Settings: s}); ok {
+		options = running.Over(options)
+	} else if !newEpoch && len(h.periods) > 0 { // a master of an earlier release keeps its values without recording them
+		options = mysqld.StartupOf(h.periods[len(h.periods)-1].options).Over(options)
+	}
 	if len(h.periods) == 0 || !maps.Equal(options, h.periods[len(h.periods)-1].options) {
 		h.periods = append(h.periods, optionPeriod{i, options})
 	}
@@ -90,10 +87,10 @@ func (h *optionHistory) at(i paxos.Instance) config.Common {
 }
 
 // differs reports whether the server must restart to get the options in effect at an instance. It
-// returns false for earlier instances, which the source reads again after each restart.
+// returns false for instances before the last restart, whose transactions that restart may have lost.
 func (h *optionHistory) differs(ctx context.Context, server *mysqld.Server, i paxos.Instance) (bool, error) {
 	h.mu.Lock()
-	later, changed, zone := i > h.appliedAt, !maps.Equal(h.at(i), h.applied), h.missingZone
+	later, changed, zone := i > h.restartedAt, !maps.Equal(h.at(i), h.applied), h.missingZone
 	h.mu.Unlock()
 	if later && !changed && zone != "" {
 		return setNamedZone(ctx, server, zone)
@@ -114,13 +111,22 @@ func setNamedZone(ctx context.Context, server *mysqld.Server, zone string) (know
 	return err == nil, err
 }
 
+// use records that the server starts with the options in effect at an instance, and returns them. The
+// first start sets no lower bound, because the backup's data can be older than that instance.
+func (h *optionHistory) use(i paxos.Instance) config.Common {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.applied != nil {
+		h.restartedAt = i
+	}
+	h.applied = h.at(i)
+	return maps.Clone(h.applied)
+}
+
 // start starts the server with the options in effect at an instance. The parameter initial holds the
 // options with which the server was opened.
 func (h *optionHistory) start(ctx context.Context, server *mysqld.Server, initial map[string]string, i paxos.Instance) error {
-	h.mu.Lock()
-	h.applied, h.appliedAt = h.at(i), i
-	options := maps.Clone(h.applied)
-	h.mu.Unlock()
+	options := h.use(i)
 	zone := options[config.ZoneOption]
 	if !zoneinfo.OnMachine(zone) {
 		return hint.Add(fmt.Errorf("this machine lacks the cluster's time zone, %s", zone), "install the tzdata package")

@@ -9,6 +9,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
@@ -27,7 +28,8 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 	p := &replay{from: from, log: r.inventory.Log(ctx, from.base, r.o.Moment, r.o.Keys)}
 	p.log.Expect(from.manifest.Anchor)
 	p.journal = journal.New(p.log, from.base, r.o.Logger)
-	p.options, p.restart = newOptionHistory(r.o.Config, from.base.Settings), make(chan paxos.Instance)
+	common, _ := settings.CommonKey.Decode(r.firstCommon(ctx, from.base)) // nil if the log has no value
+	p.options, p.restart = newOptionHistory(r.o.Config, common, from.base), make(chan paxos.Instance)
 	p.journal.OnSettings(p.options.observe)
 	if p.server, err = mysqld.Open(r.server); err != nil {
 		return res, err
@@ -112,20 +114,20 @@ func (r *restorer) restartServer(ctx context.Context, p *replay, i paxos.Instanc
 }
 
 // Differ implements relay.ServerOptions.
-func (p *replay) Differ(ctx context.Context, i paxos.Instance) (bool, error) {
-	if err := p.journal.WaitThrough(ctx, i); err != nil {
+func (p *replay) Differ(ctx context.Context, at journal.Point) (bool, error) {
+	if err := p.journal.WaitThrough(ctx, at.Instance); err != nil {
 		return false, err
 	}
-	return p.options.differs(ctx, p.server, i)
+	return p.options.differs(ctx, p.server, at.Instance)
 }
 
 // Change implements relay.ServerOptions.
-func (p *replay) Change(ctx context.Context, executed string, i paxos.Instance) error {
+func (p *replay) Change(ctx context.Context, executed string, at journal.Point) error {
 	if err := p.server.Replica.AwaitExecuted(ctx, executed); err != nil {
 		return err
 	}
 	select {
-	case p.restart <- i:
+	case p.restart <- at.Instance:
 		<-ctx.Done()
 	case <-ctx.Done():
 	}

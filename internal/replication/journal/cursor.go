@@ -1,6 +1,8 @@
 package journal
 
 import (
+	"cmp"
+
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
@@ -16,7 +18,15 @@ type Cursor struct {
 	gaps      gaps
 	next      paxos.Instance
 	fold      fold
+	settings  *Settings
 	value     entry.Value
+}
+
+// Point is a log instance, with the epoch and the settings that are in effect there.
+type Point struct {
+	Instance paxos.Instance
+	Epoch    paxos.Instance // the instance that began the epoch
+	Settings *Settings
 }
 
 // Resume returns a cursor positioned at or before the first transaction that is missing from a
@@ -28,7 +38,7 @@ func Resume(j *Journal, executed *gtid.Set) (*Cursor, error) {
 	}
 	return &Cursor{
 		journal: j, log: j.log, start: at, forgotten: forgotten, gaps: newGaps(executed, proof, at.executed),
-		next: at.next, fold: at.fold,
+		next: at.next, fold: at.fold, settings: cmp.Or(at.settings, &Settings{}),
 	}, nil
 }
 
@@ -38,6 +48,11 @@ func (c *Cursor) Forgotten() *gtid.Set { return c.forgotten }
 
 // Next returns the instance that the next call of Read will consume.
 func (c *Cursor) Next() paxos.Instance { return c.next }
+
+// Point returns the point of the instance that Read has consumed last.
+func (c *Cursor) Point() Point {
+	return Point{Instance: c.next - 1, Epoch: c.fold.epoch.Instance, Settings: c.settings}
+}
 
 // Read consumes the next instance, which must be chosen. It returns the entry's value in four
 // cases: a notice, the start of an epoch, a group of valid transactions, or the last chunk of a
@@ -55,6 +70,13 @@ func (c *Cursor) Read() (*entry.Value, error) {
 	}
 	if err := c.value.Decode(e.Data); err != nil {
 		return nil, err
+	}
+	if c.value.Kind == entry.Settings {
+		change, err := entry.DecodeChange(c.value.Events)
+		if err != nil {
+			return nil, err
+		}
+		c.settings = c.settings.with(i, change)
 	}
 	switch c.fold.apply(i, &c.value) {
 	case wholeTxns, finalChunk, notice, epochStart:

@@ -82,6 +82,12 @@ func (s *Settings) with(i paxos.Instance, c entry.Change) *Settings {
 	return n
 }
 
+// After returns the settings that a change would produce if it took effect at an instance.
+func (s *Settings) After(i paxos.Instance, c entry.Change) *Settings {
+	c.After = uint64(s.At)
+	return s.with(i, c)
+}
+
 // Encode returns the form that is stored when the log is trimmed, or nil if there are no settings.
 func (s *Settings) Encode() []byte {
 	if s == nil || s.At == 0 {
@@ -162,6 +168,13 @@ func (p *currentSettings) setSettings(s *Settings) {
 	}
 	p.settings = s
 	p.settingsChanged.Send()
+}
+
+// Point returns the point of the last processed instance.
+func (j *Journal) Point() Point {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return Point{Instance: j.next - 1, Epoch: j.fold.epoch.Instance, Settings: j.settings}
 }
 
 // Settings returns the settings in effect, and a channel that is closed when they change.

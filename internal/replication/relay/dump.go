@@ -218,7 +218,7 @@ func (d *dump) send() error {
 		}
 	}
 	if v.Kind == entry.Transactions || v.Kind == entry.Chunk {
-		if err := d.changeOptions(d.cursor.Next() - 1); err != nil {
+		if err := d.changeOptions(v.Txns); err != nil {
 			return err
 		}
 	}

@@ -3,11 +3,13 @@ package relay
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
-	"github.com/phxsql/phxsql/paxos"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // Variables controls the session variables of a replica's applier; see sqladmin.ApplierVariables.
@@ -57,21 +59,22 @@ func (d *dump) endPartialRevokes(events []byte) error {
 // ServerOptions controls the options with which a replica's server runs.
 type ServerOptions interface {
 	// Differ reports whether the transactions of a log instance need other options.
-	Differ(ctx context.Context, i paxos.Instance) (bool, error)
+	Differ(ctx context.Context, at journal.Point) (bool, error)
 	// Change waits until the replica has executed the GTID set, and then has it restarted with the
 	// options of the instance. It returns when ctx ends.
-	Change(ctx context.Context, executed string, i paxos.Instance) error
+	Change(ctx context.Context, executed string, at journal.Point) error
 }
 
-// changeOptions ends the dump before a log instance whose transactions need other server options.
-func (d *dump) changeOptions(i paxos.Instance) error {
-	options := d.s.o.Options
-	if options == nil {
+// changeOptions ends the dump before the transactions of a log instance if they need other server
+// options, unless the replica already has them.
+func (d *dump) changeOptions(txns []entry.Txn) error {
+	options, at := d.s.o.Options, d.cursor.Point()
+	if options == nil || !slices.ContainsFunc(txns, func(t entry.Txn) bool { return !d.given.Contains(t.GTID) }) {
 		return nil
 	}
-	if differ, err := options.Differ(d.ctx, i); err != nil || !differ {
+	if differ, err := options.Differ(d.ctx, at); err != nil || !differ {
 		return err
 	}
-	failed, err := d.whileIdle(func(ctx context.Context, executed string) error { return options.Change(ctx, executed, i) })
+	failed, err := d.whileIdle(func(ctx context.Context, executed string) error { return options.Change(ctx, executed, at) })
 	return cmp.Or(err, failed)
 }

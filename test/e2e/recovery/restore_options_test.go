@@ -8,20 +8,19 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// The options change before the full backup, and twice in the log after it. The restored cluster must
-// give the same results as the original.
+// The options change before the full backup, and twice in the log after it. Both members and the
+// restored cluster must give the same results.
 func TestRestoreReplaysWithOptionsOfMaster(t *testing.T) {
 	fixture.Parallel(t)
-	old, ctx := fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease}), fixture.Timeout(t, 10*time.Minute)
+	old, ctx := fixture.Start(t, drill.Options{Nodes: 2, Extra: fixture.LongLease}), fixture.Timeout(t, 10*time.Minute)
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	restart := func() {
-		check(old.Nodes[0].Stop(ctx))
-		check(old.Nodes[0].Start())
+	switchover := func() {
+		fixture.MustRun(t, ctx, old, "switchover")
 		check(old.WaitServing(ctx))
 	}
 	convert := func(name string) {
@@ -31,18 +30,23 @@ func TestRestoreReplaysWithOptionsOfMaster(t *testing.T) {
 	fixture.MustRun(t, ctx, old, "config", "set", "engine.time_zone", "America/New_York", "mysqld.innodb_ft_min_token_size", "2",
 		"mysqld.collation_server", "latin1_german2_ci", "mysqld.character_set_server", "latin1",
 		"mysqld.lc_time_names", "de_DE", "mysqld.default_time_zone", "+02:00",
-		"backup.verify", "0s") // after a restart, a trial restore would need a second full backup
-	restart()
+		"backup.verify", "0s", // after a restart, a trial restore would need a second full backup
+		"audit.enabled", "false") // a repair would hide a difference
+	switchover()
 	check(old.Exec(ctx, "SET GLOBAL collation_server = DEFAULT, lc_time_names = DEFAULT, time_zone = DEFAULT"))
-	check(fixture.CheckValue(old, old.Nodes[0], "SELECT CONCAT_WS(' ', @@GLOBAL.collation_server, @@GLOBAL.lc_time_names, @@GLOBAL.time_zone)",
+	check(fixture.CheckValue(old, fixture.Master(t, old, ctx), "SELECT CONCAT_WS(' ', @@GLOBAL.collation_server, @@GLOBAL.lc_time_names, @@GLOBAL.time_zone)",
 		"utf8mb4_0900_ai_ci en_US SYSTEM")) // MySQL's defaults, not the values that the server was started with
 	check(old.Exec(ctx, "CREATE DATABASE d", "CREATE TABLE d.words (w TEXT, FULLTEXT (w))", "INSERT INTO d.words VALUES ('go home')"))
 	s := fixture.EnableBackups(t, old, t.TempDir())
 	s.Await(t)
 	convert("first")
 	fixture.MustRun(t, ctx, old, "config", "set", "engine.time_zone", "Asia/Shanghai", "mysqld.innodb_default_row_format", "compact")
-	convert("pending") // the row format has changed, but the time zone needs a restart
-	restart()
+	follower := fixture.SomeFollower(t, old)
+	check(follower.Stop(ctx))
+	check(follower.Start()) // its server must not take the new time zone yet
+	check(old.WaitServing(ctx))
+	convert("pending") // the row format has changed, but the time zone needs a new master
+	switchover()
 	convert("last")
 	fixture.AwaitTimeZones(t, old) // both restarts can have interrupted their load
 	check(old.Exec(ctx, "SET GLOBAL time_zone = 'Europe/Paris'", "INSERT INTO d.words VALUES ('go away')", "SET GLOBAL time_zone = DEFAULT"))
@@ -54,10 +58,12 @@ func TestRestoreReplaysWithOptionsOfMaster(t *testing.T) {
 		(SELECT GROUP_CONCAT(row_format ORDER BY table_name) FROM information_schema.tables WHERE table_schema = 'd' AND table_name <> 'words'))
 		FROM d.first f, d.pending p, d.last l`
 	const want = "1593619200 1593619200 1593576000 2 Dynamic,Compact,Compact"
-	check(fixture.CheckValue(old, old.Nodes[0], query, want))
-	self, err := old.Nodes[0].Self(ctx)
-	if check(err); self.Backup.FullBackups != 1 {
-		t.Fatalf("%d full backups, so the restore would not replay the changes", self.Backup.FullBackups)
+	for _, n := range old.Nodes {
+		check(drill.Eventually(fixture.Timeout(t, time.Minute), func() error { return fixture.CheckValue(old, n, query, want) }))
+		self, err := n.Self(ctx)
+		if check(err); self.Backup != nil && self.Backup.FullBackups > 1 {
+			t.Fatalf("%d full backups, so the restore would not replay the changes", self.Backup.FullBackups)
+		}
 	}
 	restored, _ := fixture.RestoreAlone(t, s.Target, s.Key, old.User, old.Password)
 	check(fixture.CheckValue(restored, restored.Nodes[0], query, want))
