@@ -9,6 +9,7 @@ import (
 
 const (
 	// After a failure, a follower gets no queries for a time that doubles from minPenalty to maxPenalty.
+	// An attempt without a usable result counts as a failure if it has taken longer than minPenalty.
 	minPenalty = 250 * time.Millisecond
 	maxPenalty = 4 * time.Second
 	// minLinkAge is how long a session keeps a link before it may move to a less used follower.
@@ -78,8 +79,9 @@ func (b *balancer) choose(current *link) (chosen Follower, ok bool) {
 	return chosen, true
 }
 
-// finish records the end of a query for which choose has returned a follower.
-func (b *balancer) finish(id uint64, answered, failed bool) {
+// finish records the end of a query for which choose has returned a follower. The parameter took is the
+// time that the attempt has cost, or 0 if the query itself was at fault.
+func (b *balancer) finish(id uint64, answered, failed bool, took time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	m := b.load(id)
@@ -88,8 +90,8 @@ func (b *balancer) finish(id uint64, answered, failed bool) {
 		b.reads[id]++
 		b.followerReads++
 		m.penalty = 0
-	case failed && !time.Now().Before(m.avoidUntil):
-		m.penalty = min(max(2*m.penalty, minPenalty), maxPenalty)
+	case (failed || took > minPenalty) && !time.Now().Before(m.avoidUntil):
+		m.penalty = min(max(2*m.penalty, 2*took, minPenalty), maxPenalty)
 		m.avoidUntil = time.Now().Add(m.penalty)
 	}
 }

@@ -148,7 +148,7 @@ func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered 
 	}
 	socket.Leave(s.socket)
 	var r followerResult
-	failure := errUnsuitable
+	began, failure := time.Now(), errUnsuitable
 	if err = d.keepMasterAlive(); err == nil {
 		r, failure = d.runOn(follower, o, generation)
 	}
@@ -159,11 +159,17 @@ func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered 
 	}
 	s.mu.Lock()
 	killed, connected, code := split.killed, d.connected(), d.command.Code()
-	followerFailed = followerFailed && connected && !killed && !split.recalled
+	took := time.Since(began)
+	if !connected || killed || split.recalled {
+		followerFailed, took = false, 0
+	}
 	split.running, split.killed, split.recalled, d.last = false, false, false, code
 	s.mu.Unlock()
-	p.balancer.finish(follower.ID, failure == nil, followerFailed)
 	refusal, refused := errors.AsType[*wire.Error](failure)
+	if refused || time.Now().Before(split.excluded[shapeOf(o)]) {
+		took = 0
+	}
+	p.balancer.finish(follower.ID, failure == nil, followerFailed, took)
 	switch {
 	case err != nil:
 		return false, err

@@ -1,0 +1,42 @@
+package proxy
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// oneFollower is a Cluster for a balancer, which calls only Readers.
+type oneFollower struct{ Cluster }
+
+func (oneFollower) Readers() (uint64, []Follower) { return 1, []Follower{{ID: 2}} }
+
+func TestBalancerAvoidsFollowerAfterWastedAttempts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &balancer{cluster: oneFollower{}}
+		for i, c := range []struct {
+			answered, failed bool
+			took, avoided    time.Duration
+		}{
+			{answered: true, took: time.Hour},
+			{took: minPenalty},
+			{failed: true, avoided: minPenalty},
+			{failed: true, avoided: 2 * minPenalty},
+			{answered: true},
+			{took: time.Second, avoided: 2 * time.Second},
+			{took: time.Hour, avoided: maxPenalty},
+			{answered: true},
+		} {
+			if _, ok := b.choose(nil); !ok {
+				t.Fatalf("step %d: the follower is still avoided", i)
+			}
+			if b.finish(2, c.answered, c.failed, c.took); c.avoided > 0 {
+				time.Sleep(c.avoided - 1)
+				if _, ok := b.choose(nil); ok {
+					t.Fatalf("step %d: the follower is used again before %v", i, c.avoided)
+				}
+				time.Sleep(1)
+			}
+		}
+	})
+}
