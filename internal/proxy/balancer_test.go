@@ -31,11 +31,11 @@ func TestBalancerAvoidsFollowerAfterWastedAttempts(t *testing.T) {
 				t.Fatalf("step %d: the follower is still avoided", i)
 			}
 			if b.finish(2, c.answered, c.failed, c.took); c.avoided > 0 {
-				time.Sleep(c.avoided - 1)
+				time.Sleep(c.avoided - time.Nanosecond)
 				if _, ok := b.choose(nil); ok {
 					t.Fatalf("step %d: the follower is used again before %v", i, c.avoided)
 				}
-				time.Sleep(1)
+				time.Sleep(time.Nanosecond)
 			}
 		}
 	})

@@ -89,7 +89,9 @@ func (s *settings) withSchema(schema string) *settings {
 
 // preparing lists the system variables, besides the character sets, whose values a prepared
 // statement keeps from the time of its preparation.
-var preparing = []string{"sql_mode", "default_week_format", "div_precision_increment", "group_concat_max_len", "lc_time_names", "time_zone", "sql_buffer_result"}
+var preparing = []string{
+	"sql_mode", "default_week_format", "div_precision_increment", "group_concat_max_len", "lc_time_names", "time_zone", "sql_buffer_result",
+}
 
 // useUTF8 is the SET assignment that switches a session to UTF-8 for the proxy's own statements.
 const useUTF8 = "character_set_client = utf8mb4, character_set_connection = utf8mb4"

@@ -350,7 +350,8 @@ func (s *splitting) newIdentity(t *testing.T) {
 	s.write(t, "CREATE DATABASE hidden", "CREATE TABLE hidden.t (k INT PRIMARY KEY)", "INSERT INTO hidden.t VALUES (1), (2)")
 	for undo, change := range map[string][]string{
 		"DROP USER " + other: {"CREATE USER " + other + " IDENTIFIED BY '" + s.Password + "'", "GRANT SELECT ON *.* TO " + other},
-		"DROP ROLE insider":  {"CREATE ROLE insider", "GRANT SELECT ON *.* TO insider", "GRANT insider TO " + splitUser, "SET DEFAULT ROLE ALL TO " + splitUser},
+		"DROP ROLE insider": {"CREATE ROLE insider", "GRANT SELECT ON *.* TO insider", "GRANT insider TO " + splitUser,
+			"SET DEFAULT ROLE ALL TO " + splitUser},
 	} {
 		reader := s.connect(t, s.nodes[1].Split)
 		s.write(t, change...)
