@@ -185,6 +185,10 @@ func TestSwitchoverCommand(t *testing.T) {
 	if ok, _ := regexp.MatchString(`^the master is node2 \(took \d+m?s\)\n$`, out); code != 0 || n.to != "node2" || !ok {
 		t.Errorf("exit %d: %q %s", code, out, errOut)
 	}
+	code, out, errOut = phxsql(t, "", "switchover", "--config", node(t, &fakeNode{}))
+	if code != 0 || !strings.HasPrefix(out, "the switchover is complete, but this node does not know the new master yet (took ") {
+		t.Errorf("exit %d: %q %s", code, out, errOut)
+	}
 	n.err = api.NotFound("no_such_member", `no member is named "node9"`, "members: node1, node2, node3")
 	code, out, errOut = phxsql(t, "", "switchover", "--to", "node9", "--config", node(t, n))
 	if want := "error: no member is named \"node9\"\nhint: members: node1, node2, node3\n"; code != exitFailed || out != "" || errOut != want {

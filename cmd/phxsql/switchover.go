@@ -24,13 +24,17 @@ func switchoverCommand(io stdio) *cobra.Command {
 					return err
 				}
 				return output.print(io.out, res, func() {
-					who := orDash(to)
+					who := to
 					if st, err := c.Status(cmd.Context()); err == nil {
 						if m, ok := st.CurrentMaster(); ok {
 							who = m.DisplayName()
 						}
 					}
-					fmt.Fprintf(io.out, "the master is %s (took %v)\n", who, time.Duration(res.Took).Round(time.Millisecond))
+					outcome := "the master is " + who
+					if who == "" {
+						outcome = "the switchover is complete, but this node does not know the new master yet"
+					}
+					fmt.Fprintf(io.out, "%s (took %v)\n", outcome, time.Duration(res.Took).Round(time.Millisecond))
 				})
 			})
 		},

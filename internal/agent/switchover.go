@@ -97,10 +97,26 @@ func (s *switchovers) Switchover(ctx context.Context, to string) error {
 	if err != nil {
 		return err
 	}
-	if err := s.peers.CallMaster(ctx, target, callSwitchover, switchoverRequest{target}, nil); err != nil || target == 0 {
+	former := s.peers.Master()
+	if err := s.peers.CallMaster(ctx, target, callSwitchover, switchoverRequest{target}, nil); err != nil {
 		return err
 	}
+	s.awaitNewMaster(ctx, former, target)
+	if target == 0 {
+		return nil
+	}
 	return s.preference.Pin(ctx, target)
+}
+
+// awaitNewMaster waits until this node's status shows the result of a switchover, because the former
+// master's response can arrive before the new master's announcement. The target can be zero. The
+// switchover has succeeded even if the wait ends early.
+func (s *switchovers) awaitNewMaster(ctx context.Context, former, target paxos.NodeID) {
+	_, _ = retry.Within(ctx, peers.AnnouncedWithin, 10*time.Millisecond, func() (bool, error) {
+		st := api.Status{Members: s.members()}
+		m, ok := st.CurrentMaster()
+		return ok && (m.ID == target || target == 0 && m.ID != former), nil
+	})
 }
 
 // stepDown asks the master to transfer leadership to any other member.

@@ -27,6 +27,9 @@ const (
 	maxAnnouncement = 1 << 20
 )
 
+// AnnouncedWithin is how long it is worth waiting for a node to announce a change.
+const AnnouncedWithin = 2 * announceEvery
+
 // Announcement is the status that a node sends to the others, about once a second and on every
 // change. It is encoded as JSON because it is small, infrequent, and read by humans.
 type Announcement struct {

@@ -1,0 +1,29 @@
+package agent
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// The status shows member 1 as the master at first, then none after 100 ms, and member 2 after 200 ms.
+func TestSwitchoverWaitsUntilStatusShowsNewMaster(t *testing.T) {
+	for target, want := range map[paxos.NodeID]time.Duration{0: 200 * time.Millisecond, 1: 0, 2: 200 * time.Millisecond, 3: peers.AnnouncedWithin} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			s := &switchovers{members: func() []api.MemberStatus {
+				return []api.MemberStatus{
+					{ID: 1, Alive: true, Master: time.Since(began) < 100*time.Millisecond},
+					{ID: 2, Alive: true, Master: time.Since(began) >= 200*time.Millisecond},
+				}
+			}}
+			if s.awaitNewMaster(t.Context(), 1, target); time.Since(began) != want {
+				t.Errorf("target %d: waited for %v, want %v", target, time.Since(began), want)
+			}
+		})
+	}
+}
