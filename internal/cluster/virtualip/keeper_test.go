@@ -47,6 +47,7 @@ type machine struct {
 	expires    time.Time // when the kernel removes the address
 	unusable   error
 	isolated   bool
+	lag        map[paxos.NodeID]time.Duration // the additional delay of requests, by sender
 	unrouted   bool
 	oldRelease bool
 	sessions   bool // clients are connected to the address
@@ -136,9 +137,10 @@ func (p *process) run(f func()) {
 func (p *process) call(ctx context.Context, to paxos.NodeID, r Request) (Response, error) {
 	var target *process
 	var lost, old bool
+	var lag time.Duration
 	p.run(func() {
 		m := p.s.machines[to]
-		target, old = m.process, m.oldRelease
+		target, old, lag = m.process, m.oldRelease, m.lag[p.id]
 		lost = p.dead || target == nil || target.dead || m.isolated || p.s.machines[p.id].isolated
 	})
 	if old {
@@ -147,9 +149,13 @@ func (p *process) call(ctx context.Context, to paxos.NodeID, r Request) (Respons
 	done := make(chan Response, 1)
 	if !lost {
 		p.s.running.Go(func() {
-			time.Sleep(time.Millisecond * time.Duration(1+r.Seq%7))
+			time.Sleep(lag + time.Millisecond*time.Duration(1+r.Seq%7))
 			res, _ := target.keeper.Vote(ctx, p.id, r)
-			done <- res
+			p.s.with(func() {
+				if !target.dead { // a killed Keeper still returns its lease, although its address remains
+					done <- res
+				}
+			})
 		})
 	}
 	select {
@@ -244,6 +250,22 @@ func TestAddressMovesWithinTwoSeconds(t *testing.T) {
 						}
 					})
 				}
+			})
+		}
+	}
+}
+
+// The last renewal reaches the voters at different times, so their grants end at different times, and
+// the first campaign is refused. The lost members neither refuse nor grant.
+func TestAddressMovesWithinTwoSecondsIfGrantsEndAtDifferentTimes(t *testing.T) {
+	for _, n := range []paxos.NodeID{3, 5} {
+		for lag := 20 * time.Millisecond; lag <= renewEvery; lag += 10 * time.Millisecond {
+			simulate(t, voters(int(n)), func(s *simulation) {
+				s.expect(3*time.Second, n)
+				s.with(func() { s.machines[1].lag = map[paxos.NodeID]time.Duration{n: lag} })
+				s.expect(2*time.Second, n)
+				s.with(func() { s.machines[n].isolated, s.machines[2].isolated = true, n == 5 })
+				s.expect(2*time.Second, n-1)
 			})
 		}
 	}

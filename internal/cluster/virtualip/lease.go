@@ -49,23 +49,39 @@ func (k *Keeper) Vote(_ context.Context, from paxos.NodeID, r Request) (Response
 // ask sends a request to all members. It returns true as soon as a majority of the voters has
 // granted it, and otherwise false once all members have responded or timed out.
 func (k *Keeper) ask(ctx context.Context, v View, r Request) bool {
+	return k.askAwaiting(ctx, v, r, func(paxos.NodeID) bool { return true })
+}
+
+// askAwaiting is like ask, but once a voter has refused, it waits only for the awaited members.
+func (k *Keeper) askAwaiting(ctx context.Context, v View, r Request, awaited func(paxos.NodeID) bool) bool {
 	k.seq++
 	r.Boot, r.Seq, r.Address = k.o.Boot, k.seq, k.address
 	own, _ := k.Vote(ctx, k.o.Self, r) // never fails
-	votes, pending := make(chan bool, len(v.Members.List)), 0
+	type vote struct {
+		from    paxos.Member
+		granted bool
+	}
+	votes := make(chan vote, len(v.Members.List))
+	var pending []paxos.NodeID
 	for _, m := range v.Members.List {
 		switch {
 		case m.ID == k.o.Self:
-			votes <- own.Granted && m.Votes()
+			votes <- vote{m, own.Granted}
 		case v.Reaches(m.ID):
-			k.calls.Go(func() { votes <- k.call(ctx, m.ID, r) && m.Votes() })
+			k.calls.Go(func() { votes <- vote{m, k.call(ctx, m.ID, r)} })
 		default:
 			continue
 		}
-		pending++
+		pending = append(pending, m.ID)
 	}
-	for granted := 0; pending > 0; pending-- {
-		if <-votes {
+	for granted, refused := 0, false; len(pending) > 0 && (!refused || slices.ContainsFunc(pending, awaited)); {
+		got := <-votes
+		pending = slices.DeleteFunc(pending, func(id paxos.NodeID) bool { return id == got.from.ID })
+		switch {
+		case !got.from.Votes():
+		case !got.granted:
+			refused = true
+		default:
 			if granted++; granted >= v.Members.Quorum() {
 				return true
 			}
@@ -106,14 +122,29 @@ func (k *Keeper) turn(v View) time.Time {
 }
 
 // campaign asks for the lease. After a failure, it returns the votes that it got, and delays the
-// next attempt by a random time, so that two candidates do not keep splitting the votes.
+// next attempt by a random time, so that two candidates do not keep splitting the votes. The delay
+// is shorter than stagger, so a candidate that was only early still precedes the next one.
+//
+// A lost member counts as connected for some seconds. If refused candidates waited for its vote,
+// each would withhold its own vote from the others for that long. They therefore wait only for
+// members that have responded recently, unless the lease is reserved for them.
 func (k *Keeper) campaign(ctx context.Context, v View) bool {
-	if k.ask(ctx, v, Request{For: v.grant()}) {
+	k.mu.Lock()
+	reserved := k.voter.grantee == k.o.Self
+	k.mu.Unlock()
+	if k.askAwaiting(ctx, v, Request{For: v.grant()}, func(id paxos.NodeID) bool { return reserved || id == k.o.Self || k.responds(id) }) {
 		return true
 	}
 	k.ask(ctx, v, Request{})
-	k.notBefore = time.Now().Add(stagger/3 + rand.N(stagger))
+	k.notBefore = time.Now().Add(stagger/6 + rand.N(stagger/2))
 	return false
+}
+
+// responds reports whether another member has responded within responseAge.
+func (k *Keeper) responds(id paxos.NodeID) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return time.Since(k.responses[id].at) <= responseAge
 }
 
 // successor returns the best other member that can hold the address, or zero. It prefers members
