@@ -31,7 +31,7 @@ func (a *Agent) buildSettings() (err error) {
 		Install: a.install, Witness: a.witness(),
 		Describe: upstream.Descriptions(),
 		Check: func(ctx context.Context, set map[string]string) error {
-			return errors.Join(a.frontend.checkAccounts(ctx, set), a.backups.CheckTarget(ctx, set["backup.target"]))
+			return errors.Join(a.frontend.checkAccounts(ctx, set), a.backups.CheckTarget(ctx, set["backup.target"]), a.checkVirtualIP(ctx, set))
 		},
 		Logger: a.log,
 	})

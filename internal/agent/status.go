@@ -197,7 +197,8 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 	if belongs {
 		st.VirtualIP = a.virtualIP.Status()
 		st.Problems = append(st.Problems, slices.Concat(a.virtualIP.ClusterProblems(), placement.ZoneProblems(st.Members),
-			placement.PreferenceProblems(st.Members, a.settings.Now().Switchover.PreferZone))...)
+			placement.PreferenceProblems(st.Members, a.settings.Now().Switchover.PreferZone),
+			placement.PreferredMemberProblems(st.Members, &a.settings.Now().Switchover))...)
 	}
 	st.ReadOnly, st.ReadShares = a.settings.ReadOnly(), activity.ReadShares(st.Members)
 	st.KeylessTables = a.keyless.Tables()

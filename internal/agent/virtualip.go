@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
@@ -54,6 +55,16 @@ func newVirtualIP(a *Agent) *virtualip.Keeper {
 	})
 	peers.Handle(a.peers, virtualip.Method, k.Vote)
 	return k
+}
+
+// checkVirtualIP refuses a change of the settings that makes a member's address the virtual IP.
+func (a *Agent) checkVirtualIP(ctx context.Context, set map[string]string) error {
+	ip, err := netip.ParseAddr(set[config.VirtualIPKey])
+	if err != nil {
+		return nil //nolint:nilerr // the key is not being set, or the validation of its value reports the error
+	}
+	st, _ := a.Status(ctx) // never fails
+	return virtualip.CheckUnused(ip, st.Members)
 }
 
 // holdsVirtualIP reports whether this node has the virtual IP address.

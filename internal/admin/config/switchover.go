@@ -28,7 +28,7 @@ func (k *checker) zone(key, zone string) {
 }
 
 func (s *Switchover) checkPreference(k *checker) {
-	_, err := s.preferred()
+	_, err := s.Preferred()
 	k.add(err == nil, "switchover.prefer", fmt.Sprint(err), "use member IDs, such as \"1,2\"")
 	k.zone(PreferZoneKey, s.PreferZone)
 	k.add(s.ReturnAfter == 0 || s.ReturnAfter.D() >= minReturnAfter && s.ReturnAfter.D() <= 24*time.Hour, ReturnAfterKey,
@@ -38,7 +38,7 @@ func (s *Switchover) checkPreference(k *checker) {
 // Rank returns the preference for a member in the given zone as the leader; 0 is the highest. The
 // listed members come first, and then those in the preferred zone.
 func (s *Switchover) Rank(id paxos.NodeID, zone string) int {
-	list, _ := s.preferred()
+	list, _ := s.Preferred()
 	for i, p := range list {
 		if p == id {
 			return i
@@ -50,7 +50,8 @@ func (s *Switchover) Rank(id paxos.NodeID, zone string) int {
 	return len(list)
 }
 
-func (s *Switchover) preferred() ([]paxos.NodeID, error) {
+// Preferred parses Prefer.
+func (s *Switchover) Preferred() ([]paxos.NodeID, error) {
 	if s.Prefer == "" {
 		return nil, nil
 	}

@@ -36,6 +36,15 @@ func TestZoneWhoseLossStopsClusterIsProblem(t *testing.T) {
 	}
 }
 
+func TestPreferredMembersWithoutVoterAreProblem(t *testing.T) {
+	members := []api.MemberStatus{{ID: 1, Role: "voter"}, {ID: 2, Role: "learner"}, {ID: 3, Role: "witness"}}
+	for prefer, want := range map[string]bool{"": false, "1": false, "9,1": false, "9": true, "2,3": true} {
+		if got := PreferredMemberProblems(members, &config.Switchover{Prefer: prefer}); (got != nil) != want {
+			t.Errorf("%q: got %v", prefer, got)
+		}
+	}
+}
+
 func TestPreferredZoneWithoutVoterIsProblem(t *testing.T) {
 	members := statusOf("a b c:witness")
 	for zone, want := range map[string]bool{"": false, "a": false, "c": true, "x": true} {

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -47,5 +48,20 @@ func PreferenceProblems(members []api.MemberStatus, zone string) []api.Problem {
 	return []api.Problem{{
 		Name: "zone_unknown", Reason: "no voter with data is in the preferred zone, " + zone,
 		Hint: "correct switchover.prefer_zone, or node.zone in the members' files",
+	}}
+}
+
+// PreferredMemberProblems returns a problem if none of the preferred members could be the master. A
+// list that also names former or future members is valid.
+func PreferredMemberProblems(members []api.MemberStatus, s *config.Switchover) []api.Problem {
+	preferred, _ := s.Preferred() // validated when the configuration was loaded
+	if len(preferred) == 0 || slices.ContainsFunc(members, func(m api.MemberStatus) bool {
+		return api.RoleOf(m.Role) == paxos.Voter && slices.Contains(preferred, m.ID)
+	}) {
+		return nil
+	}
+	return []api.Problem{{
+		Name: "preferred_member_unknown", Reason: "no voter with data is among the preferred members, " + s.Prefer,
+		Hint: "correct switchover.prefer; 'phxsql status' lists the members",
 	}}
 }

@@ -136,3 +136,17 @@ func (k *Keeper) Problems() (problems, notices []api.Problem) {
 	}
 	return problems, notices
 }
+
+// CheckUnused returns an error if a member advertises the address as its own. It does not resolve host
+// names; Problems reports a conflict that it misses.
+func CheckUnused(address netip.Addr, members []api.MemberStatus) error {
+	for _, m := range members {
+		for _, text := range []string{m.PeerAddr, m.RWAddr, m.ROAddr, m.AdminAddr} {
+			if own, err := netip.ParseAddrPort(text); err == nil && own.Addr().Unmap() == address {
+				return api.BadRequest("bad_setting", fmt.Sprintf("proxy.virtual_ip: %s is an address of %s", address, m.DisplayName()),
+					"choose an unused address in the members' network")
+			}
+		}
+	}
+	return nil
+}

@@ -287,13 +287,25 @@ func TestVirtualIPMoves(t *testing.T) {
 		v.run("switchover")
 		v.awaitMaster(v.Nodes[0])
 	})
-	t.Run("address of a member is a conflict", func(t *testing.T) {
-		ip, _, _ := net.SplitHostPort(v.Nodes[0].RW)
-		v.run("config", "set", "proxy.virtual_ip", ip)
-		testenv.Eventually(t, "the status shows the problems", func() bool {
-			status := v.run("status")
-			return strings.Contains(status, "virtual_ip_conflict") && strings.Contains(status, "virtual_ip_unusable")
-		})
+	t.Run("address of a member is refused", func(t *testing.T) {
+		fixture.AwaitServing(t, v.Cluster)
+		for _, n := range v.Nodes {
+			ip, _, _ := net.SplitHostPort(n.RW)
+			if out, err := v.Run(t.Context(), "config", "set", "proxy.virtual_ip", ip); !strings.Contains(fmt.Sprint(out, err), ip+" is an address of") {
+				t.Errorf("%s: %v", out, err)
+			}
+		}
+	})
+	t.Run("unknown preferred member is a problem", func(t *testing.T) {
+		t.Log(v.run("config", "set", "switchover.prefer", "9"))
+		testenv.Eventually(t, "the status shows the problem", func() bool { return strings.Contains(v.run("status"), "preferred_member_unknown") })
+	})
+	t.Run("address of a client is a conflict", func(t *testing.T) {
+		conn, err := net.Dial("tcp", v.Nodes[0].RW)
+		fixture.NoError(t, err)
+		defer conn.Close()
+		v.run("config", "set", "proxy.virtual_ip", conn.LocalAddr().(*net.TCPAddr).IP.String())
+		testenv.Eventually(t, "the status shows the problem", func() bool { return strings.Contains(v.run("status"), "virtual_ip_conflict") })
 		t.Log(v.run("status"), v.run("why"))
 	})
 }
