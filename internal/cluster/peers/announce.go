@@ -166,9 +166,13 @@ func (p *Peers) Announce(ctx context.Context, moved <-chan struct{}) {
 		case <-t.C:
 			t.Again()
 		case <-moved:
+		case <-p.announce:
 		}
 	}
 }
+
+// AnnounceNow makes Announce send an announcement at once. It does not block.
+func (p *Peers) AnnounceNow() { p.announce.Send() }
 
 func (p *Peers) announceOnce(seq uint64) {
 	cluster := p.o.Cluster()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -54,13 +55,14 @@ type Peers struct {
 	o     Options
 	calls map[string]transport.CallHandler // written before the transport starts
 
+	announce    notify.Wakeup
 	own         atomic.Pointer[Announcement] // this node's last announcement
 	readServers atomic.Pointer[readServerList]
 }
 
 // New returns the peers of a node. Register handlers with Handle, then call Announce.
 func New(o Options) *Peers {
-	p := &Peers{Table: NewTable(), o: o, calls: map[string]transport.CallHandler{}}
+	p := &Peers{Table: NewTable(), o: o, calls: map[string]transport.CallHandler{}, announce: notify.NewWakeup()}
 	Handle(p, callPing, func(context.Context, paxos.NodeID, Nothing) (Nothing, error) { return Nothing{}, nil })
 	return p
 }

@@ -85,7 +85,7 @@ func (sh *Shared) storeGlobals(ctx context.Context, c proxy.GlobalChange) error 
 			return err
 		}
 	}
-	res, err := sh.ChangeSettings(ctx, req)
+	res, err := sh.requestChange(ctx, req)
 	if err != nil && strings.Contains(err.Error(), "unknown variable") { // the running server knows the variable, but its option parser does not
 		return refuse(codeNeedsPrivilege, "an option file cannot set this variable: "+err.Error(), "set it in each session")
 	}

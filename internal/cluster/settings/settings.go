@@ -122,6 +122,7 @@ func (sh *Shared) Run(ctx context.Context, loop *control.Control, follow func(*c
 		now := sh.now.Load()
 		follow(&now.Config)
 		sh.followed.Store(uint64(now.log.At))
+		sh.o.Peers.AnnounceNow() // see awaitMembers
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -263,8 +264,34 @@ func (sh *Shared) SettingsHistory(context.Context) (api.SettingsHistory, error) 
 	return res, nil
 }
 
-// ChangeSettings changes settings of the whole cluster. It can be called on any member.
+// ChangeSettings changes settings of the whole cluster. It can be called on any member. It waits
+// briefly for the running members to apply the change.
 func (sh *Shared) ChangeSettings(ctx context.Context, req api.SettingsRequest) (api.SettingsResult, error) {
+	res, err := sh.requestChange(ctx, req)
+	if err == nil {
+		res.Waiting = sh.awaitMembers(ctx, res.At)
+	}
+	return res, err
+}
+
+// awaitMembers waits briefly until all running members, including this one, have applied the change at
+// the given log position. It returns the members that are not known to have applied it.
+func (sh *Shared) awaitMembers(ctx context.Context, at paxos.Instance) (waiting []paxos.NodeID) {
+	_, _ = retry.Within(ctx, peers.AnnouncedWithin, effectPoll, func() (bool, error) { // the change is made even if the wait ends early
+		if waiting = sh.behindSettings(at); sh.At() < at {
+			waiting = append(waiting, sh.o.Self)
+		}
+		return !slices.ContainsFunc(waiting, func(id paxos.NodeID) bool {
+			_, alive := sh.o.Peers.Alive(id)
+			return alive || id == sh.o.Self
+		}), nil
+	})
+	slices.Sort(waiting)
+	return waiting
+}
+
+// requestChange asks the leader to change settings.
+func (sh *Shared) requestChange(ctx context.Context, req api.SettingsRequest) (api.SettingsResult, error) {
 	set := map[string]string{}
 	for key, v := range req.Set {
 		set[config.FullKey(key)] = v

@@ -5,11 +5,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/replication/journal"
+	"github.com/phxsql/phxsql/paxos"
 )
 
 func TestRequestIsConvertedToChangeOfSettings(t *testing.T) {
@@ -50,6 +54,32 @@ func TestRequestIsConvertedToChangeOfSettings(t *testing.T) {
 		if !errors.As(err, &refused) || refused.Name != "bad_setting" || !strings.Contains(refused.Reason, name) {
 			t.Errorf("%v: %v, want %q", req, err, name)
 		}
+	}
+}
+
+// threeMembers is a Group with the members 1, 2 and 3.
+type threeMembers struct{ Group }
+
+func (threeMembers) Leader() host.View {
+	return host.View{Members: paxos.Members{List: []paxos.Member{{ID: 1}, {ID: 2}, {ID: 3}}}}
+}
+
+// Member 3 is down, and member 2 applies the change after a delay.
+func TestChangeWaitsBrieflyForRunningMembers(t *testing.T) {
+	for delay, want := range map[time.Duration][]paxos.NodeID{time.Second: {3}, time.Minute: {2, 3}} {
+		synctest.Test(t, func(t *testing.T) {
+			sh := &Shared{o: Options{Self: 1, Group: threeMembers{}, Peers: &peers.Peers{Table: peers.NewTable()}}}
+			sh.now.Store(&effective{log: &journal.Settings{At: 7}})
+			announce := func(at paxos.Instance) {
+				sh.o.Peers.Put(2, peers.Announcement{Seq: uint64(at), Member: api.MemberStatus{SettingsAt: &at}}, time.Now())
+			}
+			announce(6)
+			defer time.AfterFunc(delay, func() { announce(7) }).Stop()
+			began := time.Now()
+			if got := sh.awaitMembers(t.Context(), 7); !slices.Equal(got, want) || time.Since(began) > min(delay+effectPoll, peers.AnnouncedWithin) {
+				t.Errorf("waiting for %v after %v, want %v", got, time.Since(began), want)
+			}
+		})
 	}
 }
 

@@ -284,7 +284,9 @@ func TestVirtualIPMoves(t *testing.T) {
 		if status := v.run("status"); !strings.Contains(status, "master node2") || !strings.Contains(status, "master_pinned") {
 			t.Errorf("the master has not stayed:\n%s", status)
 		}
-		v.run("switchover")
+		if out := v.run("switchover"); !strings.Contains(out, "the master is node1 ") {
+			t.Errorf("the command does not name the new master: %s", out)
+		}
 		v.awaitMaster(v.Nodes[0])
 	})
 	t.Run("address of a member is refused", func(t *testing.T) {
@@ -297,7 +299,9 @@ func TestVirtualIPMoves(t *testing.T) {
 		}
 	})
 	t.Run("unknown preferred member is a problem", func(t *testing.T) {
-		t.Log(v.run("config", "set", "switchover.prefer", "9"))
+		if out := v.run("config", "set", "switchover.prefer", "9"); strings.Contains(out, "not yet confirmed") {
+			t.Errorf("the command has not waited for the members:\n%s", out)
+		}
 		testenv.Eventually(t, "the status shows the problem", func() bool { return strings.Contains(v.run("status"), "preferred_member_unknown") })
 	})
 	t.Run("address of a client is a conflict", func(t *testing.T) {
