@@ -213,8 +213,8 @@ func (c *Command) Admit(conn Conn, programs Programs) error {
 	}
 	if missing := s.prepared.hasMissingName(); missing || s.last.lost != 0 {
 		reads := c.Analysis.Effects | c.Indirect(programs)
-		if autoIsNull, _ := s.Variable("sql_auto_is_null"); autoIsNull == "ON" && reads&statement.ReadsData != 0 {
-			reads |= statement.ReadsInsertID // IS NULL then selects the row that was inserted last
+		if autoIsNull, _ := s.Variable("sql_auto_is_null"); autoIsNull == "ON" && reads&statement.TestsNull != 0 {
+			reads |= statement.ReadsInsertID
 		}
 		if missing && reads&statement.ReadsPrepared != 0 && c.prepared == nil {
 			return errLostStatement

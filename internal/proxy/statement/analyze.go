@@ -57,7 +57,7 @@ func (a *Analysis) Analyze(text string, mode sqltext.Mode, multi bool) {
 // statement that was prepared earlier, the effect ReadsPrepared stands for the reads of that
 // statement.
 func assumeAll(text string, names []Name) (Effects, []Name) {
-	effects := All &^ (ReadsInsertID | ReadsFoundRows | ReadsRowCount | ReadsDiagnostics | ReadsPrepared)
+	effects := All &^ (ReadsInsertID | ReadsFoundRows | ReadsRowCount | ReadsDiagnostics | ReadsPrepared | TestsNull)
 	separates := func(r rune) bool {
 		return r >= 0x80 || r != '_' && r != '$' && !unicode.IsLetter(r) && !unicode.IsDigit(r)
 	}
@@ -66,6 +66,8 @@ func assumeAll(text string, names []Name) (Effects, []Name) {
 		names = appendName(names, NameOf(word))
 		// Strip leading digits, because a keyword can directly follow the number in a version comment.
 		switch word = strings.ToLower(strings.TrimLeft(word, "0123456789")); word {
+		case "is", "isnull":
+			effects |= TestsNull
 		case "row_count":
 			effects |= ReadsRowCount
 		case "found_rows":
@@ -142,6 +144,7 @@ type scanner struct {
 	outputs         bool // the statement can assign each user variable that it names, as CALL can
 	into            bool // the last user variable was in an INTO list
 	locks           int  // number of calls of locking functions, such as GET_LOCK
+	variableEnd     int  // the offset after the last user variable
 	unsure          bool
 }
 
@@ -230,6 +233,8 @@ func kindOf(first sqltext.Token) Kind {
 // variableTables are the tables of the Performance Schema that show the GTID set.
 var variableTables = [...]Name{NameOf("global_variables"), NameOf("session_variables"), NameOf("log_status")}
 
+var wordIs, wordIsNull = NameOf("is"), NameOf("isnull")
+
 // inspect records the names and effects of the current token.
 func (s *scanner) inspect() {
 	switch t := &s.token; {
@@ -242,6 +247,9 @@ func (s *scanner) inspect() {
 		s.unsure = s.unsure || name == nonASCII && t.Kind == sqltext.Word && s.lexer.Mode.Encoding == sqltext.OtherASCII
 		if slices.Contains(variableTables[:], name) {
 			s.current.Effects |= ReadsGTIDs
+		}
+		if (name == wordIs && s.previous.To() != s.variableEnd) || name == wordIsNull {
+			s.current.Effects |= TestsNull
 		}
 		if t.Is("call") {
 			ahead := s.lexer
@@ -283,6 +291,7 @@ func (s *scanner) function() {
 func (s *scanner) userVariable() {
 	ahead := s.lexer
 	name := ahead.Next()
+	s.variableEnd = name.To()
 	s.into = s.previous.Is("into") || s.into && s.previous.Is(",")
 	if s.outputs || s.into || ahead.Next().Is(":=") {
 		s.current.assign(Assignment{Name: name.Lower()})

@@ -33,6 +33,7 @@ const (
 	ReadsRowCount
 	ReadsDiagnostics
 	ReadsPrepared // uses a statement that was created by PREPARE
+	TestsNull     // may compare a column with IS NULL, which reads LAST_INSERT_ID() if sql_auto_is_null is on
 
 	ReadsData
 	RunsDynamicSQL // runs dynamic SQL, or any other text that is unknown

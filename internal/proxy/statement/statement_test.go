@@ -8,7 +8,7 @@ import (
 
 // uncertain is the set of effects that every text has if it cannot be tokenized with certainty.
 // ReadsData is left out.
-const uncertain = All &^ (ReadsData | ReadsInsertID | ReadsFoundRows | ReadsRowCount | ReadsDiagnostics | ReadsPrepared)
+const uncertain = All &^ (ReadsData | ReadsInsertID | ReadsFoundRows | ReadsRowCount | ReadsDiagnostics | ReadsPrepared | TestsNull)
 
 var examples = []struct {
 	text     string
@@ -62,6 +62,8 @@ func TestSideEffectsOfStoredProgramsAreDetected(t *testing.T) {
 		"CREATE TEMPORARY TABLE t (a INT)": CreatesTemporaryTables,
 		"SAVEPOINT s; DO GET_LOCK('a', 0)": SetsSavepoint | TakesLocks,
 		"GRANT EXECUTE ON d.* TO u":        0,
+		"SELECT 1 FROM t WHERE id IS NULL": TestsNull,
+		"SELECT 1 FROM t WHERE @a IS NULL": 0,
 		"EXECUTE s":                        All &^ (ReadsDiagnostics | SetsInsertID),
 	} {
 		p, _ := Programs("CREATE DEFINER = `a`@`%` PROCEDURE s.p(x INT) BEGIN "+body+"; END", sqltext.Mode{})
