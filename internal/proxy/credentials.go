@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/credential"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/coalesce"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
@@ -19,7 +20,7 @@ const credentialsTimeout = 2 * time.Second
 // from a client's logins. After a password change, each migrating session would count as a failed
 // login, and FAILED_LOGIN_ATTEMPTS would lock the account.
 type credentials struct {
-	queries  sharedQueries[string, accountList]
+	queries  coalesce.Queries[string, accountList]
 	verifier credential.Verifier
 }
 
@@ -75,7 +76,7 @@ func (p *Proxy) accountsOf(user string) accountList {
 	if p.opt.Credentials == nil {
 		return accountList{err: errors.ErrUnsupported}
 	}
-	return p.credentials.queries.get(user, func() (l accountList) {
+	return p.credentials.queries.Get(user, func() (l accountList) {
 		ctx, cancel := context.WithTimeout(context.Background(), credentialsTimeout)
 		defer cancel()
 		l.accounts, l.err = p.opt.Credentials(ctx, user)

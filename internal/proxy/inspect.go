@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/coalesce"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
@@ -24,7 +25,7 @@ type Inspector interface {
 type inspections struct {
 	inspector Inspector
 	log       *slog.Logger
-	queries   sharedQueries[struct{}, map[uint32]*state.Inventory]
+	queries   coalesce.Queries[struct{}, map[uint32]*state.Inventory]
 }
 
 // pauseAfterInspection returns the delay before the next inspection, given the duration of the last
@@ -70,7 +71,7 @@ func (in *inspections) local(s *session) *state.Inventory {
 	socket.Leave(s.socket)
 	defer s.port.progress.inspection(s)()
 	id := s.handshake.Greeting.Connection
-	return in.queries.get(struct{}{}, in.query)[id]
+	return in.queries.Get(struct{}{}, in.query)[id]
 }
 
 func (in *inspections) query() map[uint32]*state.Inventory {

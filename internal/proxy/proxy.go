@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/coalesce"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
@@ -26,10 +27,10 @@ type Proxy struct {
 	credentials credentials
 	balancer    balancer
 	tableLocks  tableLocks
-	tlsAccounts sharedQueries[string, bool] // shares concurrent calls of Options.NeedsTLS for the same user name
-	spareUsers  sharedQueries[string, bool] // does the same for Options.MayUseSpare
-	loops       []*socket.Loop              // event loops, assigned to connections round-robin
-	nextLoop    atomic.Uint32               // round-robin counter for loops
+	tlsAccounts coalesce.Queries[string, bool] // shares concurrent calls of Options.NeedsTLS for the same user name
+	spareUsers  coalesce.Queries[string, bool] // does the same for Options.MayUseSpare
+	loops       []*socket.Loop                 // event loops, assigned to connections round-robin
+	nextLoop    atomic.Uint32                  // round-robin counter for loops
 
 	reads           atomic.Pointer[Reads]
 	maxStaleness    atomic.Int64 // a time.Duration; see SetMaxStaleness
@@ -50,7 +51,7 @@ func New(opt Options) (*Proxy, error) {
 	}
 	opt = opt.withDefaults()
 	p := &Proxy{opt: opt, log: opt.Logger, done: make(chan struct{}), listeners: map[net.Listener]struct{}{}}
-	p.inspections.inspector, p.inspections.log, p.inspections.queries.pause = opt.Inspector, opt.Logger, pauseAfterInspection
+	p.inspections.inspector, p.inspections.log, p.inspections.queries.Pause = opt.Inspector, opt.Logger, pauseAfterInspection
 	p.balancer.cluster = opt.Split.Cluster
 	p.SetLimits(opt.MaxSessions, opt.HoldLimit)
 	p.SetReads(Reads{})

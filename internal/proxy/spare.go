@@ -26,7 +26,7 @@ func (p *Proxy) spareSessions() int {
 
 // mayUseSpare reports whether a user may exceed a limit on sessions.
 func (p *Proxy) mayUseSpare(user string) bool {
-	return p.spareUsers.get(user, func() bool {
+	return p.spareUsers.Get(user, func() bool {
 		ctx, cancel := context.WithTimeout(context.Background(), spareLookupTimeout)
 		defer cancel()
 		return p.opt.MayUseSpare(ctx, user)

@@ -110,7 +110,7 @@ func (p *Proxy) innerTLS(r Route, packet []byte, cert *x509.Certificate) (*tls.C
 	if opt.NeedsTLS != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), needsTLSTimeout)
 		defer cancel()
-		if !p.tlsAccounts.get(o.User, func() bool { return opt.NeedsTLS(ctx, o.User) }) {
+		if !p.tlsAccounts.Get(o.User, func() bool { return opt.NeedsTLS(ctx, o.User) }) {
 			return nil, nil
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/coalesce"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
@@ -55,6 +56,10 @@ func (d *dependents) any() bool {
 // dependentsCache is a cache of the objects that depend on pinned variables. DDL that could change
 // these objects invalidates the cache. The cache is safe for concurrent use.
 type dependentsCache struct {
+	// reads keeps the sessions that find the cache empty, as all do on a new master, from each scanning
+	// the data dictionary.
+	reads coalesce.Queries[struct{}, dependentsResult]
+
 	mu      sync.Mutex
 	current *dependents // nil if the dependent objects must be read again
 	after   gtid.GTID   // the newest statement that invalidated the cache
@@ -81,7 +86,28 @@ func (m *Master) Observe(s journal.Statement) {
 	}
 }
 
+type dependentsResult struct {
+	dependents *dependents
+	err        error
+}
+
 func (m *Master) readDependents(ctx context.Context) (*dependents, error) {
+	c := &m.dependents
+	c.mu.Lock()
+	current := c.current
+	c.mu.Unlock()
+	if current != nil {
+		return current, nil
+	}
+	r := c.reads.Get(struct{}{}, func() (r dependentsResult) {
+		r.dependents, r.err = m.refreshDependents(context.WithoutCancel(ctx)) // other sessions need the result too
+		return r
+	})
+	return r.dependents, r.err
+}
+
+// refreshDependents fills the cache, unless that has been done meanwhile.
+func (m *Master) refreshDependents(ctx context.Context) (*dependents, error) {
 	c := &m.dependents
 	c.mu.Lock()
 	current, after := c.current, c.after

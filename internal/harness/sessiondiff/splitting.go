@@ -57,7 +57,7 @@ var settingDependent = []string{
 	"SELECT at, DATE_FORMAT(at, '%W') AS day, WEEK(at) AS week, FROM_UNIXTIME(k) AS epoch FROM sd.typed ORDER BY d",
 	"SELECT d / 7 AS n, $q AS text, COLLATION($q) AS c, 'a' = 'A' AS same FROM sd.typed ORDER BY d",
 	"SELECT GROUP_CONCAT(v, REPEAT('-', 20) ORDER BY k) AS v FROM {sd.|}ro",
-	`SELECT "v" AS quoted, name, CAST(k - 2 AS SIGNED) AS n FROM sd.ro JOIN sd.typed USING (k) ORDER BY d`,
+	`SELECT "v" AS quoted, name, CAST(k - 2 AS SIGNED) AS n FROM sd.ro STRAIGHT_JOIN sd.typed USING (k) ORDER BY d`, // the plan affects the column flags
 	"SELECT v, COUNT(*) AS n FROM sd.ro GROUP BY k > 0", "SELECT CONCAT(id) AS n FROM sd.a WHERE id IS NULL",
 	"WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < 9) SELECT MAX(n) AS n FROM c",
 }

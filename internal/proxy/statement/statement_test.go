@@ -38,7 +38,7 @@ var examples = []struct {
 	{`PREPARE p FROM "DO 1"; EXECUTE p; DEALLOCATE PREPARE p; DO "a"`, Compound, uncertain, 0},
 	{`SET sql_mode = ''; DO "a"; EXECUTE p`, Compound, uncertain | ReadsPrepared, 0},
 	{`SET sql_mode = ''; DO "a"; DROP PREPARE p`, Compound, uncertain | ReadsPrepared, 0},
-	{`SET sql_mode = ''; PREPARE p FROM 'DO FOUN\D_ROWS()'; EXECUTE p`, Compound, uncertain | ReadsPrepared | ReadsFoundRows | ReadsInsertID, 0},
+	{`SET sql_mode = ''; PREPARE p FROM 'DO FOUN\D_ROWS()'; EXECUTE p`, Compound, uncertain | ReadsPrepared | ReadsFoundRows | ReadsInsertID | TestsNull, 0},
 	{"CREATE PROCEDURE p() SET @a = GET_LOCK('a', 0)", Other, 0, 0},
 }
 

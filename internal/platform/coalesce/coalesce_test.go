@@ -1,4 +1,4 @@
-package proxy
+package coalesce
 
 import (
 	"sync"
@@ -9,14 +9,14 @@ import (
 )
 
 func TestCoalescedQueriesNeverReturnStaleResults(t *testing.T) {
-	var q sharedQueries[int, [2]int64]
+	var q Queries[int, [2]int64]
 	var version, running atomic.Int64
 	var callers sync.WaitGroup
 	for i := range 16 {
 		callers.Go(func() {
 			for range 500 {
 				key, written := i%2, version.Add(1)
-				got := q.get(key, func() [2]int64 {
+				got := q.Get(key, func() [2]int64 {
 					defer running.Add(-1)
 					if running.Add(1) > 1 {
 						t.Error("two queries run at the same time")
@@ -36,10 +36,10 @@ func TestCoalescedQueriesNeverReturnStaleResults(t *testing.T) {
 }
 
 func TestConcurrentIdenticalQueriesAreCoalesced(t *testing.T) {
-	var q sharedQueries[string, int]
+	var q Queries[string, int]
 	q.running.Lock() // simulates an earlier query that is still running
 	first := make(chan int)
-	go func() { first <- q.get("a", func() int { return 1 }) }()
+	go func() { first <- q.Get("a", func() int { return 1 }) }()
 	joined := make(chan struct{})
 	testenv.Eventually(t, "the first caller", func() bool {
 		q.mu.Lock()
@@ -51,7 +51,7 @@ func TestConcurrentIdenticalQueriesAreCoalesced(t *testing.T) {
 		return result != nil
 	})
 	go func() { <-joined; q.running.Unlock() }()
-	if second := q.get("a", func() int { return 2 }); second != 1 || <-first != 1 {
+	if second := q.Get("a", func() int { return 2 }); second != 1 || <-first != 1 {
 		t.Errorf("the second caller got %d, want the first caller's result", second)
 	}
 }

@@ -1,17 +1,18 @@
-package proxy
+// Package coalesce lets concurrent callers share the execution of a query.
+package coalesce
 
 import (
 	"sync"
 	"time"
 )
 
-// sharedQueries lets sessions that need the same query at the same time share one execution.
+// Queries lets callers that need the same query at the same time share one execution.
 // Queries run one at a time. A caller always gets the result of an execution that began after its
 // own call. The zero value is ready for use.
-type sharedQueries[K comparable, V any] struct {
-	// pause, if set, returns the delay before the next query, given the duration of the previous
+type Queries[K comparable, V any] struct {
+	// Pause, if set, returns the delay before the next query, given the duration of the previous
 	// query.
-	pause func(took time.Duration) time.Duration
+	Pause func(took time.Duration) time.Duration
 
 	running sync.Mutex
 	nextAt  time.Time
@@ -20,9 +21,9 @@ type sharedQueries[K comparable, V any] struct {
 	waiting map[K]func() V // queries that have not begun
 }
 
-// get runs the given query function and returns its result. Concurrent callers with the same key
+// Get runs the given query function and returns its result. Concurrent callers with the same key
 // can share one execution.
-func (q *sharedQueries[K, V]) get(key K, query func() V) V {
+func (q *Queries[K, V]) Get(key K, query func() V) V {
 	q.mu.Lock()
 	result := q.waiting[key]
 	if result == nil {
@@ -36,7 +37,7 @@ func (q *sharedQueries[K, V]) get(key K, query func() V) V {
 	return result()
 }
 
-func (q *sharedQueries[K, V]) run(key K, query func() V) V {
+func (q *Queries[K, V]) run(key K, query func() V) V {
 	q.running.Lock()
 	defer q.running.Unlock()
 	time.Sleep(time.Until(q.nextAt))
@@ -45,8 +46,8 @@ func (q *sharedQueries[K, V]) run(key K, query func() V) V {
 	q.mu.Unlock()
 	began := time.Now()
 	result := query()
-	if q.pause != nil {
-		q.nextAt = time.Now().Add(q.pause(time.Since(began)))
+	if q.Pause != nil {
+		q.nextAt = time.Now().Add(q.Pause(time.Since(began)))
 	}
 	return result
 }
