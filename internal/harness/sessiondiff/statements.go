@@ -147,6 +147,7 @@ const stateProbe = "SELECT @a, @b, @c, @app.user, @`x-y`, CONCAT_WS('/', @n + 0,
 
 // These patterns classify a statement before literals and comments are inserted.
 var (
-	readsValue        = regexp.MustCompile(`(LAST_INSERT_ID|ROW_COUNT|FOUND_ROWS|newest)\(\)|@@(last_insert_id|session.identity|warning_count)|^SHOW|^GET|id IS NULL`)
+	readsValue = regexp.MustCompile(`(LAST_INSERT_ID|ROW_COUNT|FOUND_ROWS|newest)\(\)|@@(last_insert_id|session.identity|warning_count)|^SHOW|^GET|` +
+		`id IS NULL|identity_view`)
 	commitsImplicitly = regexp.MustCompile(`^(DROP TABLE|LOCK)`)
 )

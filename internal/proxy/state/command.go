@@ -172,6 +172,16 @@ func (c *Command) Indirect(p Programs) statement.Effects {
 	return effects
 }
 
+// autoIsNull reports whether sql_auto_is_null applies to the command. A prepared statement can keep the
+// value from its preparation.
+func (c *Command) autoIsNull() bool {
+	value, _ := c.session.Variable("sql_auto_is_null")
+	if p := c.prepared; value != "ON" && p != nil && p.settings != nil {
+		value, _ = p.settings.get("sql_auto_is_null")
+	}
+	return value == "ON"
+}
+
 // NeedsThisServer reports whether the command must run on the current server, because it reads a
 // value that a migration can lose, such as FOUND_ROWS().
 func (c *Command) NeedsThisServer() bool {
@@ -213,7 +223,7 @@ func (c *Command) Admit(conn Conn, programs Programs) error {
 	}
 	if missing := s.prepared.hasMissingName(); missing || s.last.lost != 0 {
 		reads := c.Analysis.Effects | c.Indirect(programs)
-		if autoIsNull, _ := s.Variable("sql_auto_is_null"); autoIsNull == "ON" && reads&statement.TestsNull != 0 {
+		if reads&statement.TestsNull != 0 && c.autoIsNull() {
 			reads |= statement.ReadsInsertID
 		}
 		if missing && reads&statement.ReadsPrepared != 0 && c.prepared == nil {

@@ -82,7 +82,6 @@ func (s *Session) Check() error {
 		return nil
 	}
 	err := cmp.Or(s.Holds(), s.tx.check(), s.trackers.check(), s.user.check(), s.prepared.check(), s.unexplained(s.unknown, "a statement"))
-	autoIsNull, _ := s.Variable("sql_auto_is_null")
 	switch {
 	case err != nil:
 		return err
@@ -90,8 +89,6 @@ func (s *Session) Check() error {
 		return &Obstacle{UnknownState, "its active roles are not known"}
 	case s.trackers.pending && s.tx.characteristics != "" && !s.tx.active():
 		return &Obstacle{UnknownState, "the characteristics of its next transaction are not known"}
-	case autoIsNull == "ON" && (s.last.unknown|s.last.lost)&statement.ReadsInsertID != 0:
-		return &Obstacle{UnknownState, "sql_auto_is_null depends on LAST_INSERT_ID(), which is not known"}
 	}
 	return nil
 }

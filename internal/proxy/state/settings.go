@@ -91,6 +91,7 @@ func (s *settings) withSchema(schema string) *settings {
 // statement keeps from the time of its preparation.
 var preparing = []string{
 	"sql_mode", "default_week_format", "div_precision_increment", "group_concat_max_len", "lc_time_names", "time_zone", "sql_buffer_result",
+	"sql_auto_is_null",
 }
 
 // useUTF8 is the SET assignment that switches a session to UTF-8 for the proxy's own statements.
