@@ -318,7 +318,9 @@ func (c *Command) recordPrepare(st *statement.Statement, result outcome, in *set
 		if st.Source.Kind == sqltext.String && in != nil && (charset.IsASCII(st.Source.Value) || in.mode.Encoding == sqltext.UTF8) {
 			p.text = st.Source.Value
 		}
-		s.prepared.define(st.Name, p)
+		if s.prepared.define(st.Name, p); in == nil && !c.late {
+			s.trackers.unsettled, s.trackers.unsettledIn = p, s.settings
+		}
 	case result == uncertain:
 		s.prepared.define(st.Name, &prepared{doubtful: true})
 	case s.prepared.byName[st.Name] != nil: // a failed PREPARE may have removed the earlier statement with this name

@@ -79,6 +79,11 @@ type trackers struct {
 	failure  string          // if not empty, explains why the proxy may have missed state changes that it cannot read later
 	// staleSchema is set if a change of the default schema may not have been reported.
 	staleSchema bool
+	// unsettled is a statement that PREPARE has created while variables were stale, as after SET CHARACTER SET
+	// in the same command. If the recorded settings are still unsettledIn when those variables are read, the
+	// result applies to the statement.
+	unsettled   *prepared
+	unsettledIn *settings
 }
 
 // expected reports whether the client expects to be told of a state change that command c has
@@ -105,7 +110,7 @@ func (t *trackers) expected(change protocol.Change, c *Command) bool {
 }
 
 func (t *trackers) markStale(names ...string) {
-	if t.stale == nil {
+	if t.unsettled = nil; t.stale == nil {
 		t.stale = map[string]bool{}
 	}
 	for _, name := range names {
@@ -282,8 +287,13 @@ func (s *Session) retrack(server server) error {
 		return err
 	}
 	assigned, tx, locked := s.trackers.stale[trackTransaction], s.tx, s.held.lockedTables
+	t := &s.trackers
+	unsettled, unchanged := t.unsettled, t.unsettledIn == s.settings && !t.overridden && !t.staleSchema && t.failure == ""
 	if err := s.readStale(server); err != nil {
 		return err
+	}
+	if t.unsettled = nil; unsettled != nil && unchanged {
+		unsettled.settings = s.settings
 	}
 	schema, err := server.values("DATABASE()")
 	if err != nil {
