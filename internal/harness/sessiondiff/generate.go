@@ -19,7 +19,7 @@ type generator struct {
 	favorite topic
 	prepared []command
 
-	hasSavepoint, appended bool // see withoutGapLock
+	hasSavepoint, appended, serializable, scansGaps bool // see withoutGapLock
 }
 
 func pick[T any](g *generator, from ...T) T { return from[g.IntN(len(from))] }
@@ -208,12 +208,24 @@ func (g *generator) statement(template string) command {
 	return c
 }
 
+// scansGaps matches the queries that would lock gaps into which other sessions insert, if they were
+// locking reads.
+var scansGaps = regexp.MustCompile(`FROM sd\.[ag] `)
+
 var appends = regexp.MustCompile(`sd\.[ag] | a SET|\.a\(|draw`)
 
 // withoutGapLock replaces a rollback to a savepoint with RELEASE SAVEPOINT if the session has
 // appended a row since setting a savepoint. The rollback would make InnoDB lock the end of the
-// table until the transaction ends, which would block all other sessions.
+// table until the transaction ends, which would block all other sessions. For the same reason, a
+// session gets either SERIALIZABLE or the queries that match scansGaps, whichever comes first.
 func (g *generator) withoutGapLock(text string) string {
+	if g.scansGaps {
+		text = strings.Replace(text, "SERIALIZABLE", "REPEATABLE READ", 1)
+	}
+	if g.serializable && scansGaps.MatchString(text) {
+		text = "SELECT k, v FROM sd.t WHERE s = $s ORDER BY v, k"
+	}
+	g.serializable, g.scansGaps = g.serializable || strings.Contains(text, "SERIALIZABLE"), g.scansGaps || scansGaps.MatchString(text)
 	g.appended = g.appended || g.hasSavepoint && appends.MatchString(text)
 	g.hasSavepoint = g.hasSavepoint || strings.HasPrefix(text, "SAVEPOINT")
 	if g.appended && strings.HasSuffix(text, " sp") && strings.HasPrefix(text, "ROLLBACK") {
