@@ -13,8 +13,8 @@ const (
 	AccessMembers               // all requests, including membership changes
 )
 
-// accessRoles lists the two names of each role. Users read the name, and may type either. The stored
-// name is the only one that releases before 1.0 know.
+// accessRoles lists the two names of each role. The display name is shown to users. The stored name
+// is the only one that releases before 1.0 know. Both names are accepted as input.
 var accessRoles = map[Access]struct{ name, stored string }{
 	AccessLook:    {"viewer", "look"},
 	AccessOperate: {"operator", "operate"},
@@ -41,7 +41,7 @@ func (a Access) Stored() string { return cmp.Or(accessRoles[a].stored, "open") }
 // StoredRole returns the stored name of an admin API role, and any other token role unchanged.
 func StoredRole(role string) string { return cmp.Or(accessRoles[AccessOf(role)].stored, role) }
 
-// DisplayRole returns the name of an admin API role that users read, and any other token role
+// DisplayRole returns the display name of an admin API role. It returns any other token role
 // unchanged.
 func DisplayRole(role string) string { return cmp.Or(accessRoles[AccessOf(role)].name, role) }
 

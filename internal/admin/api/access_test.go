@@ -2,8 +2,8 @@ package api
 
 import "testing"
 
-// A leader of an earlier release would store an unknown role as a token without any access, so a
-// request is translated on the node that receives it.
+// The node that receives a token request converts the role to its stored name. A leader of an
+// earlier release does not know the display name, and would store a token without any access.
 func TestTokenRequestUsesStoredRole(t *testing.T) {
 	for role, want := range map[string]string{
 		"viewer": "look", "operator": "operate", "admin": "members", "look": "look", "operate": "operate", "members": "members",

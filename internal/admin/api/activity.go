@@ -72,7 +72,8 @@ type Statement struct {
 	// Truncated is true if Text may be only the beginning of the statement.
 	Truncated bool `json:"truncated,omitempty"`
 	// System is true for statements that only monitor or configure the server, such as the agent's
-	// own queries, and for those of replication. They have no Schema.
+	// own queries. It is also true for statements that replication executes. System statements have
+	// no Schema.
 	System bool `json:"system,omitempty"`
 }
 

@@ -164,7 +164,8 @@ type Outage struct {
 	// Leader is the member that was elected to be the next master; 0 if there is none yet.
 	Leader paxos.NodeID `json:"leader,omitempty"`
 	// LeaseHolder is a member that still holds the lease, but has failed or is stepping down. No
-	// other member can be elected until it hands over or its lease expires. Older releases omit it.
+	// other member can be elected until the holder transfers leadership or its lease expires. Older
+	// releases omit this field.
 	LeaseHolder paxos.NodeID `json:"lease_holder,omitempty"`
 }
 

@@ -26,8 +26,9 @@ func paramsOf(req any) []param {
 	return nil
 }
 
-// paramNames returns the names of the parameters of a blank request. It panics if one has an unsupported
-// type, so that the mistake shows when the route is declared.
+// paramNames returns the names of a request's query parameters. The request must be a throwaway
+// value, because its fields are overwritten. The function panics if a parameter has an unsupported
+// type, so that the mistake is found when the route is declared.
 func paramNames(req any) (names []string) {
 	for _, p := range paramsOf(req) {
 		p.parse([]string{"0"})

@@ -94,7 +94,7 @@ var (
 	// AddRule adds or replaces a rule.
 	AddRule = post[RuleRequest, RuleResult]("/v1/rules", AccessOperate, commitTimeout,
 		Route{Summary: "Add or replace a rule", LogMessage: "rule requested", Console: true})
-	// SetRuleMode enforces a rule, or lets it only count.
+	// SetRuleMode selects whether a rule is enforced or only counts statements; see Rule.CountOnly.
 	SetRuleMode = post[RuleModeRequest, RuleResult]("/v1/rules/mode", AccessOperate, commitTimeout,
 		Route{Summary: "Enforce a rule, or let it only count", LogMessage: "rule mode change requested", Console: true})
 	// RemoveRule removes a rule.

@@ -16,11 +16,12 @@ import (
 type Rule struct {
 	Name string `json:"name"`
 
-	// Statement is the text of the matching statements. In a request it may have literals, which are not
-	// stored. If it ends with three dots, the rule matches every statement that begins in that way.
+	// Statement is the text of the matching statements. In a request, the text may contain
+	// literals, which are not stored. If the text ends with three dots, the rule matches every
+	// statement that begins with the text before the dots.
 	Statement string `json:"statement,omitempty"`
-	// Digest is the digest from which Statement was taken. In a request without Statement, it selects a
-	// statement of TopSQL, and can be abbreviated.
+	// Digest is the statement digest from which Statement was taken. If a request omits Statement,
+	// the digest selects a statement from TopSQL, and can be abbreviated.
 	Digest string `json:"digest,omitempty"`
 	// User is the user name of the session's account, and Database is the session's default database.
 	User     string `json:"user,omitempty"`
@@ -28,18 +29,20 @@ type Rule struct {
 
 	// Refuse is true if the statements are refused.
 	Refuse bool `json:"refuse,omitempty"`
-	// Concurrency limits the statements that run at the same time, and Rate those that begin per second.
+	// Concurrency limits the number of matching statements that run at the same time. Rate limits
+	// the number of matching statements that start per second.
 	Concurrency int     `json:"concurrency,omitempty"`
 	Rate        float64 `json:"rate,omitempty"`
-	// Wait is how long a statement above one of those limits waits before it is refused. The default is
-	// one second.
+	// Wait is how long a statement that exceeds Concurrency or Rate waits before it is refused. The
+	// default is one second.
 	Wait *Seconds `json:"wait_seconds,omitempty"`
-	// Timeout is the time after which a statement is ended.
+	// Timeout is the execution time after which a statement is interrupted.
 	Timeout Seconds `json:"timeout_seconds,omitempty"`
 	// IdleTransaction is the time after which a session is closed if it is idle in a transaction that holds
 	// locks.
 	IdleTransaction Seconds `json:"idle_transaction_seconds,omitempty"`
-	// CountOnly is true if the rule only counts what it would do.
+	// CountOnly is true if the rule is not enforced, and only counts the statements that it would
+	// affect.
 	CountOnly bool `json:"count_only,omitempty"`
 }
 
@@ -189,11 +192,13 @@ func (r *RuleModeRequest) check() error {
 	return r.RuleTarget.check()
 }
 
-// RuleCounts sums up what a rule has done on the running members, since its last change or their
-// start. For a rule that only counts, it tells what the rule would have done.
+// RuleCounts holds a rule's counters, summed over the running members. A member resets its counters
+// when it starts, and when the rule changes. If Rule.CountOnly is set, the counters show what the
+// rule would have done.
 type RuleCounts struct {
 	Matched uint64 `json:"matched"`
-	// Delayed counts the statements that exceeded the concurrency or the rate, and then ran.
+	// Delayed counts the statements that waited because of the concurrency or rate limit, and then
+	// ran.
 	Delayed uint64 `json:"delayed"`
 	Refused uint64 `json:"refused"`
 	// Ended counts the interrupted statements and the closed idle sessions.

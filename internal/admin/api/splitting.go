@@ -2,17 +2,19 @@ package api
 
 import "github.com/phxsql/phxsql/paxos"
 
-// SplitReads counts the reads of the clients of one member's splitting port.
+// SplitReads counts the reads that clients have sent to one member's splitting port. That port
+// sends writes to the master, and runs queries on followers when possible.
 type SplitReads struct {
-	// Reads is the number of reads since the member's agent started. FollowerReads is the part that
-	// followers have served.
+	// Reads is the number of reads since the member's agent started. FollowerReads is how many of
+	// those reads ran on followers.
 	Reads         uint64 `json:"reads"`
 	FollowerReads uint64 `json:"follower_reads"`
-	// Recent is the number of reads in the last minute, by the member that has served them.
+	// Recent maps each member to the number of this port's reads that it served in the last minute.
 	Recent map[paxos.NodeID]uint64 `json:"recent,omitempty"`
 }
 
-// ReadShare is what one member has served of the reads on all splitting ports in the last minute.
+// ReadShare is one member's share of the reads that all splitting ports received in the last
+// minute.
 type ReadShare struct {
 	ID    paxos.NodeID `json:"id"`
 	Reads uint64       `json:"reads"`

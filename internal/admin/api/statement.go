@@ -15,8 +15,8 @@ type StatementQuery struct {
 	RangeQuery
 	// Digest is a digest, or at least its first four digits.
 	Digest string
-	// Schema is the default database, or NoSchema. If it is empty, the one with the most execution
-	// time is selected.
+	// Schema is the statement's default database, or NoSchema. If Schema is empty, the database in
+	// which the statement has the most execution time is selected.
 	Schema string
 }
 
@@ -38,12 +38,14 @@ type StatementDetail struct {
 	Latency *Percentiles `json:"latency,omitempty"`
 	// OtherSchemas lists the other default databases in which the statement has run, or NoSchema.
 	OtherSchemas []string `json:"other_schemas,omitempty"`
-	// Incomplete is as in TopSQL.
+	// Incomplete describes the members whose statistics are missing for all or part of the time
+	// range.
 	Incomplete []string `json:"incomplete,omitempty"`
 }
 
 // Percentiles describes the duration of a statement's executions in seconds. Each value is the
-// upper bound of a histogram bucket, which exceeds the exact value by at most 26%, or is 10 µs.
+// upper bound of a histogram bucket, and exceeds the exact value by at most 26%. The exception is
+// the first bucket: all durations up to 10 µs are reported as 10 µs.
 type Percentiles struct {
 	// Executions is the number of measured executions. A member measures only the statements that
 	// currently take the most time.
@@ -79,7 +81,8 @@ type StatementPlan struct {
 	Rows          []PlanRow     `json:"rows,omitempty"`
 	// AsSelect is true if Rows describes the SELECT that finds the rows of an UPDATE or a DELETE.
 	AsSelect bool `json:"as_select,omitempty"`
-	// Unexplained tells why Rows is empty. Error is the server's error, if that is the reason.
+	// Unexplained is the reason why there is no plan in Rows. Error is the server's error, if
+	// EXPLAIN has failed.
 	Unexplained string          `json:"unexplained,omitempty"`
 	Error       rowdata.Message `json:"error,omitempty"`
 	// Incomplete describes the members that could not be asked, if no sample was found.

@@ -65,7 +65,8 @@ type TableSize struct {
 	IndexBytes *uint64 `json:"index_bytes,omitempty"`
 }
 
-// RedundantIndex is an index whose lookups and constraint another index of the table provides.
+// RedundantIndex is an index that can be dropped, because the index CoveredBy serves the same
+// lookups and enforces the same constraint.
 type RedundantIndex struct {
 	TableName
 	Index     TableIndex `json:"index"`
@@ -85,8 +86,8 @@ type AutoIncrement struct {
 	Column string `json:"column"`
 	// Type is the column's data type, such as "int unsigned".
 	Type string `json:"type"`
-	// Next is the value of the counter. It equals Max when at most one value is left. For a table that
-	// the server has not opened, MySQL reports the last used value instead.
+	// Next is the column's next AUTO_INCREMENT value. It equals Max when at most one value is left.
+	// For a table that the server has not opened, MySQL reports the last used value instead.
 	Next string `json:"next"`
 	Max  string `json:"max"`
 	// Used is Next divided by Max.

@@ -75,8 +75,8 @@ type Status struct {
 	Outage   *Outage   `json:"outage,omitempty"`
 	// VirtualIP is present if the responding node's configuration has a virtual IP.
 	VirtualIP *VirtualIP `json:"virtual_ip,omitempty"`
-	// ReadShares has an entry for each member with a server, sorted by ID. It is present if the
-	// splitting port of a reachable member has had a read in the last minute.
+	// ReadShares has an entry for each member that runs mysqld, sorted by ID. It is present if the
+	// splitting port of a reachable member has received a read in the last minute.
 	ReadShares []ReadShare `json:"read_shares,omitempty"`
 	// ReadOnly is set while the cluster is in read-only mode.
 	ReadOnly bool `json:"read_only,omitempty"`
@@ -245,7 +245,7 @@ type RebuildProgress struct {
 	Bytes int64        `json:"bytes"` // bytes cloned or replayed so far
 	Total int64        `json:"total"` // size of the donor's data, or of the log to replay
 	Rate  int64        `json:"rate"`  // bytes per second
-	// Remaining is how long the phase will still take at its present rate.
+	// Remaining is the estimated time until the phase ends, at its current rate.
 	Remaining Seconds `json:"remaining_seconds"`
 	// Reason explains why the member chose to replay the log or to clone. It is empty if only one
 	// method was possible.

@@ -75,8 +75,8 @@ func TestMetricsCanRequireAuthentication(t *testing.T) {
 	}
 }
 
-// Changing a setting that runs SQL in clients' sessions requires the role "members", however the
-// setting's key is spelled.
+// Changing a setting that runs SQL in clients' sessions requires the role "admin", regardless of
+// how the setting's key is spelled.
 func TestSettingsThatRunSQLRequireHigherRole(t *testing.T) {
 	s := newServer(&fakeNode{}, Options{})
 	for key, privileged := range map[string]bool{
@@ -120,7 +120,8 @@ func TestActionLogRecordsTokenName(t *testing.T) {
 // Handler returns the server's HTTP handler, for tests and for mounting in another server.
 func (s *Server) Handler() http.Handler { return s.mux }
 
-// Programs read the role from this route, so it keeps the stored name.
+// GET /v1/caller reports the role's stored name ("look") and not its display name ("viewer"),
+// because existing programs depend on the stored name.
 func TestCallerReportsStoredRole(t *testing.T) {
 	body := requestWithToken(newServer(&fakeNode{}, Options{}), "GET /v1/caller", "viewer", true).Body.String()
 	if !strings.Contains(body, `"look"`) {

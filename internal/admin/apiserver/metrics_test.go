@@ -37,7 +37,7 @@ func TestStatusIsExportedAsMetrics(t *testing.T) {
 	}
 }
 
-func TestFailoverMetrics(t *testing.T) {
+func TestFailoverEstimateIsExportedAsMetrics(t *testing.T) {
 	op := &api.Operation{Kind: "ALTER TABLE", Statement: "ALTER TABLE t FORCE", Table: "d.t", Progress: new(0.25)}
 	n := &fakeNode{status: api.Status{
 		Members:  []api.MemberStatus{{ID: 2, Backlog: &api.Backlog{Operation: op}}},

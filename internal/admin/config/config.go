@@ -255,10 +255,11 @@ type Switchover struct {
 	Drain Duration `toml:"drain" scope:"cluster"`
 	// Prefer lists the IDs of the preferred leaders, separated by commas, in order of preference.
 	Prefer string `toml:"prefer" scope:"cluster"`
-	// PreferZone is the zone whose members are preferred next.
+	// PreferZone is the zone whose members are preferred as the leader, after the members listed in
+	// Prefer.
 	PreferZone string `toml:"prefer_zone" scope:"cluster"`
-	// ReturnAfter is the quiet period after which the master role returns to a preferred member; 0
-	// is never.
+	// ReturnAfter is how long the cluster must be stable before the master role returns to a
+	// preferred member. 0 disables the automatic return.
 	ReturnAfter Duration `toml:"return_after" scope:"cluster"`
 }
 

@@ -18,7 +18,7 @@ type ValidatePassword struct {
 	MixedCaseCount int `toml:"mixed_case_count" scope:"cluster"`
 	// NumberCount is the minimum number of digits.
 	NumberCount int `toml:"number_count" scope:"cluster"`
-	// SpecialCharCount is the minimum number of other characters.
+	// SpecialCharCount is the minimum number of characters that are neither letters nor digits.
 	SpecialCharCount int `toml:"special_char_count" scope:"cluster"`
 	// CheckUserName rejects a password that equals the user name of the session.
 	CheckUserName bool `toml:"check_user_name" scope:"cluster"`
@@ -27,8 +27,8 @@ type ValidatePassword struct {
 	ChangedCharactersPercentage int `toml:"changed_characters_percentage" scope:"cluster"`
 }
 
-// ValidatePasswordPrefix begins the keys of ValidatePassword, and the names of the component's
-// variables.
+// ValidatePasswordPrefix is the prefix of the configuration keys in ValidatePassword, and also of
+// MySQL's system variables for the component.
 const ValidatePasswordPrefix = "validate_password."
 
 // maxPasswordLength is the length of the longest password that validate_password examines.

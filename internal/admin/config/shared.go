@@ -24,8 +24,8 @@ const MaxConnectionsKey = "engine.max_connections"
 // MaxTransactionRowsKey is the key of Flow.MaxTransactionRows.
 const MaxTransactionRowsKey = "flow.max_transaction_rows"
 
-// minTransactionRows is the lowest value of Flow.MaxTransactionRows. The transactions of an import and of
-// a partial restore are smaller.
+// minTransactionRows is the lowest allowed value of Flow.MaxTransactionRows. An import and a
+// partial restore use smaller transactions than this, so the limit never refuses them.
 const minTransactionRows = 100_000
 
 // shared maps each cluster-wide key to the index path of its field in Config.

@@ -17,7 +17,8 @@ const (
 	ReturnAfterKey = "switchover.return_after"
 )
 
-// minReturnAfter is the shortest quiet period. It covers several announcements of each member.
+// minReturnAfter is the lowest nonzero value of Switchover.ReturnAfter. It is long enough for each
+// member to announce its status several times.
 const minReturnAfter = 3 * time.Second
 
 var zonePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
@@ -35,8 +36,8 @@ func (s *Switchover) checkPreference(k *checker) {
 		fmt.Sprintf("is %v, must be between %v and 24h, or 0s for never", s.ReturnAfter, minReturnAfter), "")
 }
 
-// Rank returns the preference for a member in the given zone as the leader; 0 is the highest. The
-// listed members come first, and then those in the preferred zone.
+// Rank returns a member's position in the order of preference for the leader; 0 is the most
+// preferred. The members listed in Prefer come first, followed by the members in PreferZone.
 func (s *Switchover) Rank(id paxos.NodeID, zone string) int {
 	list, _ := s.Preferred()
 	for i, p := range list {
