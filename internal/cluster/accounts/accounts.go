@@ -65,7 +65,7 @@ type Keeper struct {
 	done atomic.Uint64 // log position of the last completed rotation; see Rotated
 
 	converting sync.Mutex               // held while grants are converted
-	obstacles  atomic.Pointer[[]string] // what prevented the last conversion
+	obstacles  atomic.Pointer[[]string] // the grants and objects that prevented the last conversion of grants
 }
 
 // New returns the Keeper of a node, and registers the peer calls.

@@ -22,7 +22,8 @@ const (
 	conversionTimeout = time.Minute
 	// announcementWait is how long a new cluster waits to learn the releases of its members.
 	announcementWait = 3 * time.Second
-	// maxObstacles is the number of obstacles that the status names.
+	// maxObstacles limits how many obstacles the status lists. An obstacle is a grant or an object
+	// that prevents the conversion of grants.
 	maxObstacles = 5
 )
 
@@ -55,8 +56,8 @@ func (c *converter) step(ctx context.Context, a *Keeper, through paxos.Instance)
 	*c = converter{done: done, through: through, upgraded: upgraded}
 }
 
-// upgraded reports whether all members support the conversion. A member that is down may run an
-// earlier release.
+// upgraded reports whether all members are known to support the conversion of grants. A member that
+// is down could be running an earlier release.
 func (a *Keeper) upgraded() bool {
 	return !slices.ContainsFunc(a.o.Members(), func(m paxos.Member) bool {
 		said, alive := a.o.Peers.Alive(m.ID)
@@ -79,8 +80,9 @@ func (a *Keeper) convert(ctx context.Context, upgraded bool) (done bool, err err
 	return result.Done, err
 }
 
-// CreateFirst creates the first account of a new cluster, on the master. It converts the cluster
-// first, so that no client ever sees partial_revokes on, unless a member runs an earlier release.
+// CreateFirst creates the first account of a new cluster. It runs on the master. Before it creates
+// the account, it runs the conversion of grants, which turns partial_revokes off. Clients therefore
+// never see partial_revokes=ON, unless a member runs an earlier release.
 func (a *Keeper) CreateFirst(ctx context.Context, name, password string) error {
 	wait, cancel := context.WithTimeout(ctx, announcementWait)
 	defer cancel()
@@ -97,7 +99,8 @@ func (a *Keeper) CreateFirst(ctx context.Context, name, password string) error {
 	return a.o.Clients.Create(ctx, name, password)
 }
 
-// Problems reports the grants and objects that keep the master from converting the cluster.
+// Problems reports the grants and objects that prevent the master from converting the grants of
+// earlier releases.
 func (a *Keeper) Problems() []api.Problem {
 	found := a.obstacles.Load()
 	if found == nil || len(*found) == 0 {

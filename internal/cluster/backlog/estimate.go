@@ -20,8 +20,8 @@ type observation struct {
 	at       time.Time
 	executed uint64 // the number of transactions that the server has executed
 	pending  uint64
-	// start time of the current transaction; set only for a concurrent ALTER TABLE, which starts
-	// before the master commits it
+	// current is the transaction that the applier is executing, or nil. The fields completed and
+	// total hold the progress that the server reports for that transaction.
 	current          *transaction
 	completed, total uint64
 	began            time.Time      // start time of the current transaction, if it started before the master committed it, like a concurrent ALTER TABLE

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-func TestDescribeStatement(t *testing.T) {
+func TestStatementsAreDescribedWithoutLiterals(t *testing.T) {
 	for text, want := range map[string]api.Operation{
 		"/* pw */ alter table t\n add c CHAR(9) DEFAULT 'pw' COMMENT \"pw\"": {Kind: "ALTER TABLE",
 			Table: "d.t", Statement: "alter table t add c CHAR(9) DEFAULT ? COMMENT ?"},

@@ -183,7 +183,8 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	})
 	wanted = slices.DeleteFunc(wanted, func(n paxos.NodeID) bool { return !a.alive(n) })
 	c.members = intersect(c.members, wanted)
-	// A stuck pass is restarted, because the members that it has left out may be ready by now.
+	// Restart a pass that has stalled, because the members that the pass has left out may be ready
+	// by now.
 	stuck := !c.stalled.IsZero() && time.Since(c.stalled) > alteredMemberTimeout && len(c.members) < len(wanted)
 	if len(c.members) == 0 || stuck || !c.pass.leads() {
 		c.finish()

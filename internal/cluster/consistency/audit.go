@@ -90,8 +90,8 @@ type Chunk struct {
 }
 
 // extended reports whether the chunk uses fields or rules that earlier releases would misread. If a
-// round has an extended chunk, only the members that have announced support for the extensions take
-// part.
+// round contains such a chunk, only the members that have announced support for those fields and
+// rules take part.
 func (p Chunk) extended() bool {
 	return p.Rule == indexRule || p.Rule == objectRule || p.Secondary || p.Large || descends(p.After) || descends(p.Through)
 }

@@ -17,7 +17,7 @@ import (
 // A member that cannot copy the master's rows needs a rebuild. A repair that ran out of time is
 // retried. A member of an earlier release only computes checksums, so it is neither repaired nor
 // rebuilt until it is upgraded.
-func TestRepairOutcomes(t *testing.T) {
+func TestFailedRepairIsRetriedOrCausesRebuild(t *testing.T) {
 	p := pass{a: &Auditor{o: Options{Self: 1, Logger: slog.New(slog.DiscardHandler)}}, found: map[paxos.NodeID]*Verdict{}}
 	batch := []Chunk{{Table: Table{"s", "t"}}}
 	good, bad := Sum{Add: "1"}, Sum{Add: "2"}

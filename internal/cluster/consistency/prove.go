@@ -30,8 +30,8 @@ import (
 const proveFailures = 3
 
 // proveLimit returns the timeout for one verification request. A request consists of a round, a
-// second comparison of any differing chunks, and their repair. The first request gets the same
-// timeout as a large chunk, because it compares all object definitions.
+// second comparison of any differing chunks, and their repair. The first request compares all
+// object definitions, so it gets the same timeout as a large chunk.
 func proveLimit(from *Cursor) time.Duration { return 2 * roundLimit(from == nil || from.Large) }
 
 // ProveRequest asks the master to compare the next rows of the requesting member with its own rows.

@@ -21,7 +21,8 @@ type Session = table.Session
 const Settings = table.Settings + `, transaction_isolation = 'REPEATABLE-READ', information_schema_stats_expiry = 0,
 	show_gipk_in_create_table_and_information_schema = ON, optimizer_switch = DEFAULT, lock_wait_timeout = 5, collation_connection = utf8mb4_bin`
 
-// markAsOwn keeps a session's further statements from being listed as the application's.
+// markAsOwn is a statement that selects the agent's schema as the default database. The session's
+// later statements are then attributed to the agent, and not to the application.
 const markAsOwn = "USE " + sqladmin.OwnSchema
 
 // systemSchemas lists the schemas of the server and the agent.

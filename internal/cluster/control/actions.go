@@ -12,7 +12,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// attachTimeout is how long the server may take to accept the tail, its semi-sync replica.
+// attachTimeout is how long the server may take to accept the connection of the tail. The tail is
+// the agent's semi-sync replica, which reads the server's binary log.
 const attachTimeout = 10 * time.Second
 
 // actionTimeouts holds the timeout of each slow action. An action that times out counts as failed

@@ -25,7 +25,8 @@ func (c *clients) set(g decide.Gate)      { c.gate, c.drained = g, false }
 func (c *clients) openReads(yes bool)     { c.reads = yes }
 func (c *clients) routed(to decide.Route) { c.route = to }
 
-// refresh checks whether the gate has drained.
+// refresh checks whether the drain is complete, that is, whether all client transactions have
+// ended.
 func (c *clients) refresh(g Gate) { c.drained = c.gate == decide.GateDraining && g.Drained() }
 
 // tailState is the state of the tail, the only semi-sync replica of the local server.

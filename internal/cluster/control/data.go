@@ -106,7 +106,8 @@ func (d *data) need(reason string) { d.cloneReason = reason }
 
 func (d *data) lacks(oldest paxos.Instance) { d.peersFirst = oldest }
 
-// prefer records that cloning is faster than replaying the log.
+// prefer records that cloning is faster than replaying the log. The parameter count is the data
+// generation to which the report applies; a report about another generation is ignored.
 func (d *data) prefer(count int, reason string) {
 	if count == d.generation && d.unverified && d.fromLog && !d.followed && d.cloneReason == "" {
 		d.cloneReason, d.preferred = reason, true

@@ -107,7 +107,7 @@ type Tail interface {
 	Abandon()
 }
 
-// Gate controls the client ports.
+// Gate controls whether the client ports admit sessions to the local server.
 type Gate interface {
 	// Open admits clients for as long as this node leads in the given term.
 	Open(term paxos.Ballot)

@@ -90,9 +90,9 @@ func (r *reports) elected(given bool, d *leadership, now time.Time) {
 	r.time.mark(markElected, now)
 }
 
-// opened records that the gate has opened, and registers a callback that records the first commit.
-// The reported outage starts when a master last accepted writes, which may be several elections
-// ago.
+// opened records that this node has begun to admit clients as the master. It also registers a
+// callback that records the first commit. The reported outage starts when a master last accepted
+// writes, which may be several elections ago.
 func (r *reports) opened(epoch uint64, last Service, now time.Time) {
 	took, phases := r.time.finish(now, epoch)
 	r.setMaster(epoch, true)
@@ -122,8 +122,9 @@ func (r *reports) opened(epoch uint64, last Service, now time.Time) {
 	})
 }
 
-// closes records that the gate is closing, and why. The view v is from just before the gate closed.
-// The parameter stalled is how long the server had been unresponsive.
+// closes records that this node stops admitting clients as the master (the gate closes), and why.
+// The view v is from just before the gate closed. The parameter stalled is how long the server had
+// been unresponsive.
 func (r *reports) closes(v *decide.View, reason string, stalled time.Duration) {
 	if v.Gate == decide.GateClosed {
 		return
@@ -186,8 +187,8 @@ func (r *reports) unable(h *healthState, epoch uint64) {
 	r.unfit = names
 }
 
-// judge calls Reporter.Judge. The parameter engine is the server's GTID set, or nil if it is
-// unknown.
+// judge calls Reporter.Judge, which determines which transactions of an earlier server process were
+// committed. The parameter engine is the server's GTID set, or nil if it is unknown.
 func (r *reports) judge(j Journal, engine *gtid.Set) {
 	if r.to.Judge == nil {
 		return

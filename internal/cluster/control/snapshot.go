@@ -18,7 +18,8 @@ type Snapshot struct {
 	Lag      time.Duration  // the replication lag
 	Counted  paxos.Instance // the log position through which the backlog is counted
 	Problems []decide.Problem
-	// Unresponsive is set while the server's poll is overdue. That begins before the server counts as hung.
+	// Unresponsive is set while the server is late in responding to a poll. The flag is set sooner
+	// than the server is reported as hung.
 	Unresponsive bool
 
 	Data       int    // generation of the server's data; reports about other generations are ignored

@@ -80,7 +80,8 @@ type (
 	// AttachTail connects the tail to the server as its semi-sync replica. The GTID set that the
 	// tail sends to the server contains exactly the chosen transactions.
 	AttachTail struct{ Epoch uint64 }
-	// DetachTail stops the tail, or cleans up after a tail that has failed.
+	// DetachTail stops the tail (the server's semi-sync replica), or cleans up after a tail that
+	// has failed.
 	DetachTail struct{}
 	// MakeWritable clears super_read_only.
 	MakeWritable struct{}

@@ -114,7 +114,8 @@ func (v *View) normalize() {
 	v.Engine.Dirty = v.Engine.Dirty || v.Engine.Writable || v.Engine.Fenced
 }
 
-// closeReason returns why the gate must be closed, or "".
+// closeReason returns why this node must stop serving clients as the master (close its gate), or
+// "".
 func (v *View) closeReason() string {
 	switch {
 	case !v.Member || v.Role != paxos.Voter:

@@ -93,7 +93,7 @@ const (
 	EpochNone     EpochState = iota // not proposed
 	EpochProposed                   // proposed, outcome unknown
 	EpochChosen                     // chosen, and read back from the log
-	EpochSpent                      // unusable, because the tail attached in this epoch has ended
+	EpochSpent                      // unusable, because the semi-sync replica (the tail) of this epoch has stopped
 )
 
 // Epoch describes this node's epoch and the newest epoch in the log.
@@ -304,7 +304,7 @@ type Peer struct {
 	Alive  bool // the peer has announced itself recently
 	Able   bool // the peer's server is healthy
 	Wary   bool // the peer is deprioritized: it leads only if no other member can
-	Gate   bool // the peer's gate is open
+	Gate   bool // the peer admits clients as the master
 	Rank   int  // see View.Rank
 	Behind uint64
 	// Near is set if the peer's lag in seconds is low, regardless of the number of transactions in

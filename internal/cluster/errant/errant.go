@@ -146,8 +146,8 @@ func (e *Keeper) missing() *gtid.Set {
 }
 
 // Run asks the master to write empty transactions for the harmless GTIDs that are missing from the
-// log. It runs until ctx is canceled. The master itself sends no request, because its tail has
-// already added the master's own errant transactions to the log.
+// log. It runs until ctx is canceled. The master itself sends no request, because its errant
+// transactions reach the log through semi-sync replication, like its other transactions.
 func (e *Keeper) Run(ctx context.Context) {
 	t := retry.NewTicker(askEvery)
 	defer t.Stop()

@@ -105,8 +105,8 @@ func encodeLines(b *bytes.Buffer, list []events.Event) error {
 // only for reports.
 type masterState struct {
 	Format int    `json:"format"` // file format version, currently 1
-	Epoch  uint64 `json:"epoch"`  // the last epoch in which the gate was open
-	Open   bool   `json:"open"`   // the gate was still open when the file was written
+	Epoch  uint64 `json:"epoch"`  // the last epoch in which the node served clients as the master
+	Open   bool   `json:"open"`   // the node was still serving as the master when the file was written
 	// Machine is the kernel's boot ID, which changes at each boot.
 	Machine string `json:"machine"`
 

@@ -18,7 +18,7 @@ import (
 // transactions. It is safe for concurrent use.
 type Salvage struct {
 	events  *Log
-	acked   func() semisync.Position // the position that the latest tail has acknowledged; zero if unknown
+	acked   func() semisync.Position // returns the last position that the semi-sync replica has acknowledged; zero if unknown
 	folder  discarded.Folder
 	waiting atomic.Bool // some saved binary logs have not been checked yet
 	mu      sync.Mutex  // serializes the checks

@@ -28,7 +28,8 @@ import (
 const (
 	flowEvery = 200 * time.Millisecond // the interval at which the followers' progress is evaluated
 	// maxDelay is the longest delay of one log value. Because of this limit, throttling slows
-	// commits down but never stops them: the next value carries all waiting commits.
+	// commits down but never stops them: the commits that accumulate during a delay all enter the
+	// log in the next value.
 	maxDelay = 200 * time.Millisecond
 	// flowBurst is the burst allowance. After a pause, the master may write without delay as much
 	// data as the rate limit allows in this duration.

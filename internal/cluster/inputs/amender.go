@@ -31,8 +31,8 @@ const (
 	// maxCached limits the entries in each cache of tables or sessions. A full cache is emptied.
 	maxCached = 50_000
 	// verifyTimeout is the timeout for the background check in Amender.session. If a session's
-	// variables cannot be read at commit, their last known values are used, and that check verifies
-	// the values afterward.
+	// variables cannot be read at commit, their last known values are used. The background check
+	// verifies those values afterward.
 	verifyTimeout = time.Minute
 )
 
@@ -44,8 +44,9 @@ var (
 	ddlVariables = append([]string{timeZone, sqladmin.ReadThreads}, sqladmin.DDLVariables...)
 )
 
-// Amender adds the inputs that MySQL does not log to the master's transactions. It implements
-// relay.Amender for one epoch. Only the tail's goroutine may call it.
+// Amender amends the master's transactions with the inputs that MySQL does not log, such as session
+// variables. It implements relay.Amender for one epoch. Only the goroutine that reads the master's
+// binary log (relay.Tail) may call it.
 type Amender struct {
 	m *Master
 	// The maps of tables are keyed by the result of tableKey.

@@ -44,7 +44,7 @@ func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(
 	if m.Concerns([]byte(c.Text)) {
 		s = readScript(c.Text)
 	}
-	for _, value := range s.assigned { // a migration assigns DEFAULT, which is the global value
+	for _, value := range s.assigned { // ignore DEFAULT, which is the global value; a session migration assigns it
 		c.Session.Watched = c.Session.Watched || value != "default"
 	}
 	if s.quotesNumbering {

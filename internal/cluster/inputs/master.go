@@ -21,13 +21,14 @@ type Options struct {
 	Suspect func(tables []table.Name)
 	// Refuse sends an error to the client of a connection whose commit is refused.
 	Refuse func(connection uint32, e *wire.Error)
-	// FillsZones reports whether the node loads the time zone tables through a connection.
+	// FillsZones reports whether the node itself is using the given connection to load MySQL's time
+	// zone tables.
 	FillsZones func(connection uint32) bool
 	Logger     *slog.Logger
 }
 
-// Master holds the state that is shared between the master's tail and its client sessions. It is
-// safe for concurrent use.
+// Master holds the state that is shared between the master's client sessions and the reader of its
+// binary log (relay.Tail). It is safe for concurrent use.
 type Master struct {
 	o             Options
 	scratchPrefix string // name prefix of this process's scratch tables

@@ -56,8 +56,9 @@ func (d *dependents) any() bool {
 // dependentsCache is a cache of the objects that depend on pinned variables. DDL that could change
 // these objects invalidates the cache. The cache is safe for concurrent use.
 type dependentsCache struct {
-	// reads keeps the sessions that find the cache empty, as all do on a new master, from each scanning
-	// the data dictionary.
+	// reads lets concurrent sessions share one scan of the data dictionary. Otherwise each session
+	// that finds the cache empty would run its own scan, and on a new master all sessions find it
+	// empty.
 	reads coalesce.Queries[struct{}, dependentsResult]
 
 	mu      sync.Mutex

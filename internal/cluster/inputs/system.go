@@ -69,8 +69,9 @@ func (a *Amender) closeScanner() {
 	}
 }
 
-// event checks the next event of the transaction. An event with another server ID does not come
-// from a client: only the node can make the server apply such events.
+// event checks the next event of the transaction. It ignores an event whose server ID is not the
+// local server's. Such an event cannot come from a client, because only the node can make the
+// server apply it.
 func (c *systemCheck) event(ctx context.Context, event binlog.Event) error {
 	kind := event.Type()
 	if kind != binlog.TableMap && kind != binlog.Query || event.Header().ServerID != c.m.o.Server.ServerID() {
@@ -90,7 +91,7 @@ func (c *systemCheck) event(ctx context.Context, event binlog.Event) error {
 		return nil
 	}
 	s := sqltext.Tokenize(q.Text, q.Mode)
-	if withheld := systemschema.Withheld(s, q.Schema); len(withheld) > 0 { // the node is not exempt, because it never logs such a GRANT
+	if withheld := systemschema.Withheld(s, q.Schema); len(withheld) > 0 { // no exemption for the node is needed here, because it never logs such a GRANT
 		return c.refuse(withheld[0].Refusal())
 	}
 	for _, change := range systemschema.Definitions(s, q.Schema) {
@@ -104,7 +105,7 @@ func (c *systemCheck) event(ctx context.Context, event binlog.Event) error {
 	return nil
 }
 
-// admit refuses a change, unless the node itself makes it.
+// admit refuses a change to the mysql schema, unless the node itself makes the change.
 func (c *systemCheck) admit(change systemschema.Change) error {
 	if c.m.writesScratch(c.connection, change.Table) || strings.HasPrefix(change.Table, timeZone) && c.m.o.FillsZones(c.connection) {
 		return nil
@@ -118,20 +119,23 @@ func (c *systemCheck) refuse(e *wire.Error) error {
 	return errors.New(strings.TrimPrefix(e.Message, "phxsql: ") + eventRemedy)
 }
 
-// eventRemedy is appended to the logged reason for a refusal. The binary log does not show whether a
-// transaction comes from a scheduled event, and such an event would run again on the next master.
+// eventRemedy is a hint that is appended to the log message about a refused transaction. The
+// transaction may come from a scheduled event, which would run again on the next master. The hint
+// is always added, because the binary log does not show whether a scheduled event was the source.
 const eventRemedy = "; if this repeats, a scheduled event may be the cause:" +
 	" run 'phxsql config set engine.run_events false', then drop the event"
 
-// writesScratch reports whether a connection is one with which the node writes to a scratch table.
+// writesScratch reports whether the node itself uses the given connection to write to the named
+// scratch table.
 func (m *Master) writesScratch(connection uint32, name string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Contains(m.scratches[name].writers, connection)
 }
 
-// isSystemSchema reports whether a spelling of "mysql" refers to that schema. A spelling with
-// uppercase letters does so only with lower_case_table_names. If in doubt, it returns true.
+// isSystemSchema reports whether a schema name, which equals "mysql" apart from letter case, refers
+// to the mysql schema. A name with uppercase letters refers to it only if lower_case_table_names is
+// set. The result is true if the server cannot be asked.
 func (m *Master) isSystemSchema(ctx context.Context, written string) bool {
 	if written == systemschema.Name {
 		return true

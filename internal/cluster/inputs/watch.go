@@ -50,8 +50,8 @@ type watch struct {
 	prepared map[string]bool // tables whose row order and counter have been logged for the running ALTER
 }
 
-// newTable is a request to a watch to lock a table. It is sent when the monitored command is about
-// to commit DDL on that table.
+// newTable is a request that asks a watch to lock a table. It is sent when the monitored command is
+// about to commit DDL on that table.
 type newTable struct {
 	name table.Name
 	held chan struct{}

@@ -25,7 +25,7 @@ func statusOf(text string) (members []api.MemberStatus) {
 	return members
 }
 
-func TestZoneWhoseLossStopsClusterIsProblem(t *testing.T) {
+func TestZoneIsReportedIfItsLossWouldBreakQuorum(t *testing.T) {
 	for members, want := range map[string]bool{
 		"- - -": false, "a": false, "a b c": false, "a - -": false, "a a b b c:witness": false, "a b c a:learner a:learner": false,
 		"a a b": true, "a a a": true, "a a -": true, "a b a:witness": true, "a a b c": true, "a a a b c": true,
@@ -36,7 +36,7 @@ func TestZoneWhoseLossStopsClusterIsProblem(t *testing.T) {
 	}
 }
 
-func TestPreferredMembersWithoutVoterAreProblem(t *testing.T) {
+func TestProblemIsReportedIfNoPreferredMemberIsVoter(t *testing.T) {
 	members := []api.MemberStatus{{ID: 1, Role: "voter"}, {ID: 2, Role: "learner"}, {ID: 3, Role: "witness"}}
 	for prefer, want := range map[string]bool{"": false, "1": false, "9,1": false, "9": true, "2,3": true} {
 		if got := PreferredMemberProblems(members, &config.Switchover{Prefer: prefer}); (got != nil) != want {
@@ -45,7 +45,7 @@ func TestPreferredMembersWithoutVoterAreProblem(t *testing.T) {
 	}
 }
 
-func TestPreferredZoneWithoutVoterIsProblem(t *testing.T) {
+func TestProblemIsReportedIfPreferredZoneHasNoVoter(t *testing.T) {
 	members := statusOf("a b c:witness")
 	for zone, want := range map[string]bool{"": false, "a": false, "c": true, "x": true} {
 		if got := PreferenceProblems(members, zone); (got != nil) != want {
@@ -57,7 +57,7 @@ func TestPreferredZoneWithoutVoterIsProblem(t *testing.T) {
 	}
 }
 
-func TestMasterReturnsOnlyAfterQuietPeriod(t *testing.T) {
+func TestMasterRoleReturnsOnlyAfterClusterIsStable(t *testing.T) {
 	const period = time.Minute
 	steady := []member{{id: 1, rank: 2, series: "8.4"}, {id: 2, rank: 1, fit: true, series: "8.4"}, {id: 3, fit: true, boot: "a", series: "8.4"}, {id: 4}}
 	var q quietPeriod
@@ -92,7 +92,7 @@ func TestMasterReturnsOnlyAfterQuietPeriod(t *testing.T) {
 	expect("long upgrade", time.Hour, 3, upgraded, 0)
 }
 
-func TestOnlyHealthyCurrentFollowerTakesOver(t *testing.T) {
+func TestOnlyHealthyFollowerWithLowLagCanTakeOver(t *testing.T) {
 	for i, change := range []func(*peers.Announcement){
 		func(*peers.Announcement) {},
 		func(a *peers.Announcement) { a.Able = false },
@@ -108,7 +108,7 @@ func TestOnlyHealthyCurrentFollowerTakesOver(t *testing.T) {
 	}
 }
 
-func TestLaterPreferenceEndsPin(t *testing.T) {
+func TestChangingPreferenceUnpinsMaster(t *testing.T) {
 	s := &journal.Settings{Values: map[string]journal.Setting{string(pinKey): {Value: "2", Instance: 10}, config.ReturnAfterKey: {Instance: 5}}}
 	if got := pinned(s); got != 2 {
 		t.Errorf("pinned to %d, want 2", got)

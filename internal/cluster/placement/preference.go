@@ -19,13 +19,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// pinKey stores the member that an operator has made the master by name. The pin ends when another
-// member becomes the master, or when one of preferenceKeys is set.
+// pinKey stores the pin: the ID of a member that an operator has explicitly made the master. While
+// the pin is in effect, the master role does not return to a preferred member automatically. The
+// pin ends when another member becomes the master, or when one of preferenceKeys is set.
 const pinKey journal.Key[paxos.NodeID] = "switchover.pinned"
 
 var preferenceKeys = []string{"switchover.prefer", config.PreferZoneKey, config.ReturnAfterKey}
 
-// callPin asks the leader to store the pin: paxos.NodeID -> peers.Nothing.
+// callPin asks the leader to store a member's ID under pinKey: paxos.NodeID -> peers.Nothing.
 const callPin = "pin_master"
 
 const checkEvery = time.Second
@@ -45,8 +46,8 @@ type Options struct {
 	Logger     *slog.Logger
 }
 
-// Preference ranks the members as masters, and returns the master role to a preferred member. It is
-// safe for concurrent use.
+// Preference ranks the members as candidates for the master role, and moves that role back to a
+// preferred member. It is safe for concurrent use.
 type Preference struct{ o Options }
 
 // New returns the Preference of a node, and registers its peer call.
@@ -68,7 +69,8 @@ func (p *Preference) Rank(id paxos.NodeID) int {
 }
 
 // Pin keeps the master role on a member that an operator has just made the master. It does nothing
-// unless the role would return automatically. It can be called on any member.
+// if switchover.return_after is 0, because the role then never moves to a preferred member
+// automatically. It can be called on any member.
 func (p *Preference) Pin(ctx context.Context, master paxos.NodeID) error {
 	if p.o.Settings.Now().Switchover.ReturnAfter == 0 {
 		return nil
@@ -93,7 +95,8 @@ func pinned(s *journal.Settings) paxos.NodeID {
 	return pinKey.Get(s)
 }
 
-// Notices returns a notice if this node remains the master only because of a pin.
+// Notices returns a notice if this node remains the master only because an operator has chosen it
+// over a preferred member; see Pin.
 func (p *Preference) Notices() []api.Problem {
 	s, _ := p.o.Journal.Settings()
 	if last := p.o.Last(); last == nil || !last.Serves() || pinned(s) != p.o.Self || p.o.Settings.Now().Switchover.ReturnAfter == 0 ||
@@ -106,7 +109,8 @@ func (p *Preference) Notices() []api.Problem {
 	}}
 }
 
-// Run returns the master role to a preferred member after each quiet period, until ctx is canceled.
+// Run switches over to a preferred member whenever the cluster has been stable for
+// switchover.return_after. It runs until ctx is canceled.
 func (p *Preference) Run(ctx context.Context) {
 	var quiet quietPeriod
 	for range retry.Every(ctx, checkEvery) {
@@ -127,8 +131,9 @@ func (p *Preference) Run(ctx context.Context) {
 	}
 }
 
-// checkPin reports whether the role is pinned to this node, which is the master. It removes a pin
-// that has ended, so that the pin does not apply when its member is next elected.
+// checkPin reports whether the master role is pinned to this node, which must be the master. It
+// also deletes an obsolete pin from the settings. Otherwise that pin would take effect again when
+// the member that it names is next elected.
 func (p *Preference) checkPin(ctx context.Context) bool {
 	if s, _ := p.o.Journal.Settings(); !pinKey.IsSet(s) || pinned(s) == p.o.Self {
 		return pinKey.IsSet(s)

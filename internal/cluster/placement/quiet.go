@@ -8,18 +8,20 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// member is what the master knows about a member. Any change begins a new quiet period.
+// member is what the master knows about a member. A change in any field restarts the wait for a
+// stable cluster; see quietPeriod.
 type member struct {
 	id     paxos.NodeID
 	role   paxos.Role
 	boot   string    // empty while the member is down
 	state  api.State // empty while the member is down
-	series string    // of its MySQL; empty if it has none, or is down
+	series string    // MySQL series; empty if the member is a witness, or is down
 	rank   int       // 0 is the most preferred
-	fit    bool      // the member is preferred to the master, and could take over now
+	fit    bool      // the member ranks higher than the current master, and could take over now
 }
 
-// maxDoublings limits how often the quiet period doubles after switchovers that have failed.
+// maxDoublings limits the backoff after failed switchovers. Each failure doubles the time for which
+// the cluster must be stable, at most this many times.
 const maxDoublings = 6
 
 // quietPeriod measures how long the cluster has been unchanged. The zero value is ready for use.
@@ -30,10 +32,11 @@ type quietPeriod struct {
 	failures int // in this epoch
 }
 
-// interrupt begins a new quiet period at the next call of target.
+// interrupt resets the measurement. The next call of the target method starts a new quiet period.
 func (q *quietPeriod) interrupt() { q.members = nil }
 
-// failed records a failed switchover. Each one interrupts the clients, so the next waits longer.
+// failed records a failed switchover, and doubles the wait before the next attempt, because each
+// attempt interrupts the clients.
 func (q *quietPeriod) failed() {
 	q.failures = min(q.failures+1, maxDoublings)
 	q.interrupt()
@@ -54,7 +57,7 @@ func (q *quietPeriod) target(epoch uint64, members []member, period time.Duratio
 	series := ""
 	for _, m := range members {
 		if m.series != "" && series != "" && m.series != series {
-			return 0 // an upgrade of MySQL is in progress, and decides where the master is
+			return 0 // MySQL is being upgraded, and the upgrade procedure chooses the master
 		}
 		if m.series != "" {
 			series = m.series

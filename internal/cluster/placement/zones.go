@@ -15,8 +15,8 @@ import (
 )
 
 // ZoneProblems returns a problem if the loss of one zone would leave no majority of the voters. A
-// voter without a known zone counts as being in a zone of its own. A cluster of fewer than three
-// voters survives the loss of none, wherever they are, so it has no such problem.
+// voter without a known zone counts as being in a zone of its own. No problem is reported for fewer
+// than three voters, because no placement lets such a cluster survive the loss of a voter.
 func ZoneProblems(members []api.MemberStatus) []api.Problem {
 	voters, in := 0, map[string]int{}
 	for _, m := range members {
@@ -38,7 +38,8 @@ func ZoneProblems(members []api.MemberStatus) []api.Problem {
 }
 
 // PreferenceProblems returns a problem if the preferred zone has no member that could be the
-// master. It returns none while the zone of some voter is unknown, because that voter is down.
+// master. It reports nothing while this node has never heard from some voter, because that voter
+// could be in the preferred zone.
 func PreferenceProblems(members []api.MemberStatus, zone string) []api.Problem {
 	if zone == "" || slices.ContainsFunc(members, func(m api.MemberStatus) bool {
 		return api.RoleOf(m.Role) == paxos.Voter && (m.Zone == zone || m.Heard < 0)
@@ -51,8 +52,8 @@ func PreferenceProblems(members []api.MemberStatus, zone string) []api.Problem {
 	}}
 }
 
-// PreferredMemberProblems returns a problem if none of the preferred members could be the master. A
-// list that also names former or future members is valid.
+// PreferredMemberProblems returns a problem if none of the members in switchover.prefer could be
+// the master. As long as one of them could, the list may also name former or future members.
 func PreferredMemberProblems(members []api.MemberStatus, s *config.Switchover) []api.Problem {
 	preferred, _ := s.Preferred() // validated when the configuration was loaded
 	if len(preferred) == 0 || slices.ContainsFunc(members, func(m api.MemberStatus) bool {

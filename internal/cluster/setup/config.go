@@ -19,11 +19,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// splitAddress is the splitting port of a new node. The default configuration has none, so that an
-// upgrade opens no port.
+// splitAddress is the listen address that setup configures for a new node's read/write splitting
+// port. The default configuration disables that port, so that upgrading an existing node does not
+// open a new port.
 const splitAddress = ":3305"
 
-// splitObstacle returns why a new node cannot have its splitting port at an address, or "".
+// splitObstacle returns the reason why a new node cannot use the given address for its splitting
+// port, or "" if the address is usable.
 func (o *Options) splitObstacle(address string, members []api.InitMember) string {
 	if slices.ContainsFunc(members, func(m api.InitMember) bool { return m.ID == paxos.NodeID(o.ID) && strings.HasSuffix(m.Peer, address) }) {
 		return address + " is this node's peer port"
@@ -90,8 +92,8 @@ func (o *Options) existingConfig() (found bool, err error) {
 	return true, err
 }
 
-// checkZone returns an error if --zone would have no effect, because setup keeps an existing file
-// with another zone.
+// checkZone returns an error if the configuration file already exists and specifies a different
+// zone than --zone. Setup keeps an existing file, so the flag would have no effect.
 func (o *Options) checkZone() error {
 	if c, err := config.Load(o.Join.Config); err == nil && o.Zone != "" && c.Node.Zone != o.Zone {
 		return hint.Usage(fmt.Sprintf("%s already exists, and its node.zone is %q, not %q", o.Join.Config, c.Node.Zone, o.Zone),

@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
-// runningOut is the used fraction of its range from which an AUTO_INCREMENT column is reported.
+// runningOut is the reporting threshold for AUTO_INCREMENT columns. A column is reported once it
+// has used this fraction of its range.
 const runningOut = 0.5
 
 var integerBits = map[string]int{"tinyint": 8, "smallint": 16, "mediumint": 24, "int": 32, "bigint": 64}
@@ -22,7 +23,8 @@ type counter struct {
 	next             *uint64 // nil if unknown
 }
 
-// describe returns false if the counter or the range of the column is unknown.
+// describe converts the column to its form in the report. It returns false if the column's next
+// value or its range is unknown.
 func (c *counter) describe(name api.TableName) (api.AutoIncrement, bool) {
 	bits, ok := integerBits[c.dataType]
 	if !ok || c.next == nil {

@@ -18,19 +18,22 @@ type index struct {
 }
 
 type keyPart struct {
-	column, expression string // one of them is set
+	column, expression string // exactly one of these is set
 	prefix             int    // 0 if the whole column is indexed
 	descending         bool
 }
 
-// required reports whether the server needs this very index. A parent key can rely on the primary
-// key columns that InnoDB appends to it, which a longer index has in another place. The child side
-// of a foreign key accepts any index that begins with its columns.
+// required reports whether the index must be kept even if another index covers it. That applies to
+// the primary key, to InnoDB's FTS_DOC_ID_INDEX, and to an index that a foreign key references. A
+// foreign key can rely on the primary key columns that InnoDB appends to the referenced index, and
+// a longer index has those columns at other positions. An index in the child table is not required,
+// because the foreign key accepts any index there that begins with its columns.
 func (x *index) required() bool {
 	return x.name == "PRIMARY" || x.referenced || strings.EqualFold(x.name, "FTS_DOC_ID_INDEX")
 }
 
-// multiValued reports whether the index may lack rows: it has no entry for a row with an empty array.
+// multiValued reports whether x is a multi-valued index. Such an index can lack rows, because it
+// has no entry for a row with an empty array.
 func (x *index) multiValued() bool {
 	return slices.ContainsFunc(x.parts, func(p keyPart) bool { return strings.Contains(p.expression, " array)") })
 }
@@ -53,13 +56,14 @@ func (x *index) covers(y *index) bool {
 	return own == other && slices.Equal(x.parts[:last], y.parts[:last])
 }
 
-// replaces reports whether y is redundant beside x. Of two equal indexes, the first by name is kept.
+// replaces reports whether x makes y redundant. If the two indexes are equivalent and neither is
+// required, the index whose name sorts first is kept.
 func (x *index) replaces(y *index) bool {
 	return x != y && !y.required() && x.covers(y) && (x.required() || !y.covers(x) || x.name < y.name)
 }
 
-// redundant returns the indexes of a table that can all be dropped. Each is listed with an index
-// that remains.
+// redundant returns the redundant indexes of a table. All of them can be dropped together: each is
+// listed with a covering index that is not itself redundant.
 func redundant(name api.TableName, indexes []*index) (list []api.RedundantIndex) {
 	slices.SortFunc(indexes, func(a, b *index) int { return cmp.Compare(a.name, b.name) })
 	remaining := slices.DeleteFunc(slices.Clone(indexes), func(y *index) bool {
@@ -73,7 +77,8 @@ func redundant(name api.TableName, indexes []*index) (list []api.RedundantIndex)
 	return list
 }
 
-// describe omits the text of expressions, because it can contain values.
+// describe converts the index to its form in the report. It omits the text of expressions, because
+// that text can contain literal values.
 func (x *index) describe() api.TableIndex {
 	d := api.TableIndex{Name: x.name}
 	for _, p := range x.parts {

@@ -20,9 +20,11 @@ import (
 // batchSize is the number of tables that one statement inspects.
 const batchSize = 200
 
-// settings disables the cache of information_schema, which keeps sizes and counters for a day. The
-// server then needs a shared metadata lock for each table. Only DDL that holds an exclusive lock
-// delays that; after lock_wait_timeout, the server reports a warning and continues.
+// settings is the statement that prepares the session. It disables the statistics cache of
+// information_schema, which would return sizes and counters that are up to a day old. Without the
+// cache, the server takes a shared metadata lock on each table. If DDL holds an exclusive lock on a
+// table, the server waits for lock_wait_timeout, reports a warning, and continues with the next
+// table.
 const settings = `SET information_schema_stats_expiry = 0, show_gipk_in_create_table_and_information_schema = ON,
 	lock_wait_timeout = 1, max_execution_time = 10000, sql_big_selects = ON, optimizer_switch = DEFAULT`
 
@@ -57,7 +59,7 @@ func inspect(ctx context.Context, server *sqladmin.Client, q api.TableQuery) (ap
 		}
 		all.add(read)
 		if done += len(part); done < len(names) {
-			_ = retry.Sleep(ctx, time.Since(start)/2) // leave time to the clients; if ctx ends, the next statement fails
+			_ = retry.Sleep(ctx, time.Since(start)/2) // pause to limit the load on the server; if ctx ends, the next statement fails
 		}
 	}
 	report := all.report(q.Limit)
@@ -77,7 +79,8 @@ func list(ctx context.Context, conn *sql.Conn, schema string) ([]catalog.Entry, 
 		return nil, err
 	}
 	if schema != "" {
-		// Compare here, because the server fails on a character that no name can contain.
+		// Look for the name in Go and not in a WHERE clause. The query would fail if the name
+		// contained a character that MySQL does not allow in identifiers.
 		schemas, err := table.Values[string](ctx, conn, "SELECT schema_name FROM information_schema.schemata")
 		if err != nil {
 			return nil, fmt.Errorf("list databases: %w", err)
@@ -113,9 +116,10 @@ func readBatch(ctx context.Context, conn *sql.Conn, entries []catalog.Entry) (re
 	return slices.Collect(maps.Values(b.byName)), nil
 }
 
-// each runs a query and calls f for each row about a table of the batch. The query's first two
-// columns are the schema and the table, and its two %s stand for the lists of their names. The other
-// columns are scanned into the given destinations.
+// each runs a query, and calls f for each result row that describes a table of the batch. The query
+// must contain two %s placeholders, for the batch's schema names and table names. Its first two
+// columns must be the schema and the table. The other columns are scanned into the given
+// destinations.
 func (b batch) each(ctx context.Context, query string, into []any, f func(*inspected)) error {
 	var name api.TableName
 	into = append([]any{&name.Schema, &name.Table}, into...)
@@ -128,7 +132,8 @@ func (b batch) each(ctx context.Context, query string, into []any, f func(*inspe
 	})
 }
 
-// keep removes the tables that a query has not returned.
+// keep removes from the batch all tables that are not in the given set. The set holds the tables
+// that a query has returned.
 func (b batch) keep(seen map[*inspected]bool) {
 	maps.DeleteFunc(b.byName, func(_ api.TableName, t *inspected) bool { return !seen[t] })
 }
@@ -139,7 +144,8 @@ func (b batch) readColumns(ctx context.Context) error {
 	var unsigned sql.NullBool
 	seen := map[*inspected]bool{}
 	defer b.keep(seen)
-	// The column key PRI also marks the unique key that takes the place of a primary key.
+	// In a table without a primary key, column_key is also PRI for a unique key on NOT NULL
+	// columns.
 	return b.each(ctx, `SELECT table_schema, table_name, MAX(column_key = 'PRI'), MAX(IF(INSTR(extra, 'auto_increment'), column_name, NULL)),
 			MAX(IF(INSTR(extra, 'auto_increment'), data_type, NULL)), MAX(IF(INSTR(extra, 'auto_increment'), INSTR(column_type, 'unsigned') > 0, NULL))
 		FROM information_schema.columns WHERE table_schema IN (%s) AND table_name IN (%s) GROUP BY 1, 2`,
@@ -171,7 +177,7 @@ func (b batch) readForeignKeys(ctx context.Context) error {
 		FROM information_schema.referential_constraints WHERE unique_constraint_schema IN (%s) AND referenced_table_name IN (%s)`,
 		[]any{&name}, func(t *inspected) {
 			for _, x := range t.indexes {
-				x.referenced = x.referenced || x.name == name || name == "" // the server does not name every parent key
+				x.referenced = x.referenced || x.name == name || name == "" // if the server omits the referenced index's name, assume any index
 			}
 		})
 }
@@ -187,7 +193,7 @@ func (b batch) readStatistics(ctx context.Context) error {
 	defer b.keep(seen)
 	return b.each(ctx, `SELECT table_schema, table_name, table_rows, data_length, index_length, auto_increment
 		FROM information_schema.tables WHERE table_schema IN (%s) AND table_name IN (%s)`, []any{&rows, &data, &indexes, &next}, func(t *inspected) {
-		if seen[t] = true; data == nil || *data == 0 { // the table could not be read: even an empty one has a page
+		if seen[t] = true; data == nil || *data == 0 { // the table could not be read, because even an empty table has one page
 			return
 		}
 		t.Rows, t.DataBytes, t.IndexBytes = rows, data, indexes
@@ -195,7 +201,7 @@ func (b batch) readStatistics(ctx context.Context) error {
 		case t.counter == nil:
 		case next != nil:
 			t.counter.next = next
-		case t.partitioned: // the server shows 0 as NULL, and here the counter has wrapped around after 2^64-1
+		case t.partitioned: // the counter has wrapped from 2^64-1 to 0, which the server shows as NULL
 			t.counter.next = new(uint64(math.MaxUint64))
 		default: // the table has not been used yet
 			t.counter.next = new(uint64(1))

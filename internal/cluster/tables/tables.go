@@ -19,7 +19,8 @@ import (
 
 const (
 	callReport = "table_report" // api.TableQuery -> api.TableReport
-	// timeLimit is the time after a request at which a member responds with what it has inspected.
+	// timeLimit is the time limit of an inspection. When it expires, the member returns an
+	// incomplete report on the tables inspected so far.
 	timeLimit = 20 * time.Second
 )
 
@@ -72,7 +73,8 @@ func (r *Reporter) own(ctx context.Context, _ paxos.NodeID, q api.TableQuery) (a
 	if r.o.Server == nil {
 		return api.TableReport{}, peers.NotMaster()
 	}
-	// The inspection continues if the caller leaves, because other callers may share it.
+	// Do not cancel the inspection if this caller disconnects, because other callers may be waiting
+	// for the same result.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeLimit)
 	defer cancel()
 	got := r.running.Get(q, func() outcome {

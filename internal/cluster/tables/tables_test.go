@@ -80,7 +80,7 @@ func names(list []api.TableSize) (all []string) {
 	return all
 }
 
-func TestReport(t *testing.T) {
+func TestTableReportOnRealServer(t *testing.T) {
 	s := startServer(t)
 	for _, part := range []struct {
 		name string
@@ -127,7 +127,8 @@ func sizesAreCurrent(t *testing.T, s server) {
 	}
 }
 
-// countersAreCurrent takes the range of each type from the server, which clips a value that is too large.
+// countersAreCurrent checks that the report shows up-to-date AUTO_INCREMENT counters for each
+// integer type. To find a type's maximum, it inserts a huge value, which the server clips.
 func countersAreCurrent(t *testing.T, s server) {
 	s.use(t, "counters")
 	want := map[string]string{}
@@ -169,7 +170,8 @@ func countersAreCurrent(t *testing.T, s server) {
 	}
 }
 
-// dropAll drops the redundant indexes, which the server refuses if a constraint needs one.
+// dropAll drops the given redundant indexes. If a constraint needs one of them, the server refuses
+// the statement and the test fails.
 func (s server) dropAll(t *testing.T, list []api.RedundantIndex) {
 	for _, x := range list {
 		s.exec(t, "ALTER TABLE "+sqltext.Name(x.Table)+" DROP INDEX "+sqltext.Name(x.Index.Name))
@@ -179,7 +181,7 @@ func (s server) dropAll(t *testing.T, list []api.RedundantIndex) {
 func specialIndexes(t *testing.T, s server) {
 	s.use(t, "special")
 	s.exec(t, "SET restrict_fk_on_non_standard_key = OFF", "CREATE TABLE parent (id INT PRIMARY KEY)")
-	cases := [][2]string{ // the indexes, and the redundant ones with those that cover them
+	cases := [][2]string{ // each case lists a table's indexes and the expected result, in which "x<z" means that z makes x redundant
 		{"KEY x (a), KEY y (a, b), KEY z (a, b, c)", "x<z y<z"},
 		{"KEY x (a), UNIQUE y (a), UNIQUE z (a, b)", "x<y"},
 		{"PRIMARY KEY (a, b), UNIQUE A (a, b), UNIQUE y (a), KEY z (b)", "A<PRIMARY"},
@@ -213,8 +215,9 @@ func specialIndexes(t *testing.T, s server) {
 	s.dropAll(t, list)
 }
 
-// abilities lists what a generated index provides: a lookup by each leading part of it, and its constraint.
-// An index is redundant exactly if the other visible indexes provide all of this.
+// abilities lists what a generated index provides: a lookup for each leftmost prefix of its key
+// parts, and its unique constraint, if any. An index is redundant if and only if the other visible
+// indexes provide all of its abilities.
 func abilities(unique bool, parts []string) (list []string) {
 	for i, part := range parts {
 		list = append(list, strings.Join(parts[:i+1], ","))
@@ -242,7 +245,8 @@ func provided(indexes map[string]modelIndex, without string) (list []string) {
 	return list
 }
 
-// generateTable returns a definition and its model. A plain table has only what the sys schema understands.
+// generateTable returns a random table definition, and a model of its indexes. If plain is true,
+// the table uses only the index features that the sys schema's view of redundant indexes supports.
 func generateTable(rng *rand.Rand, plain bool) (string, map[string]modelIndex) {
 	choices := [][]string{{"a", "a", "a DESC"}, {"s", "s(4)", "s(8)"}, {"b", "b", "(b + 1)"}}
 	definition, model := "(a INT NOT NULL, b INT, s VARCHAR(20) NOT NULL", map[string]modelIndex{}
@@ -258,7 +262,7 @@ func generateTable(rng *rand.Rand, plain bool) (string, map[string]modelIndex) {
 		case unique && i == 0 && !strings.Contains(strings.Join(parts, ""), "b"):
 			name, kind, visible = "PRIMARY", "PRIMARY KEY", true
 		case unique:
-			kind, visible = "UNIQUE", true // the server refuses to hide a key that takes the place of the primary key
+			kind, visible = "UNIQUE", true // MySQL does not allow an implicit primary key to be invisible
 		}
 		definition += fmt.Sprintf(", %s k%d (%s)%s", kind, i, strings.Join(parts, ", "), map[bool]string{false: " INVISIBLE"}[visible])
 		model[name] = modelIndex{abilities(unique, parts), visible}
@@ -314,7 +318,8 @@ func generatedSchemas(t *testing.T, s server) {
 	t.Logf("%d tables, %d without a key, %d redundant indexes", r.Tables, len(r.Keyless), len(r.Redundant))
 }
 
-// lockedTable keeps exclusive metadata locks on two tables, with a RENAME TABLE that waits for a third.
+// lockedTable checks the report while two tables have exclusive metadata locks. The locks are held
+// by a RENAME TABLE that is waiting for a third table.
 func lockedTable(t *testing.T, s server) {
 	s.use(t, "locked")
 	s.exec(t, "CREATE TABLE a (id INT AUTO_INCREMENT PRIMARY KEY)", "CREATE TABLE b (x INT) PARTITION BY HASH (x) PARTITIONS 2",
@@ -332,7 +337,8 @@ func lockedTable(t *testing.T, s server) {
 		!slices.Equal(names(r.Largest), []string{"free", "z"}) || !slices.Equal(names(r.Keyless), []string{"b"}) || len(r.AutoIncrement) != 1 {
 		t.Errorf("%+v, %v", r, err)
 	}
-	// The time limit ends the wait for the locks, and must not hide that tables are missing.
+	// If the time limit expires during the wait for the locks, the report must say that tables are
+	// missing.
 	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 	defer cancel()
 	r, err = inspect(ctx, s.client, api.TableQuery{Schema: "locked", Limit: 10})
@@ -366,7 +372,7 @@ func afterRestart(t *testing.T, s server) {
 	}
 }
 
-func TestTenThousandTables(t *testing.T) {
+func TestReportCoversTenThousandTables(t *testing.T) {
 	testenv.OnlyLong(t)
 	s := startServer(t)
 	for i := range 10_000 {

@@ -17,13 +17,17 @@ import (
 const (
 	renewEvery   = 250 * time.Millisecond
 	inspectEvery = 500 * time.Millisecond // how often a member checks that it can hold the address
-	// The holder announces the address with each of its first firstAnnouncements renewals, because
-	// an announcement can be lost. Then it announces and probes it every announceEvery.
+	// The holder announces the address to the network at each of its first renewals, because an
+	// announcement can be lost. firstAnnouncements is the number of those renewals. Afterward, the
+	// holder repeats the announcement at the interval announceEvery, and then also probes whether
+	// another machine has the address.
 	firstAnnouncements = 8
 	announceEvery      = 10 * time.Second
-	// failureBackoff is how long a member is no candidate after it has failed to use the address.
+	// failureBackoff is how long a member does not ask for the lease after it has failed to add or
+	// announce the address.
 	failureBackoff = 10 * time.Second
-	// unroutedLimit is how long the holder may reach no master while another member does.
+	// unroutedLimit is how long the holder keeps the address if it cannot reach the master, but
+	// another member can.
 	unroutedLimit = 3 * time.Second
 	// idleLimit is how long the address must be unused before the leader passes it to a follower.
 	idleLimit = 5 * time.Second
@@ -54,12 +58,13 @@ type Options struct {
 	Listen func(context.Context, netip.Addr) (stop func(), err error)
 	// Disconnect ends the client sessions on an address.
 	Disconnect func(netip.Addr)
-	// Acquired is called when this node has added the address. The previous holder can be zero.
+	// Acquired is called when this node has added the address. The parameter previous is the
+	// previous holder, or zero if none is known.
 	Acquired func(address netip.Addr, previous paxos.NodeID)
 	Logger   *slog.Logger
 }
 
-// Keeper is one member's part in managing the address. It is safe for concurrent use.
+// Keeper manages the virtual IP address on one member. It is safe for concurrent use.
 type Keeper struct {
 	o       Options
 	wake    notify.Wakeup
@@ -70,16 +75,16 @@ type Keeper struct {
 	// Only Run uses these fields.
 	address       netip.Addr
 	link          Interface // nil while this node cannot hold the address
-	stopListening func()    // nil unless the client ports accept on the address
+	stopListening func()    // nil unless the client ports are listening on the address
 	nextInspect   time.Time
-	notBefore     time.Time // the earliest time of the next campaign
+	notBefore     time.Time // the earliest time at which this node asks for the lease again
 	seq           uint64
 	term          *term // nil unless this node has the lease
 	stranded      bool  // this node has removed the address, and sessions on it may remain
 
 	mu        sync.Mutex
 	voter     voter
-	fitness   Response // what this node reports about itself
+	fitness   Response // whether this node could hold the address; sent in its responses
 	responses map[paxos.NodeID]response
 	faults    faults
 }
@@ -87,12 +92,13 @@ type Keeper struct {
 // term is the state of a member that has the lease.
 type term struct {
 	link          Interface
-	expires       time.Time // the end of the last lifetime that a majority has granted
+	expires       time.Time // when the address expires, unless a majority renews the lease
 	holding       bool      // the address has been added
 	announcements int
 	nextProbe     time.Time
-	// unrouted is since when only other members have reached a master, and idle is since when the
-	// address has been unused on the leader. They are zero while that is not the case.
+	// The field unrouted is the time since which this node cannot reach the master, although
+	// another member can. The field idle is the time since which the address has been unused while
+	// this node is the leader. Each field is zero while its condition does not hold.
 	unrouted, idle time.Time
 	nextUseCheck   time.Time
 }
@@ -136,7 +142,7 @@ func (k *Keeper) Leave() {
 	}
 }
 
-// step does what is due, and returns the time of the next step.
+// step acquires, renews or gives up the lease as needed, and returns the time of the next step.
 func (k *Keeper) step(ctx context.Context) time.Time {
 	if address := k.o.Address(); address != k.address {
 		k.configure(ctx, address, "the setting has changed")
@@ -171,7 +177,8 @@ func (k *Keeper) step(ctx context.Context) time.Time {
 	return now // renew at once, so that the others learn of the new holder
 }
 
-// configure gives up the current address for the given reason, and starts over with another one.
+// configure switches to a new address, which is the zero value if none is configured. It first
+// gives up the current address, and logs the given reason.
 func (k *Keeper) configure(ctx context.Context, address netip.Addr, reason string) {
 	if k.term != nil {
 		k.resign(ctx, k.o.View(), reason)
@@ -184,7 +191,7 @@ func (k *Keeper) configure(ctx context.Context, address netip.Addr, reason strin
 	}
 	now := time.Now()
 	k.address, k.link, k.stopListening, k.nextInspect = address, nil, nil, now
-	k.notBefore = now.Add(renewEvery) // the other members learn of a new address slightly later
+	k.notBefore = now.Add(renewEvery) // wait, because other members see the new setting slightly later
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.fitness, k.faults = Response{}, faults{configured: now}
@@ -210,8 +217,9 @@ func (k *Keeper) inspect(ctx context.Context, v View, now time.Time) {
 	k.fitness = Response{Able: k.link != nil && !v.Stopping, Routed: v.Routed}
 }
 
-// reasonToResign returns why this node should give up the lease, or "". Moving the address ends its
-// sessions, so the holder resigns only if it cannot serve them, or if there are none.
+// reasonToResign returns why this node should give up the lease, or "". Moving the address
+// disconnects the client sessions that use it. The holder therefore resigns only if it cannot serve
+// those sessions, or if there are no sessions.
 func (k *Keeper) reasonToResign(v View, now time.Time) string {
 	t := k.term
 	_, otherRouted := k.successor(v)
@@ -224,7 +232,7 @@ func (k *Keeper) reasonToResign(v View, now time.Time) string {
 		t.idle = time.Time{}
 	} else if !now.Before(t.nextUseCheck) {
 		if t.nextUseCheck = now.Add(renewEvery); t.link.InUse() {
-			t.idle, t.nextUseCheck = time.Time{}, now.Add(idleLimit) // the check reads all of the machine's connections
+			t.idle, t.nextUseCheck = time.Time{}, now.Add(idleLimit) // check less often, because InUse reads all of the machine's connections
 		} else if t.idle.IsZero() {
 			t.idle = now
 		}
@@ -260,8 +268,9 @@ func (k *Keeper) hold(ctx context.Context, v View, asked time.Time) {
 	}
 }
 
-// acquire adds the address unless another machine has it. In that case this node keeps the lease
-// and tries again, since another member would find the same.
+// acquire adds the address to the interface, unless another machine already has the address. In
+// that case, this node keeps the lease and retries later. Passing the lease on would not help,
+// because any other member would find the same conflict.
 func (k *Keeper) acquire(v View) error {
 	t := k.term
 	if time.Now().Before(t.nextProbe) {
@@ -312,15 +321,16 @@ func (k *Keeper) renew(v View) error {
 	if periodic {
 		t.nextProbe = now.Add(announceEvery)
 	}
-	if err != nil && t.announcements > 1 { // the clients already know this node, so one lost packet is no reason to end their sessions
+	if err != nil && t.announcements > 1 { // tolerate the error: the first announcement succeeded, and resigning would disconnect the clients
 		k.o.Logger.Warn("virtual IP not announced", telemetry.KeyAddr, k.address.String(), telemetry.KeyError, err)
 		return nil
 	}
 	return err
 }
 
-// resign removes the address, ends its sessions, and returns the lease. If the lease has only
-// expired, the sessions stay until another member has the address.
+// resign removes the address, disconnects the client sessions that use it, and releases the lease.
+// If the only reason is that the lease has expired, the sessions are kept until another member has
+// the address, because this node may get the address back.
 func (k *Keeper) resign(ctx context.Context, v View, reason string) {
 	t := k.term
 	k.term = nil
@@ -330,7 +340,7 @@ func (k *Keeper) resign(ctx context.Context, v View, reason string) {
 		if !interrupted {
 			k.disconnect() // the clients can be notified only while the machine has the address
 		}
-		k.stranded = true // clients can connect until the address is removed
+		k.stranded = true // new clients can still connect until the address is removed, so disconnect again later
 		if err := t.link.Remove(); err != nil {
 			k.o.Logger.Warn("virtual IP not removed; it expires instead", telemetry.KeyAddr, k.address.String(), telemetry.KeyError, err)
 		}
@@ -342,7 +352,7 @@ func (k *Keeper) resign(ctx context.Context, v View, reason string) {
 		if k.voter.holder == k.o.Self {
 			k.voter.heldUntil = time.Now()
 		}
-		return // keep any grants: if no other member has taken over, the next campaign saves the sessions
+		return // do not release the votes: if this node regains the lease first, its sessions survive
 	}
 	next, _ := k.successor(v)
 	k.ask(ctx, v, Request{Successor: next})

@@ -152,7 +152,7 @@ func (p *process) call(ctx context.Context, to paxos.NodeID, r Request) (Respons
 			time.Sleep(lag + time.Millisecond*time.Duration(1+r.Seq%7))
 			res, _ := target.keeper.Vote(ctx, p.id, r)
 			p.s.with(func() {
-				if !target.dead { // a killed Keeper still returns its lease, although its address remains
+				if !target.dead { // drop a killed Keeper's vote, because its shutdown code has released the lease while its address remains
 					done <- res
 				}
 			})
@@ -255,8 +255,9 @@ func TestAddressMovesWithinTwoSeconds(t *testing.T) {
 	}
 }
 
-// The last renewal reaches the voters at different times, so their grants end at different times, and
-// the first campaign is refused. The lost members neither refuse nor grant.
+// The holder's last renewal reaches the voters at different times, so their grants expire at
+// different times. The successor's first request for the lease is therefore refused. The failed
+// members do not respond to that request at all.
 func TestAddressMovesWithinTwoSecondsIfGrantsEndAtDifferentTimes(t *testing.T) {
 	for _, n := range []paxos.NodeID{3, 5} {
 		for lag := 20 * time.Millisecond; lag <= renewEvery; lag += 10 * time.Millisecond {
@@ -316,7 +317,7 @@ func TestFormerHolderEndsItsSessions(t *testing.T) {
 		s.expect(3*time.Second, 3)
 		s.with(func() { s.machines[3].sessions, s.machines[1].isolated, s.machines[2].isolated = true, true, true })
 		s.expect(3 * time.Second)
-		expectSessions(3, true, false) // they can continue if this member gets the address back
+		expectSessions(3, true, false) // the sessions stay open, because this member may get the address back
 		s.with(func() { s.machines[1].isolated, s.machines[2].isolated, s.machines[3].isolated = false, false, true })
 		s.expect(5*time.Second, 2)
 		s.with(func() { s.machines[3].isolated = false })
@@ -345,7 +346,7 @@ func TestWitnessVotesAndLearnerDoesNot(t *testing.T) {
 	})
 }
 
-func TestFaultsAreReported(t *testing.T) {
+func TestAddressConflictsAndMisconfigurationAreReported(t *testing.T) {
 	simulate(t, voters(3), func(s *simulation) {
 		s.with(func() { s.foreign, s.machines[1].unusable = true, hostaddr.ErrNoNetwork })
 		s.expect(6 * time.Second)
@@ -367,7 +368,7 @@ func TestFaultsAreReported(t *testing.T) {
 	})
 }
 
-func TestLeaseAlonePreventsTwoHolders(t *testing.T) {
+func TestLeasePreventsTwoHoldersEvenWithoutProbes(t *testing.T) {
 	for seed := range uint64(20) {
 		n, chance := 3+2*int(seed%2), mathrand.New(mathrand.NewPCG(seed, 0))
 		simulate(t, voters(n), func(s *simulation) {

@@ -10,11 +10,13 @@ import (
 )
 
 const (
-	// stagger is the delay between the attempts of two candidates, in their order of preference.
+	// stagger is the delay between two candidates' requests for the lease. The candidates make
+	// their requests in the order of View.candidates.
 	stagger = 150 * time.Millisecond
-	// minCallTimeout is how long a member waits for votes, unless the lease is long.
+	// minCallTimeout is the minimum time that a member waits for a vote. The timeout is a third of
+	// the requested lease duration if that is longer.
 	minCallTimeout = 500 * time.Millisecond
-	// responseAge is how long a response describes its sender.
+	// responseAge is how long the information in a member's Response counts as current.
 	responseAge = time.Second
 )
 
@@ -46,13 +48,15 @@ func (k *Keeper) Vote(_ context.Context, from paxos.NodeID, r Request) (Response
 	return res, nil
 }
 
-// ask sends a request to all members. It returns true as soon as a majority of the voters has
-// granted it, and otherwise false once all members have responded or timed out.
+// ask sends a request to all reachable members. It returns true as soon as a majority of the voters
+// has granted the request. Otherwise it returns false, after all members have responded or timed
+// out.
 func (k *Keeper) ask(ctx context.Context, v View, r Request) bool {
 	return k.askAwaiting(ctx, v, r, func(paxos.NodeID) bool { return true })
 }
 
-// askAwaiting is like ask, but once a voter has refused, it waits only for the awaited members.
+// askAwaiting is like ask, but can give up sooner. Once a voter has refused the request, it waits
+// only for the members for which the callback awaited returns true.
 func (k *Keeper) askAwaiting(ctx context.Context, v View, r Request, awaited func(paxos.NodeID) bool) bool {
 	k.seq++
 	r.Boot, r.Seq, r.Address = k.o.Boot, k.seq, k.address
@@ -105,8 +109,8 @@ func (k *Keeper) call(ctx context.Context, to paxos.NodeID, r Request) bool {
 	return res.Granted
 }
 
-// turn returns the time at which this node may ask for the lease. The last holder does not wait for
-// other candidates: if it was only interrupted, its sessions can continue.
+// turn returns the time at which this node may ask for the lease. The last holder of the address
+// does not wait for other candidates, because its client sessions survive if it regains the lease.
 func (k *Keeper) turn(v View) time.Time {
 	k.mu.Lock()
 	grantee, until, holder := k.voter.grantee, k.voter.until, k.voter.holder
@@ -121,13 +125,15 @@ func (k *Keeper) turn(v View) time.Time {
 	return until.Add(stagger * time.Duration(max(ahead, 0)))
 }
 
-// campaign asks for the lease. After a failure, it returns the votes that it got, and delays the
-// next attempt by a random time, so that two candidates do not keep splitting the votes. The delay
-// is shorter than stagger, so a candidate that was only early still precedes the next one.
+// campaign asks for the lease, and reports whether a majority has granted it. After a failure, it
+// releases the votes that it received. It also delays the next attempt by a random time, so that
+// two candidates do not keep splitting the votes. The delay is shorter than stagger, so a candidate
+// that merely asked too early still retries before the next candidate's turn.
 //
-// A lost member counts as connected for some seconds. If refused candidates waited for its vote,
-// each would withhold its own vote from the others for that long. They therefore wait only for
-// members that have responded recently, unless the lease is reserved for them.
+// A failed member appears connected for some seconds. If a candidate waited for that member's vote
+// after a refusal, the candidate's own vote would be unavailable to other candidates for that long.
+// After a refusal, a candidate therefore waits only for members that have responded recently. It
+// waits for all members if the previous holder has reserved the lease for it.
 func (k *Keeper) campaign(ctx context.Context, v View) bool {
 	k.mu.Lock()
 	reserved := k.voter.grantee == k.o.Self
@@ -148,7 +154,7 @@ func (k *Keeper) responds(id paxos.NodeID) bool {
 }
 
 // successor returns the best other member that can hold the address, or zero. It prefers members
-// that reach a master, and reports whether the result does.
+// that can reach the master. The second result is true if the returned member can reach the master.
 func (k *Keeper) successor(v View) (id paxos.NodeID, routed bool) {
 	candidates := v.candidates()
 	k.mu.Lock()

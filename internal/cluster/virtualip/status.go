@@ -14,8 +14,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// conflictGrace is how long a condition that is normal during a move, or a change of the setting,
-// must last before it is a problem.
+// conflictGrace is how long a condition, such as an address conflict, must last before it is
+// reported as a problem. Such conditions occur briefly whenever the address moves or the setting
+// changes.
 const conflictGrace = 3 * time.Second
 
 // faults records what is wrong with the address on this node.
@@ -25,9 +26,11 @@ type faults struct {
 
 	owner      net.HardwareAddr // another machine that has the address
 	ownerSince time.Time
-	conflict   bool // the other machine is reported
+	conflict   bool // the conflict with that machine has lasted long enough to be reported
 
-	// The member otherFrom has asked for another address, from otherSince until otherAt.
+	// These fields describe a member that is configured with a different virtual IP. The field
+	// other is that address, and otherFrom is the member. The fields otherSince and otherAt are the
+	// times of the first and the latest request for a different address.
 	other               netip.Addr
 	otherFrom           paxos.NodeID
 	otherSince, otherAt time.Time
@@ -105,8 +108,9 @@ func (k *Keeper) vacant() bool {
 	return !configured.IsZero() && time.Since(configured) > conflictGrace && time.Since(k.voter.heldUntil) > conflictGrace
 }
 
-// Problems returns this node's problems with the address. A member in another network is only a
-// notice while some member holds the address, because it can be remote on purpose.
+// Problems returns this node's problems with the address. If this node is outside the address's
+// network, it may be in a remote site on purpose. That condition is therefore only a notice, as
+// long as some member holds the address.
 func (k *Keeper) Problems() (problems, notices []api.Problem) {
 	address := k.o.Address()
 	k.mu.Lock()
@@ -137,8 +141,8 @@ func (k *Keeper) Problems() (problems, notices []api.Problem) {
 	return problems, notices
 }
 
-// CheckUnused returns an error if a member advertises the address as its own. It does not resolve host
-// names; Problems reports a conflict that it misses.
+// CheckUnused returns an error if a member advertises the address as its own. It does not resolve
+// host names, so it can miss a conflict. Keeper.Problems reports such a conflict later.
 func CheckUnused(address netip.Addr, members []api.MemberStatus) error {
 	for _, m := range members {
 		for _, text := range []string{m.PeerAddr, m.RWAddr, m.ROAddr, m.AdminAddr} {

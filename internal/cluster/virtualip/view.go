@@ -24,21 +24,22 @@ type View struct {
 	Stopping bool
 }
 
-// expiryMargin is the time by which a grant outlasts the address. It covers the delay of the
-// kernel's timer.
+// expiryMargin is how much longer a voter's grant lasts than the address's lifetime in the kernel.
+// The margin is needed because the kernel removes an expired address slightly late.
 const expiryMargin = 300 * time.Millisecond
 
-// lifetime returns how long the address lasts without a renewal. The kernel counts whole seconds.
-// A longer consensus lease asks for tolerance of longer pauses, so it extends the lifetime too.
+// lifetime returns how long the kernel keeps the address without a renewal. It is the leader's
+// lease duration, rounded up because the kernel counts whole seconds. An operator who configures a
+// longer lease wants to tolerate longer pauses, so the address should last longer too.
 func (v View) lifetime() time.Duration {
 	return max(time.Second, (v.Lease + time.Second - 1).Truncate(time.Second))
 }
 
 func (v View) grant() time.Duration { return v.lifetime() + expiryMargin }
 
-// candidates returns the reachable members that have data, the best holder first. Sessions
-// survive the loss of the master only on another machine, so the order is the reverse of the order
-// in which the members would become the master.
+// candidates returns the reachable members that have data, the best holder of the address first.
+// Client sessions survive the loss of the master only if the address is on another machine. The
+// members that are least likely to become the master therefore come first.
 func (v View) candidates() []paxos.NodeID {
 	list := slices.DeleteFunc(slices.Clone(v.Members.List), func(m paxos.Member) bool { return m.Role == paxos.Witness || !v.Reaches(m.ID) })
 	class := func(m paxos.Member) int {

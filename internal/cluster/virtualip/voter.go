@@ -10,21 +10,23 @@ import (
 // Method is the peer call that carries a Request and returns a Response.
 const Method = "virtual_ip"
 
-// Request asks a member for the lease, or returns it.
+// Request asks a member to grant the lease on the address, or releases that lease.
 type Request struct {
 	// Boot identifies the sender's process. Seq increases with every request of that process.
 	Boot    string     `json:"boot"`
 	Seq     uint64     `json:"seq"`
 	Address netip.Addr `json:"address"`
-	// For is the duration of the grant. Zero returns the lease.
+	// For is the requested duration of the lease. Zero releases the lease.
 	For time.Duration `json:"for_ns,omitempty"`
 	// Holding is set if the sender has the address.
 	Holding bool `json:"holding,omitempty"`
-	// Successor is the member for which a returned lease is reserved, or zero.
+	// Successor is used when the lease is released. It is the member for which the voters should
+	// reserve the lease, or zero.
 	Successor paxos.NodeID `json:"successor,omitempty"`
 }
 
-// Response is a member's vote, and its fitness as the next holder.
+// Response is a member's vote. It also says whether that member is suitable as the next holder of
+// the address.
 type Response struct {
 	Granted bool `json:"granted,omitempty"`
 	// Able is set if the member can hold the address. Routed is set if it reaches a master.
@@ -32,14 +34,15 @@ type Response struct {
 	Routed bool `json:"routed,omitempty"`
 }
 
-// reservedFor is how long a returned lease is reserved for the successor.
+// reservedFor is how long a released lease is reserved for Request.Successor.
 const reservedFor = 500 * time.Millisecond
 
 // voter is a member's record of the lease. Learners keep it too, but their votes do not count.
 type voter struct {
-	grantee paxos.NodeID // no other member gets the lease before until
+	grantee paxos.NodeID // the only member that can get the lease before the time in the field until
 	until   time.Time
-	// holder is the last member that had the address. It counts as the holder before heldUntil.
+	// The field holder is the last member that had the address. That member counts as the current
+	// holder until the time heldUntil.
 	holder    paxos.NodeID
 	address   netip.Addr
 	heldUntil time.Time
@@ -50,7 +53,7 @@ type voter struct {
 // is granted.
 func (v *voter) vote(from paxos.NodeID, r Request, now time.Time) bool {
 	if last := v.latest[from]; last.Boot == r.Boot && last.Seq >= r.Seq {
-		return false // a delayed renewal must not undo the return of the lease
+		return false // refuse an out-of-order request: a delayed renewal must not undo a later release
 	}
 	v.latest[from] = r
 	if r.For <= 0 {
