@@ -59,16 +59,20 @@ type Conversion struct {
 
 // Convert turns partial_revokes off for the whole cluster, and changes the grants so that each
 // account keeps its access. It writes to the binary log, and can be interrupted at any point and
-// repeated on any master. The parameter upgraded reports whether all members support the
-// conversion. If they do not, or if there are obstacles, Convert only completes the REVOKE
-// statements on patterns that an earlier release has expanded.
+// repeated on any master.
+//
+// The parameter upgraded reports whether all members support the conversion. If they do not, or if
+// there are obstacles, Convert leaves partial_revokes on. It then only completes earlier REVOKE
+// statements on schema patterns, by also revoking the per-schema grants that an earlier release
+// derived from those patterns.
 func (a *Clients) Convert(ctx context.Context, upgraded bool) (Conversion, error) {
 	conn, err := a.server.DB().Conn(ctx)
 	if err != nil {
 		return Conversion{}, fmt.Errorf("convert grants: %w", err)
 	}
 	defer conn.Close()
-	// The first pass takes no lock, because a cluster can stay unconverted indefinitely.
+	// Read the grants without a lock first. A cluster can stay unconverted indefinitely, and a lock
+	// would then block account statements at every attempt.
 	g, err := readGrantTables(ctx, conn)
 	if err != nil || g.stage == stageDone {
 		return Conversion{Done: err == nil}, err
@@ -109,8 +113,9 @@ func convertLocked(ctx context.Context, conn *sql.Conn) (Conversion, error) {
 			return Conversion{}, err
 		}
 	}
-	// Cancellation must not separate these statements, or the master would differ from its
-	// followers. They end at the latest when the server stops.
+	// Ignore cancellation, so that both statements run. If only the first one ran, the followers
+	// would turn partial_revokes off while the master kept it on. The statements end at the latest
+	// when the server stops.
 	if err := execAll(context.WithoutCancel(ctx), conn, []string{recordStage(stageSwitched), "SET GLOBAL partial_revokes = OFF"}); err != nil {
 		return Conversion{}, err
 	}
@@ -133,9 +138,10 @@ func execAll(ctx context.Context, conn *sql.Conn, statements []string) error {
 	return nil
 }
 
-// EndPartialRevokes turns partial_revokes off on a replica, once it has executed the GTID set. Call
-// it before the replica receives a statement for which rewrite.RecordsConversion is true. A replica
-// that has partial revokes which its master lacked keeps them, and continues to replicate.
+// EndPartialRevokes waits until a replica has executed the given GTID set, and then turns
+// partial_revokes off. Call it before the replica receives a statement for which
+// rewrite.RecordsConversion is true. If the replica has partial revokes that its master lacked, the
+// variable stays on: EndPartialRevokes logs an error, and replication continues.
 func (a *Clients) EndPartialRevokes(ctx context.Context, executed string) error {
 	if err := a.replica.AwaitExecuted(ctx, executed); err != nil {
 		return err
@@ -149,8 +155,9 @@ func (a *Clients) EndPartialRevokes(ctx context.Context, executed string) error 
 	return err
 }
 
-// restrict revokes the write privileges on the mysql schema from an account, unless the cluster has
-// been converted. Until then, a member may run a release that does not protect that schema itself.
+// restrict revokes an account's write privileges on the mysql schema. It does nothing once the
+// cluster has turned partial_revokes off; see Convert. Before that, the revoke is needed because a
+// member may run an earlier release, which has no other protection for that schema.
 func (a *Clients) restrict(ctx context.Context, user, host string) error {
 	var on bool
 	if err := a.server.QueryRow(ctx, "read partial_revokes", "SELECT @@partial_revokes", &on); err != nil || !on {

@@ -68,7 +68,8 @@ func (e *grantee) setAttribute(value string) string {
 	return fmt.Sprintf(`ALTER USER IF EXISTS %s ATTRIBUTE '{%q: %s}'`, e.name, patternAttribute, value)
 }
 
-// set returns the statements that change the grant on a schema or pattern, and updates e.grants.
+// set returns the GRANT and REVOKE statements that give the grantee exactly the wanted privileges
+// on a schema or pattern. It also updates e.grants.
 func (e *grantee) set(schema string, want privileges) (statements []string) {
 	have, on := e.grants[schema], " ON "+sqltext.Name(schema)+".* "
 	if lost := have &^ want; lost != 0 {
@@ -90,7 +91,7 @@ func (g *grantTables) isPattern(name string) bool {
 	return !exists && strings.ContainsAny(name, `%\`)
 }
 
-// literals returns the schemas on which a grantee has a grant by name.
+// literals returns the schemas that a grantee's grants name exactly, rather than by a pattern.
 func (g *grantTables) literals(e *grantee) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(e.grants)), g.isPattern)
 }
@@ -110,9 +111,10 @@ func isSystemSchema(name string) bool {
 	return name == "mysql" || name == "sys" || name == "performance_schema"
 }
 
-// completeRevokes returns the statements that apply a REVOKE to the grants that were derived from
-// the revoked grant: the expansions of a pattern, and the escaped copies that an interrupted
-// conversion has made.
+// completeRevokes returns the statements that extend a client's REVOKE to the grants that were
+// derived from the revoked grant. There are two kinds of derived grants: the per-schema grants into
+// which an earlier release expanded a pattern, and the copies with escaped schema names that an
+// interrupted conversion left behind.
 func (g *grantTables) completeRevokes() (statements []string) {
 	for _, e := range g.grantees {
 		recorded, own, changes := e.noted("p"), e.noted("o"), map[string]privileges{}
@@ -140,9 +142,11 @@ func (g *grantTables) completeRevokes() (statements []string) {
 	return statements
 }
 
-// liftRestrictions returns the statements that remove the cluster's own partial revokes. Repeating a
-// global grant does that, and has no other effect. If everywhere is true, the statements also cover
-// accounts that have no partial revoke on this server, because they may have one on another member.
+// liftRestrictions returns the statements that remove the partial revokes with which earlier
+// releases protect the mysql schema. Each statement repeats an account's global grant, which
+// removes the partial revoke and has no other effect. If the parameter everywhere is true, the
+// statements also cover accounts that have no partial revoke on this server, because they may have
+// one on another member.
 func (g *grantTables) liftRestrictions(everywhere bool) (statements []string) {
 	for _, e := range g.grantees {
 		held := slices.DeleteFunc(e.global.names(), func(p string) bool { return !slices.Contains(rewrite.SystemWrites, p) })
@@ -189,25 +193,28 @@ func (e *grantee) wouldGain(pattern, schema string) bool {
 	switch held := e.grants[schema]; {
 	case e.grants[pattern]&^held&^e.global == 0:
 		return false
-	case held != 0: // the server prefers the grant by name, but with active roles it combines patterns
+	case held != 0: // the server prefers a grant that names the schema exactly, but with active roles it also applies patterns
 		return e.inRoles && pattern != sqltext.Pattern(schema)
 	}
 	return isSystemSchema(schema) || e.notes[expansionKey(pattern, schema)] != nil
 }
 
-// isExpansion reports whether the grant on a schema only repeats the grants on patterns, whichever
-// of them the server prefers.
+// isExpansion reports whether the grant on a schema is merely a copy of the grants on the matching
+// patterns. All of those patterns must have the same privileges, because the server may choose any
+// one of them.
 func (g *grantTables) isExpansion(e *grantee, schema string) bool {
 	patterns, _ := g.matching(e.grants, schema)
 	return len(patterns) > 0 && !isSystemSchema(schema) && e.notes[noteKey("o", schema)] == nil &&
 		!slices.ContainsFunc(patterns, func(p string) bool { return e.grants[p] != e.grants[schema] })
 }
 
-// prepare returns the statements that precede the switch. They change no access while
-// partial_revokes is on: they mark the grants that cleanUp revokes, and copy each grant whose name
-// would become a pattern to the escaped name.
+// prepare returns the statements to run just before partial_revokes is turned off. They change no
+// account's access while the variable is on. They mark the grants that cleanUp revokes later. They
+// also copy each grant whose schema name would be read as a pattern, and escape the name in the
+// copy.
 func (g *grantTables) prepare() (statements []string) {
-	// With active roles, a grant by name hides the patterns of the account and of its other roles.
+	// While roles are active, a grant that names a schema exactly overrides the pattern grants of
+	// the account and of its other roles.
 	hidden := map[string]bool{}
 	for _, e := range g.grantees {
 		for _, schema := range g.literals(e) {
@@ -235,7 +242,8 @@ func (g *grantTables) prepare() (statements []string) {
 	return statements
 }
 
-// cleanUp returns the statements that follow the switch.
+// cleanUp returns the statements to run just after partial_revokes is turned off. They revoke the
+// grants that the prepare method has marked, and remove patternAttribute from the accounts.
 func (g *grantTables) cleanUp() (statements []string) {
 	for _, e := range g.grantees {
 		for _, schema := range slices.Sorted(maps.Keys(e.noted("r"))) {

@@ -41,9 +41,10 @@ func access(t *testing.T, s *Server, users ...string) (allowed []string) {
 	return allowed
 }
 
-// Accounts of an earlier release have the same access after the conversion, even if it is
-// interrupted. It waits for old members, and for grants that it cannot preserve.
-func TestConversionKeepsAccess(t *testing.T) {
+// Accounts that an earlier release created have the same access after partial_revokes is turned
+// off, even if that conversion is interrupted. The conversion is postponed while a member runs an
+// earlier release, or while there is a grant whose effect it cannot preserve.
+func TestTurningOffPartialRevokesPreservesAccess(t *testing.T) {
 	t.Parallel()
 	s, admin := withClient(t)
 	exec := func(statements ...string) {
@@ -103,7 +104,8 @@ func TestConversionKeepsAccess(t *testing.T) {
 	convert(true, Conversion{Obstacles: writers})
 	exec("DROP EVENT other.e", "DROP PROCEDURE other.p", "DROP TRIGGER other.g", "DROP VIEW other.v")
 
-	// A master fails just before the switch, and a client then revokes a grant that has been copied.
+	// Simulate a master that fails just before it turns partial_revokes off. A client then revokes
+	// a grant that the interrupted conversion has already copied.
 	g, err := readGrantTables(sqltest.Context(t), s.DB())
 	if err != nil {
 		t.Fatal(err)

@@ -173,8 +173,9 @@ func taggedField(b []byte, field uint64) (number []byte, ok bool) {
 	return nil, false
 }
 
-// appendTaggedWithLength is AppendWithLength for a tagged GTID event. The message's size and the
-// transaction length both count their own variable-length encodings.
+// appendTaggedWithLength implements AppendWithLength for a tagged GTID event. Two fields change:
+// the size of the message and the transaction length. Each of these values includes the size of its
+// own variable-length encoding.
 func appendTaggedWithLength(b []byte, event Event, rest int) ([]byte, bool) {
 	body := event.Body()
 	r := serialReader{b: body}

@@ -53,7 +53,7 @@ func switchTo(plugin string) string { return "\xfe" + plugin + "\x00" + nonce + 
 
 // A MySQL 9 server has no mysql_native_password to test against, so the client's response is
 // compared with a precomputed value.
-func TestNativePassword(t *testing.T) {
+func TestNativePasswordResponseMatchesReferenceValue(t *testing.T) {
 	const want = "7abe1a8776b59e931059451f81e596a60dbbf7a8"
 	for name, s := range map[string]*script{
 		"default plugin":  newScript(greeting(nativePassword), okPacket),
@@ -91,7 +91,7 @@ func TestInvalidHandshakeDoesNotRevealThePassword(t *testing.T) {
 	}
 }
 
-func TestRequireTLS(t *testing.T) {
+func TestNoCredentialsAreSentIfRequiredTLSIsUnavailable(t *testing.T) {
 	s := newScript(greeting(wire.CachingSHA2), okPacket)
 	if err := New(s, Options{}).Handshake(Config{TLS: &tls.Config{}, RequireTLS: true}); err == nil || s.out.Len() > 0 {
 		t.Errorf("got %v after sending %q", err, &s.out)

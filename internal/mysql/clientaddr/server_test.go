@@ -19,7 +19,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// The main goroutine keeps the main thread, so that TestMain can choose another one.
+// Lock the main goroutine to the main thread, so that the goroutine in which TestMain calls Launch
+// runs on a different thread.
 func init() { runtime.LockOSThread() } //nolint:gochecknoinits // only init is certain to run on the main thread
 
 func TestMain(m *testing.M) {

@@ -98,7 +98,7 @@ func TestGetpeernameReturnsClientAddress(t *testing.T) {
 }
 
 // The check of the server's descriptors races with the launcher's exec.
-func TestEveryStartPassesAddresses(t *testing.T) {
+func TestClientAddressesWorkAfterEveryServerStart(t *testing.T) {
 	a, err := New()
 	if err != nil {
 		t.Fatal(err)

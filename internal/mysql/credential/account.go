@@ -17,7 +17,8 @@ type Account struct {
 	Host      string `json:"host"`
 	Anonymous bool   `json:"anonymous,omitempty"`
 	Plugin    string `json:"plugin"`
-	// Hashes holds the authentication string, and the one that RETAIN CURRENT PASSWORD has kept.
+	// Hashes holds the account's password hash (authentication_string), and the previous hash if
+	// RETAIN CURRENT PASSWORD has kept it.
 	Hashes [][]byte `json:"hashes"`
 	// Lockable is set if the account has FAILED_LOGIN_ATTEMPTS.
 	Lockable bool `json:"lockable,omitempty"`

@@ -63,7 +63,7 @@ var statements = map[string]string{
 	"ALTER TABLE t EXCHANGE PARTITION p": "alter table unknown d.t",
 }
 
-func TestParse(t *testing.T) {
+func TestParseFindsVerbKindAndObjectNames(t *testing.T) {
 	for text, want := range statements {
 		d := ParseText(text, sqltext.Mode{})
 		if d.Resolve("d", nil); summary(d) != want {

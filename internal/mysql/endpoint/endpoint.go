@@ -18,8 +18,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
-// Timeout limits how long it may take to connect. Several addresses share it equally, because a
-// machine that is powered off never answers.
+// Timeout limits how long it may take to connect. If an endpoint has several addresses, each gets
+// an equal share of this time. Otherwise a machine that is powered off, and never answers, would
+// use up all of it.
 const Timeout = 10 * time.Second
 
 // Charset is the character set of every session. Its collation also exists in MySQL 5.7.

@@ -36,7 +36,8 @@ func writeRSACertificate(t *testing.T) string {
 	return file
 }
 
-// The server has no elliptic curves, like Oracle's builds of MySQL 5.7, and imposes its character set.
+// The server is configured without elliptic-curve ciphers, which Oracle's builds of MySQL 5.7 lack.
+// It also overrides the character set that a client requests at login.
 func TestConnectToMySQL57(t *testing.T) {
 	file := writeRSACertificate(t)
 	s := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: mysqltest.Series(t, "5.7")}, TCP: true, Args: []string{

@@ -17,10 +17,12 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// MaxLength limits the length of a Pattern. A longer fingerprint is cut some bytes after this length.
+// MaxLength limits the length of a Pattern, in bytes. A longer fingerprint is truncated shortly
+// after this length.
 const MaxLength = 4096
 
-// Each yields the fingerprint of each statement of a text. The slice is valid until the next one.
+// Each yields the fingerprint of each statement in a text. Each yielded slice is valid only until
+// the next iteration.
 func Each(text string, mode sqltext.Mode) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		var memory [512]byte
@@ -88,12 +90,13 @@ func (f form) add(t sqltext.Token) form {
 	return append(append(f, t.Text...), ' ')
 }
 
-// addValue adds a literal without its signs. A list of literals is reduced to two.
+// addValue adds the placeholder "?" for a literal, and removes any + or - signs before it. A list
+// of more than two literals is shortened to two placeholders.
 func (f form) addValue() form {
 	for (f.ends(" - ") || f.ends(" + ")) && f[:len(f)-2].expectsOperand() {
 		f = f[:len(f)-2]
 	}
-	if f.ends("? , ? , ") { // MySQL also lets a user variable begin a list
+	if f.ends("? , ? , ") { // as in MySQL, this also shortens a list that begins with a user variable (@?)
 		return f[:len(f)-2]
 	}
 	return append(f, "? "...)
@@ -110,8 +113,8 @@ func (f form) expectsOperand() bool {
 	return len(last) == 1 && strings.IndexByte("(,=<>|&+-*/%^", last[0]) >= 0
 }
 
-// reduceList follows a closing parenthesis. It reduces the literals of IN to one, and rows of
-// literals to two.
+// reduceList shortens the list that a closing parenthesis has just ended. An IN list of literals
+// becomes one placeholder, and more than two rows of literals become two rows.
 func (f form) reduceList() form {
 	const one, several = "( ? ) ", "( ? , ? ) "
 	switch {
@@ -125,7 +128,8 @@ func (f form) reduceList() form {
 	return f
 }
 
-// addName adds a keyword or an identifier. Only the server's parser can tell them apart.
+// addName adds a keyword or an identifier, in lowercase. It treats both alike, because only the
+// server's parser can tell them apart.
 func (f form) addName(t sqltext.Token) form {
 	from, name := len(f), t.Value()
 	plain := name != "" && name[0] > '9' && !strings.EqualFold(name, "null")
@@ -145,7 +149,7 @@ func (f form) addName(t sqltext.Token) form {
 	return append(f, ' ')
 }
 
-// synonyms maps keywords that MySQL reads as the same token to one of them.
+// synonyms maps each keyword that has synonyms in MySQL's lexer to one canonical spelling.
 var synonyms = func() map[string]string {
 	m := map[string]string{}
 	for _, group := range []string{

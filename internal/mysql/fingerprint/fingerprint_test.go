@@ -15,7 +15,7 @@ func fingerprints(text string, mode sqltext.Mode) (all []string) {
 	return all
 }
 
-func TestEachSplitsStatements(t *testing.T) {
+func TestMultiStatementTextYieldsOneFingerprintPerStatement(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                              "",
 		"; /* ; */ SELECT ';' ;; DO 1;": "select ?|do ?",
@@ -28,7 +28,7 @@ func TestEachSplitsStatements(t *testing.T) {
 	}
 }
 
-func TestPatternMatches(t *testing.T) {
+func TestPatternMatchesWholeStatementOrPrefix(t *testing.T) {
 	for _, c := range []struct {
 		pattern, statement string
 		want               bool
@@ -62,7 +62,8 @@ func TestParseRejectsInvalidText(t *testing.T) {
 	}
 }
 
-// A pattern that is given again, for example by the console, must not change.
+// Parsing a pattern again must give the same pattern, because clients such as the web console send
+// back the patterns that they have received.
 func FuzzPatternIsStable(f *testing.F) {
 	f.Add("SELECT @a, -1, _binary 'x', `a``b` <> x'1f' FROM t WHERE a IN (1, 2) AND b IS NULL ...")
 	f.Fuzz(func(t *testing.T, text string) {

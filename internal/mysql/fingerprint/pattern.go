@@ -11,12 +11,13 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Pattern is a fingerprint, or the beginning of fingerprints followed by " ...".
+// Pattern selects statements by their fingerprints. It is either a whole fingerprint, or a prefix
+// followed by " ...", which matches every fingerprint with that prefix.
 type Pattern string
 
 const ellipsis = " ..."
 
-// Matches reports whether a fingerprint has the pattern.
+// Matches reports whether a fingerprint matches the pattern.
 func (p Pattern) Matches(fingerprint []byte) bool {
 	start, open := strings.CutSuffix(string(p), ellipsis)
 	if !open || len(fingerprint) <= len(start) {
@@ -46,7 +47,7 @@ func Parse(text string) (Pattern, error) {
 	case len(f) > MaxLength:
 		return "", fmt.Errorf("the statement has more than %d bytes without its literals; give its beginning, followed by three dots", MaxLength)
 	}
-	if open { // the tokens after the last name depend on how the statement continues
+	if open { // in a prefix, drop the tokens after the last name, because their form depends on how the statement continues
 		f = bytes.TrimRight(f, " ?@(),+-<")
 	}
 	if f = bytes.TrimSpace(f); len(f) == 0 {
@@ -63,15 +64,18 @@ func Parse(text string) (Pattern, error) {
 const digestSize, maxTokenSize = 1024, 4 + 64
 
 var (
-	// singleTokens replaces the notations that MySQL stores as one token, or that have a comment for one.
+	// singleTokens prepares a digest text for counting its tokens as MySQL does. Each notation that
+	// MySQL stores as a single token becomes "?". The comment that marks repeated rows is removed,
+	// because it is not a separate token.
 	singleTokens = strings.NewReplacer("(...)", "?", "(?)", "?", "?, ...", "?", "(_charset)", "?", "/*+", "?", "*/", "?", "/* , ... */", "")
-	// lostName matches a backtick inside a name, which a digest text does not escape, and the dots that replace
-	// a name of more than 64 characters.
+	// lostName matches the places where a digest text misrepresents a name. It does not escape a
+	// backtick inside a name, and it prints dots in place of a name of more than 64 characters.
 	lostName = regexp.MustCompile("[^ @]`[^ @]|[^,] \\.{3}|[^?*] , \\.{3}[^ ]")
 )
 
-// ParseDigestText is like Parse for a text from the Performance Schema. If MySQL may have shortened the
-// text, or if the caller has cut it, the pattern matches every statement that begins in that way.
+// ParseDigestText is like Parse, for a digest text from the Performance Schema. Pass true as the
+// last argument if the caller has truncated the text. If the text is truncated, or MySQL may have
+// truncated it, the pattern matches every statement that begins with the text.
 func ParseDigestText(text string, cut bool) (Pattern, error) {
 	if lostName.MatchString(text) {
 		return "", errors.New("the digest text does not show a very long name, or a name with a backtick; give the statement itself")

@@ -61,8 +61,9 @@ func generate(rng *rand.Rand, name string) string {
 	return symbol.ReplaceAllStringFunc(alternatives[rng.IntN(len(alternatives))], func(s string) string { return generate(rng, s[1:len(s)-1]) })
 }
 
-// The pattern of a statement's digest text must match that statement, with and without the cut that top
-// SQL makes. It must not match a statement that has other names or keywords.
+// The pattern of a statement's digest text must match that statement, even if the text is
+// truncated, as it is in the list of top SQL statements. The pattern must not match a statement
+// that has other names or keywords.
 func TestPatternOfDigestTextMatchesStatement(t *testing.T) {
 	server := mysqltest.Start(t, mysqltest.Options{Args: []string{"--performance-schema=ON"}})
 	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
@@ -97,7 +98,8 @@ func TestPatternOfDigestTextMatchesStatement(t *testing.T) {
 	}
 }
 
-// oddName matches the names that a digest text cannot show. Such a text may be refused, but not misread.
+// oddName matches the names that a digest text cannot represent. ParseDigestText may refuse the
+// digest text of a statement with such a name, but must not return a wrong pattern.
 var oddName = regexp.MustCompile("``|[\\pL\\pM\\d_]{65}|`[^`]{65,}`")
 
 func matches(t *testing.T, digestText, statement string, mode sqltext.Mode) bool {
@@ -124,7 +126,8 @@ func matches(t *testing.T, digestText, statement string, mode sqltext.Mode) bool
 	return true
 }
 
-// checkPrepared compares the digest texts that MySQL 9 has for prepared statements.
+// checkPrepared checks that the digest texts that MySQL 9 records for a prepared statement match
+// that statement.
 func checkPrepared(t *testing.T, db *sql.DB, mode sqltext.Mode) {
 	const statement = "SELECT COUNT(*) AS marker FROM mysql.db WHERE user IN (?, ?) AND db > ?"
 	var texts sql.NullString

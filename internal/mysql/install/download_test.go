@@ -98,7 +98,7 @@ func TestRepeatedFetchKeepsExistingInstallation(t *testing.T) {
 	}
 }
 
-func TestFindBySeries(t *testing.T) {
+func TestFindSelectsNewestReleaseOfRequestedSeries(t *testing.T) {
 	o := cacheWith(t, "8.4.9", "8.4.10", "9.6.0", "9.7.4", "26.7.0")
 	for series, want := range map[string]string{"": "26.7.0", "8.4": "8.4.10", "9.7": "9.7.4", "9.5": "0.0.0"} {
 		o.Series = series
@@ -172,7 +172,7 @@ func TestDownloadErrorExplainsWhatToInstall(t *testing.T) {
 	}
 }
 
-func TestAppArmorConfinement(t *testing.T) {
+func TestEnforcedAppArmorProfileIsDetected(t *testing.T) {
 	for _, c := range []struct{ child, parent, want string }{
 		{"/usr/sbin/mysqld (enforce)\n", "unconfined\n", "/usr/sbin/mysqld"},
 		{"/usr/sbin/mysqld (complain)\n", "unconfined\n", ""},

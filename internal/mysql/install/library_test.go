@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestMissingLibraryHint(t *testing.T) {
+func TestMissingLibraryErrorGetsInstallationHint(t *testing.T) {
 	const loader = "mysqld: error while loading shared libraries: libaio.so.1: cannot open shared object file: No such file or directory"
 	ubuntu := parseSystem("ID=ubuntu\nID_LIKE=debian\n")
 	if hint := ubuntu.libraryHint(loader); !strings.Contains(hint, "libaio1t64") {

@@ -2,7 +2,7 @@ package install
 
 import "testing"
 
-func TestNewerSeries(t *testing.T) {
+func TestSeriesComparisonIgnoresPatchLevel(t *testing.T) {
 	for _, c := range []struct {
 		a, b string
 		want bool

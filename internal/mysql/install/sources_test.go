@@ -94,7 +94,7 @@ func TestPickMirrorSelectsMainArchive(t *testing.T) {
 	}
 }
 
-func TestDebianCodename(t *testing.T) {
+func TestCodenameIsReturnedOnlyForDebian(t *testing.T) {
 	for text, want := range map[string]string{
 		"ID=debian\nVERSION_CODENAME=bookworm\n":              "bookworm",
 		"ID=\"debian\"\nVERSION_CODENAME='trixie'\n":          "trixie",

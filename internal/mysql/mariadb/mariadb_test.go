@@ -57,7 +57,7 @@ func TestTableOptionsAreTranslated(t *testing.T) {
 	}
 }
 
-func TestClosestCollation(t *testing.T) {
+func TestMariaDBCollationsMapToClosestMySQLCollation(t *testing.T) {
 	for _, name := range []string{"", "binary", "latin1_swedish_ci", "latin2_croatian_ci", "utf8mb4_general_ci", "utf8mb4_unicode_520_ci"} {
 		if got, same := ClosestCollation(name); got != name || !same {
 			t.Errorf("%s: got %s, %v", name, got, same)

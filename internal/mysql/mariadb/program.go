@@ -16,8 +16,8 @@ type Program struct {
 	Collation, SchemaCollation string
 }
 
-// missingFunctions are built-in functions that MySQL lacks. It accepts a stored program that calls
-// one, which fails only when it runs.
+// missingFunctions are the built-in functions of MariaDB that MySQL lacks. MySQL accepts a stored
+// program that calls such a function, and reports the error only when the program runs.
 var missingFunctions = strings.Fields(`
 	add_months binlog_gtid_pos chr column_add column_check column_create column_delete column_exists column_get column_json
 	column_list crc32c decode_histogram decode_oracle json_array_intersect json_compact json_detailed json_equals json_exists
@@ -25,8 +25,9 @@ var missingFunctions = strings.Fields(`
 	master_gtid_wait median months_between natural_sort_key nextval nvl nvl2 rownum setval sformat sys_guid to_char to_date
 	to_number trunc uuid_v4 uuid_v7 vec_distance vec_distance_cosine vec_distance_euclidean vec_fromtext vec_totext`)
 
-// Translate returns the program for MySQL. A program that needs an SQL mode which MySQL lacks keeps
-// that mode, so that MySQL rejects the program and does not run it with another meaning.
+// Translate returns the MySQL form of the program. If the program needs an SQL mode that MySQL
+// lacks, the result keeps that mode. MySQL then rejects the program, instead of running it with a
+// different meaning.
 func (p Program) Translate() (Program, []Change) {
 	c := changes{{Kind: Expression}}
 	p.Text = c.collations(p.Text, p.Mode)
@@ -34,7 +35,9 @@ func (p Program) Translate() (Program, []Change) {
 	if mode, missing := SQLMode(p.SQLMode); len(missing) == 0 {
 		p.SQLMode = mode
 	} else {
-		p.SQLMode += "," + ownModes[0] // ORACLE or MSSQL alone would be removed, as for a program of MySQL 5.7
+		// Add a mode that MySQL is sure to reject. ORACLE and MSSQL are not enough: they would be
+		// removed later as obsolete modes of MySQL 5.7.
+		p.SQLMode += "," + ownModes[0]
 		c.add(Feature, "sql_mode "+strings.Join(missing, ","))
 	}
 	s := sqltext.Tokenize(p.Text, p.Mode)
@@ -75,7 +78,7 @@ func SQLMode(value string) (translated string, missing []string) {
 		case mode == "", slices.Contains(idleModes, mode):
 		case mode == "TIME_ROUND_FRACTIONAL":
 			fraction = nil
-		case mode == "ANSI", mode == "TRADITIONAL": // their parts are listed too, and MySQL's ANSI has more
+		case mode == "ANSI", mode == "TRADITIONAL": // skip these combination modes: their components are also listed, and MySQL's ANSI implies further modes
 		case slices.Contains(ownModes, mode), slices.Contains(dialectModes, mode):
 			missing = append(missing, mode)
 		default:

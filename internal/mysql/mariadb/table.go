@@ -138,8 +138,8 @@ func (t *tableTranslator) constraint(s sqltext.Tokens) {
 	}
 }
 
-// options translates the table options. MariaDB quotes the names of those that a storage engine
-// defines.
+// options translates the table options. It removes the engine-defined options, which it recognizes
+// by the quotes that MariaDB prints around their names.
 func (t *tableTranslator) options(s sqltext.Tokens) {
 	if end := s.Find(0, "partition"); end >= 0 {
 		s = s[:end]

@@ -39,15 +39,17 @@ func CommonOption(name string) (normalized string, common bool) {
 	return normalized, commonOptions[normalized]
 }
 
-// TokenOptions returns the common options of the full-text parsers, which cannot change while a server runs.
+// TokenOptions returns the options that set the token sizes of the full-text parsers. They must be
+// the same on all members, and cannot change while a server runs.
 func TokenOptions() []string {
 	return []string{"innodb_ft_max_token_size", "innodb_ft_min_token_size", "ngram_token_size"}
 }
 
-// ZoneOption is the name that stands for the system time zone in a set of options.
+// ZoneOption is the key under which a map of options holds the server's system time zone.
 const ZoneOption = "system_time_zone"
 
-// StartupOptions returns the common options that take effect only when a server starts.
+// StartupOptions returns the options that must be the same on all members, and that take effect
+// only when a server starts.
 func StartupOptions() []string { return append(TokenOptions(), ZoneOption) }
 
 // Startup holds values of the StartupOptions, by name. An option that has its default value is omitted.
@@ -64,7 +66,8 @@ func StartupOf(options map[string]string) Startup {
 	return s
 }
 
-// Over returns a copy of a set of options in which the StartupOptions have the values of s.
+// Over returns a copy of the given options, in which the StartupOptions are replaced with those in
+// s.
 func (s Startup) Over(options map[string]string) map[string]string {
 	all := map[string]string{}
 	for name, value := range options {
@@ -141,21 +144,23 @@ func (o *Options) ForAll(options map[string]string) {
 	o.forAll = maps.Clone(options)
 }
 
-// Pin makes the following starts use the given values instead of the desired ones. Nil cancels that.
+// Pin fixes the StartupOptions for all later server starts: the given values override those from
+// Configure and ForAll. Passing nil removes the override.
 func (o *Options) Pin(s Startup) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.pinned = s
 }
 
-// Running returns the values with which the server was last started.
+// Running returns the values of the StartupOptions with which the server was last started.
 func (o *Options) Running() Startup {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.applied.startup()
 }
 
-// outdated reports whether the server was last started with other StartupOptions than the desired ones.
+// outdated reports whether the desired StartupOptions differ from those with which the server was
+// last started.
 func (o *Options) outdated() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -270,10 +275,10 @@ func (o *Options) environment(env []string) []string {
 // PasswordPolicyOption is the name under which Apply reports a rejected password policy.
 const PasswordPolicyOption = "validate_password"
 
-// Apply sets the options from Configure and ForAll, the limit on connections and the password policy
-// on the running server. It returns the names of the options that the server rejected, and whether a
-// restart would put any rejected option into effect. The StartupOptions do not count for the latter,
-// because a replica must keep the values of its source.
+// Apply changes the running server to the desired settings: the options from Configure and ForAll,
+// the connection limit and the password policy. It returns the names of the options that the server
+// rejected, and whether a restart would put any of them into effect. Rejected StartupOptions never
+// count as a reason to restart, because a replica must keep the same values as its source.
 func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err error) {
 	o.applying.Lock()
 	defer o.applying.Unlock()
@@ -399,7 +404,8 @@ func (o *Options) assignment(name, value string, set bool) (text string, args []
 	return "GLOBAL " + variable + " = " + text, args
 }
 
-// preference returns the default of an option, if the node's default differs from MySQL's.
+// preference returns the default value that PhxSQL gives to an option. It reports false if PhxSQL
+// leaves the option at MySQL's default.
 func (c Config) preference(name string) (value string, ok bool) {
 	var f optionFile
 	c.preferences(&f)

@@ -12,7 +12,7 @@ import (
 // Options such as the time zone and sql_mode must be equal on all members, or a failover would
 // change the values that statements store. Apply sets these options on a running server where
 // possible, and reports the options that need a restart.
-func TestApplyCommonOptions(t *testing.T) {
+func TestClusterWideOptionsAreAppliedToRunningServer(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Options = map[string]string{"sql-mode": "ANSI", "default_time_zone": "Europe/Zurich"}
@@ -80,7 +80,8 @@ func TestApplyCommonOptions(t *testing.T) {
 	}
 }
 
-// A limit on a binary log cache never reaches the server, whether a file or the cluster has set it.
+// A size limit for a binary log cache is never passed to the server, whether it comes from the
+// configuration file or from the cluster-wide settings.
 func TestCacheLimitsAreNotApplied(t *testing.T) {
 	o := &Options{cfg: Config{Options: map[string]string{"loose-max-binlog-cache-size": "1M", "binlog_cache_size": "1M"}}}
 	for _, forAll := range []map[string]string{nil, {"max_binlog_stmt_cache_size": "4096"}} {

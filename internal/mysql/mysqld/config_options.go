@@ -215,15 +215,17 @@ func CheckOption(name, value string) error {
 	return nil
 }
 
-// refusedCacheLimit applies to the limits of the binary log caches. If only the commit event exceeds the limit,
-// MySQL rolls the transaction back and reports success. If the statement that exceeds it has also created a
+// refusedCacheLimit is the refusal for the options that limit the size of the binary log caches.
+// Such a limit is harmful in two cases. If only a transaction's commit event exceeds it, MySQL
+// rolls the transaction back but reports success. If a statement exceeds it and has also created a
 // temporary table, MySQL logs an incident event, which stops every follower.
 var refusedCacheLimit = refusal{
 	"at this limit, MySQL can lose an acknowledged commit or stop all followers, so the node does not apply it",
 	"remove it, and set flow.max_transaction_rows",
 }
 
-// withoutCacheLimits returns the options without those of refusedCacheLimit.
+// withoutCacheLimits returns a copy of the options without the size limits of the binary log
+// caches; see refusedCacheLimit.
 func withoutCacheLimits(options map[string]string) map[string]string {
 	options = maps.Clone(options)
 	maps.DeleteFunc(options, func(name, _ string) bool { return harmfulOptions[canonical(name)] == refusedCacheLimit })

@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-func TestCheckOption(t *testing.T) {
+func TestReservedOptionsAreRejectedInEverySpelling(t *testing.T) {
 	for name, allowed := range map[string]bool{
 		"sql_mode": true, "innodb-io-capacity": true, "log_error_verbosity": true, "relay_log_space_limit": true,
 		"log_bin_trust_function_creators": true, "binlog_row_image": true, "local_infile": true, "character_set_server": true,
@@ -75,7 +75,7 @@ func TestNativePasswordIsEnabledBeforeMySQL9(t *testing.T) {
 	}
 }
 
-func TestResetBinlog(t *testing.T) {
+func TestResetReplacesBinlogsWithOneEmptyFile(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"binlog.000009": "old", "binlog.000010": "old", "binlog.index": "./binlog.000010\n", "binlog.~rec~": "x", "ibdata1": "keep",
@@ -111,7 +111,7 @@ func TestResetBinlog(t *testing.T) {
 	}
 }
 
-func TestCrashBackoff(t *testing.T) {
+func TestRestartDelayDoublesWithEachCrash(t *testing.T) {
 	now := time.Unix(1000, 0)
 	var c Crashes
 	var pauses []time.Duration

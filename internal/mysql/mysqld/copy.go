@@ -88,8 +88,9 @@ func (c *Copies) Fetch(ctx context.Context, d Donor) (err error) {
 	if err := c.cfg.discard(dataCopyName); err != nil {
 		return err
 	}
-	// The server checks that it could load each of the donor's plugins. It is read-only, so no client
-	// can install one meanwhile.
+	// Make all plugins available during the clone, because the server checks that it could load
+	// each of the donor's plugins. This is safe: the server is read-only, so no client can install
+	// a plugin meanwhile.
 	if _, err := c.life.plugins.open(ctx); err != nil {
 		return err
 	}

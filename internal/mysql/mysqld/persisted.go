@@ -24,8 +24,9 @@ func (o *Options) SetPersisted(variables map[string]string) {
 	o.persisted = maps.Clone(variables)
 }
 
-// applyPersisted changes the listed variables from one set to another. It omits those that the
-// server refuses, such as options without a variable.
+// applyPersisted updates performance_schema.persisted_variables from one set of variables to
+// another. It skips the variables that the server refuses, such as options that have no system
+// variable.
 func (o *Options) applyPersisted(ctx context.Context, from, to map[string]string) error {
 	for _, name := range sqladmin.ChangedOptions(from, to) {
 		var err error

@@ -21,7 +21,7 @@ func TestStatementsWithoutDataChangesAreRecognized(t *testing.T) {
 	}
 }
 
-func TestIsStatement(t *testing.T) {
+func TestSingleStatementTransactionsAreRecognized(t *testing.T) {
 	head := binlog.AppendGTID(nil, binlog.Transaction{GTID: gtid.GTID{GNO: 1}, Length: 1000}, 1, time.Unix(1, 0), 0)
 	for sql, want := range map[string]bool{"BEGIN": false, "DROP TABLE x": true, "XA START X'61',X'',1": false} {
 		if got := IsStatement(Append(head[:len(head):len(head)], sql, 1, time.Unix(1, 0), 0)); got != want {

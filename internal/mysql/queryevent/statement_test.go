@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-func TestParseRoutine(t *testing.T) {
+func TestCreatedAndDroppedRoutinesAreRecognized(t *testing.T) {
 	for _, c := range []struct {
 		text   string
 		change RoutineChange

@@ -2,7 +2,7 @@ package sqladmin
 
 import "testing"
 
-func TestFirstRetainedBinlog(t *testing.T) {
+func TestPurgeKeepsNewestBinlogsWithinSizeLimit(t *testing.T) {
 	files := []binlogFile{{size: 10}, {size: 10}, {size: 10}, {size: 5}}
 	for size, want := range map[int64]int{0: 2, 24: 2, 25: 1, 34: 1, 35: 0} {
 		if got := firstRetained(files, size); got != want {

@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// explainTimeout limits the time of Explain, and thereby of its metadata locks.
+// explainTimeout limits how long Explain runs, and therefore how long it holds metadata locks.
 const explainTimeout = 3 * time.Second
 
 // errNoSuchKey is the error code of an index hint that names no index.
@@ -33,11 +33,12 @@ type PlanRow struct {
 	Extra    string
 }
 
-// Explain returns the plan of a sample without executing any part of it. The optimizer only reads
-// index statistics, the ends of index ranges, and single rows by a unique key, and locks no row.
-// The error is an Unexplainable if that cannot be guaranteed. Other errors can quote the sample.
+// Explain returns the query plan of a sampled client statement, without executing any part of that
+// statement. The optimizer reads only index statistics, the ends of index ranges, and single rows
+// by a unique key, and it locks no row. If that cannot be guaranteed, Explain returns an error of
+// the type Unexplainable. Other errors can quote the statement.
 //
-// A sample is a client's text, and EXPLAIN evaluates subqueries and functions. The sample is
+// A sample is text from a client, and EXPLAIN evaluates subqueries and functions. The sample is
 // therefore never sent as a statement. Explain builds a SELECT from checked tokens, and makes sure
 // that it names only base tables.
 func (s *Sessions) Explain(ctx context.Context, x Sample) (plan Plan, err error) {
@@ -82,8 +83,9 @@ func explainOn(ctx context.Context, conn *sql.Conn, x Sample, query string) ([]P
 	if err != nil {
 		return nil, err
 	}
-	// An equal digest shows that this session reads the sample as the client's session did. The
-	// digest of a statement that was followed by another one includes the semicolon.
+	// Compute the sample's digest again. If it equals the recorded digest, this session parses the
+	// sample as the client's session did. In a multi-statement query, the digest includes the
+	// semicolon that follows the statement.
 	var same bool
 	err = conn.QueryRowContext(ctx, "SELECT STATEMENT_DIGEST(?) = ?", x.Text, x.Digest).Scan(&same)
 	if err == nil && !same || wire.HasCode(err, errDigestParse, errDigestParseSilent) {
@@ -116,12 +118,13 @@ func explainOn(ctx context.Context, conn *sql.Conn, x Sample, query string) ([]P
 // The error codes of STATEMENT_DIGEST for a text that cannot be parsed.
 const errDigestParse, errDigestParseSilent = 3676, 3677
 
-// lockBaseTables takes the metadata locks of a query until the end of the transaction, so that no
-// table can be replaced with a view. It fails unless all locked objects are InnoDB tables of clients.
+// lockBaseTables acquires the metadata locks that a query needs, without evaluating the query. The
+// locks are held until the transaction ends, so no table can be replaced with a view. It fails
+// unless all locked objects are InnoDB tables of clients.
 //
-// The server opens all tables, views and stored functions of a statement first, and then resolves
-// one query block after the other. An invalid index hint in the first block therefore ends the
-// statement before the query is resolved, and the locks remain.
+// The server first opens all tables, views and stored functions of a statement, and then resolves
+// its query blocks one at a time. This function prepends a query block with an invalid index hint.
+// The statement then fails before the given query is resolved, and the locks remain.
 func lockBaseTables(ctx context.Context, conn *sql.Conn, explain, query string) error {
 	const first = "setup_actors"
 	_, err := conn.ExecContext(ctx, explain+"SELECT 1 FROM performance_schema."+first+" USE INDEX (none) UNION ALL ("+query+")")

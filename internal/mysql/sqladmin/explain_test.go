@@ -15,8 +15,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// explained is a server on which clients leave samples. Its stored functions call d.mark, which
-// leaves a trace that neither a rollback nor a read-only transaction prevents.
+// explained is a test server on which clients run the statements that are to be explained. Its
+// stored functions call d.mark, whose side effect reveals that a function was executed, even after
+// a rollback or in a read-only transaction.
 type explained struct {
 	*mysqltest.Server
 	sessions *Sessions
@@ -111,7 +112,8 @@ func TestExplainNeverExecutes(t *testing.T) {
 		}
 	}
 
-	// This loop also shows that the danger is real, and that the test can detect it.
+	// First verify the test's premises: a call of d.mark is detected, and a plain EXPLAIN really
+	// does execute parts of the statements below.
 	if conn := e.client(t); !e.executes(t, func() { conn.ExecContext(t.Context(), "DO mark()") }) {
 		t.Fatal("a call of d.mark leaves no trace")
 	}

@@ -43,9 +43,10 @@ const maxNesting = 10
 // timeLimitHint matches an optimizer hint that has no effect on the plan.
 var timeLimitHint = regexp.MustCompile(`(?i)/\*\+\s*MAX_EXECUTION_TIME\s*\(\s*\d+\s*\)\s*\*/`)
 
-// selectOf builds the SELECT whose plan stands for a sample, from tokens that it has checked. The
-// result has no comment, subquery, variable, locking clause or function outside beforeParenthesis.
-// The second result is true if the sample is an UPDATE or a DELETE.
+// selectOf builds the SELECT that is explained in place of a sampled statement. It checks all
+// tokens first, so the result has no comment, subquery, variable or locking clause, and calls only
+// the functions in beforeParenthesis. The second result is true if the sampled statement is an
+// UPDATE or a DELETE.
 func selectOf(x Sample) (query string, converted bool, err error) {
 	if strings.HasPrefix(x.Normalized, "PREPARE ") || strings.HasPrefix(x.Normalized, "EXECUTE ") {
 		return "", false, Unexplainable("it is a prepared statement, whose parameters MySQL does not record")
@@ -60,7 +61,8 @@ func selectOf(x Sample) (query string, converted bool, err error) {
 	if err := checkTokens(tokens, x.Normalized); err != nil {
 		return "", false, err
 	}
-	for i := range tokens { // the optimizer would lock the rows that it reads
+	// Omit a locking clause, because the optimizer would otherwise lock the rows that it reads.
+	for i := range tokens {
 		if tokens.Match(i, "for", "update") || tokens.Match(i, "for", "share") || tokens.Match(i, "lock", "in") {
 			tokens = tokens[:i]
 			break
@@ -113,8 +115,9 @@ func sampleTokens(x Sample) (tokens sqltext.Tokens, err error) {
 	return tokens, nil
 }
 
-// checkTokens refuses whatever the optimizer might execute. It names a function only if the digest
-// text does too, because the name could otherwise be part of a misread literal.
+// checkTokens returns an error if the tokens contain anything that the optimizer might execute. The
+// error includes a function's name only if that name also appears in the digest text (normalized).
+// Otherwise the name might be part of a misparsed literal, which the error must not reveal.
 func checkTokens(tokens sqltext.Tokens, normalized string) error {
 	depth := 0
 	for i, t := range tokens {

@@ -2,10 +2,10 @@ package sqladmin
 
 import "context"
 
-// DropRevokedGrantOptions makes the server reload the grant tables if its cache has a GRANT OPTION
-// that the tables lack. MySQL keeps that option for dynamic privileges after REVOKE GRANT OPTION ON
-// *.*, until the next reload. There is no reload otherwise, because one can change which of two
-// overlapping schema patterns applies.
+// DropRevokedGrantOptions makes the server reload the grant tables if its privilege cache has a
+// GRANT OPTION that the tables lack. After REVOKE GRANT OPTION ON *.*, MySQL keeps that option in
+// the cache for dynamic privileges, until the next reload. The method reloads only when necessary,
+// because a reload can change which of two overlapping schema patterns applies.
 func (c *Client) DropRevokedGrantOptions(ctx context.Context) error {
 	const query = `SELECT EXISTS (SELECT 1 FROM information_schema.user_privileges cached JOIN mysql.global_grants g
 		ON CAST(cached.grantee AS BINARY) = CAST(CONCAT('''', g.user, '''@''', g.host, '''') AS BINARY)

@@ -101,8 +101,8 @@ func (g *GTIDTable) inMemory(ctx context.Context) (executed, committing *gtid.Se
 	return executed, committing, err
 }
 
-// replaceRows rewrites the table in one transaction. Its locks make the server wait with its own
-// changes to the table.
+// replaceRows rewrites the table in one transaction. The transaction locks all rows, so the
+// server's own changes to the table wait until it commits.
 func (g *GTIDTable) replaceRows(ctx context.Context, conn *sql.Conn) error {
 	for _, statement := range []string{"SET TRANSACTION ISOLATION LEVEL REPEATABLE READ", "BEGIN"} {
 		if err := ExecOn(ctx, conn, "begin", statement); err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-// Every kind of unlogged change to mysql.gtid_executed is found and reverted. The server's own changes
-// are never mistaken for one.
+// Every kind of unlogged change to mysql.gtid_executed is found and reverted. The server's own
+// updates of that table are never mistaken for such a change.
 func TestGTIDTableIsRestoredAfterUnloggedChanges(t *testing.T) {
 	t.Parallel()
 	s, ctx := startServer(t, sqltest.Config{}), sqltest.Context(t)

@@ -33,8 +33,9 @@ var ErrBlocked = errors.New("the server cannot be inspected now")
 // Performance Schema.
 type Inspector struct {
 	*Client
-	// monitor is the connection of Inspector.waits. Blocked inspections must not occupy it, because
-	// the lock that blocks them also blocks new logins.
+	// monitor is a separate connection on which Inspector.waits detects lock waits. Inspections
+	// never use it. If a blocked inspection occupied it, no other connection could be opened,
+	// because the same lock also blocks logins.
 	monitor *sql.DB
 	blocked atomic.Int32 // number of abandoned inspections that still wait for a lock
 }

@@ -189,8 +189,8 @@ func (h *TableHold) NewScratch(ctx context.Context, name string, l Layout) (*Scr
 // Connections returns the IDs of the connections through which LogCounter and LogRows write.
 func (s *Scratch) Connections() []uint32 { return []uint32{s.connection, uint32(s.hold.connection)} }
 
-// LogCounter writes the held table's AUTO_INCREMENT counter to the binary log, as an ALTER TABLE of
-// the scratch table.
+// LogCounter reads the AUTO_INCREMENT counter of the table that the TableHold has locked. It writes
+// that value to the binary log, as an ALTER TABLE of the scratch table.
 func (s *Scratch) LogCounter(ctx context.Context) error {
 	var counter uint64
 	err := table.Exec(ctx, s.hold.conn, "SET information_schema_stats_expiry = 0")
@@ -207,10 +207,10 @@ func (s *Scratch) LogCounter(ctx context.Context) error {
 	return nil
 }
 
-// LogRows writes the held table's rows to the binary log. It inserts them twice into the scratch
-// table, as rowevent.Reinsertion expects. Committing these inserts ends the TableHold. The rows
-// stay locked until that commit. Without the row locks, other sessions could change the rows if the
-// blocked DDL statement failed.
+// LogRows reads the rows of the table that the TableHold has locked, and writes them to the binary
+// log. It inserts them twice into the scratch table, as rowevent.Reinsertion expects. Committing
+// these inserts ends the TableHold. The rows stay locked until that commit. Without the row locks,
+// other sessions could change the rows if the blocked DDL statement failed.
 func (s *Scratch) LogRows(ctx context.Context) error {
 	insert := "INSERT INTO " + s.name + " SELECT " + strings.Join(s.layout.values, ", ") + " FROM " + s.hold.name().Quoted() + " USE INDEX () FOR SHARE"
 	err := table.Exec(ctx, s.hold.conn,

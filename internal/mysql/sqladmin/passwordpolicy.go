@@ -38,8 +38,9 @@ var anyPassword = PasswordPolicy{
 	"check_user_name": "OFF", "changed_characters_percentage": "0",
 }
 
-// statement returns the SET statement for the policy. It assigns the length last, because the server
-// raises the length to the sum of the current counts.
+// statement returns the SET statement for the policy. It assigns validate_password.length last,
+// because the server raises that length to at least the sum of the required character counts that
+// are in effect at that moment.
 func (p PasswordPolicy) statement() string {
 	var assignments []string
 	for _, name := range append(slices.DeleteFunc(slices.Sorted(maps.Keys(p)), func(n string) bool { return n == "length" }), "length") {

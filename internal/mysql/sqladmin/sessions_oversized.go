@@ -36,7 +36,9 @@ func (s *Sessions) Oversized(ctx context.Context, rows int) ([]uint32, error) {
 		var client bool
 		var state, statement string
 		err := row.Scan(&id, &client, &state, &statement)
-		if listedTransaction.MatchString(statement) { // the status includes this text, which could name any session
+		// The InnoDB status quotes running statements. If a statement's text looks like a
+		// transaction entry, the status cannot be trusted, and no session is reported.
+		if listedTransaction.MatchString(statement) {
 			quoted = true
 		}
 		lexer := sqltext.NewLexer(statement, sqltext.Mode{})

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestTransactionsAbove(t *testing.T) {
+func TestLargeTransactionsAreFoundInInnoDBStatus(t *testing.T) {
 	const (
 		deadlock = "LATEST DETECTED DEADLOCK\n3 lock struct(s), undo log entries 900\nMySQL thread id 1, OS thread handle 5\n"
 		list     = `---TRANSACTION 10, ACTIVE 1 sec

@@ -10,8 +10,9 @@ import (
 // UnhiddenWarning is the warning that SHOW CREATE TABLE returns if Unhidden has changed its result.
 const UnhiddenWarning = "phxsql: an index that this node has hidden while it applies changes is shown as visible"
 
-// Unhidden removes the traces of SpatialIndexes from the output of SHOW CREATE TABLE, so that a dump
-// has the master's definition. Any other text is returned unchanged.
+// Unhidden edits the output of SHOW CREATE TABLE so that it shows the indexes that SpatialIndexes
+// has hidden as visible, and omits the record of them. A dump of a follower then has the same
+// definition as the master. Any other text is returned unchanged.
 func Unhidden(create string) string {
 	const option, optionEnd = " /*!80021 SECONDARY_ENGINE_ATTRIBUTE='", "' */"
 	head, rest, found := strings.Cut(create, option)

@@ -16,11 +16,13 @@ var ErrNoDigests = errors.New("statement digests are disabled: see engine.perfor
 // larger.
 const maxDigests = 20_000
 
-// PreparedDigest takes the place of a digest in the row that sums all prepared statements of MySQL 8.
+// PreparedDigest is the placeholder digest of the extra row that sums all prepared statements. The
+// row exists for MySQL 8, which has no digests for these statements.
 const PreparedDigest = "prepared"
 
-// OwnSchema is the default database of the agent's sessions that access client tables. It tells
-// their statement digests apart from those of clients.
+// OwnSchema is the default database of the agent's sessions that access client tables. MySQL
+// records the default database with each digest, so the agent's statements can be distinguished
+// from those of clients.
 const OwnSchema = "performance_schema"
 
 // Digest is a row of events_statements_summary_by_digest. Its sums wrap around at 2^64.
@@ -98,7 +100,7 @@ func byDigest(schema, digest string) (where string, args []any) {
 	return "schema_name = ? AND digest = ?", []any{schema, digest}
 }
 
-// Sample is one execution of a digest, as the server remembers it.
+// Sample is an example statement that the server has recorded for a digest (QUERY_SAMPLE_TEXT).
 type Sample struct {
 	Schema, Digest string
 	// Text is the client's statement with its literals. Normalized is the digest text.

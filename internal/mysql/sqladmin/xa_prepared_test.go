@@ -108,7 +108,7 @@ func TestPreparedXATransactionsSurviveReplicaPromotion(t *testing.T) {
 
 // This test covers a defect of MySQL: crash recovery confuses XA identifiers that have different
 // format IDs.
-func TestPreparedTransactionsWithManyFormatIDs(t *testing.T) {
+func TestPreparedXATransactionsWithManyFormatIDsAreRecovered(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)
 	sqltest.Exec(t, source, "CREATE DATABASE d")

@@ -15,7 +15,7 @@ func describe(s Tokens) string {
 	return strings.Join(parts, " ")
 }
 
-func TestTokens(t *testing.T) {
+func TestLexerSplitsTextAccordingToMode(t *testing.T) {
 	for _, c := range []struct {
 		mode       Mode
 		text, want string

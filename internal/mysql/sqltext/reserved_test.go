@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestQuoteReserved(t *testing.T) {
+func TestNewlyReservedWordsAreQuoted(t *testing.T) {
 	for want, version := range map[string]int{
 		"CREATE TABLE `groups` (`rank` INT, `function` INT, `row` INT, KEY `row` (`row`)) COMMENT 'rank'":               50720,
 		"CREATE TRIGGER `lead` BEFORE INSERT ON `system` FOR EACH ROW SET NEW.rank = @rank + (ROW(1, 2) = ROW(1, 2))":   50720,

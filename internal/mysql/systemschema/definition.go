@@ -27,7 +27,7 @@ type Change struct {
 	Command string // the denied command, such as UPDATE
 	Schema  string // the schema's name as written
 	Table   string // empty if the change is not to a table or view
-	Hint    string // the alternative; empty for the general one
+	Hint    string // what the client can do instead; empty selects the default hint
 }
 
 // Refusal returns the error for the client. It has the code that MySQL uses for a missing privilege.
@@ -54,7 +54,7 @@ func Definitions(s sqltext.Tokens, current string) (changes []Change) {
 	case !slices.Contains([]ddl.Verb{ddl.Create, ddl.Alter, ddl.Drop, ddl.Rename, ddl.Truncate}, d.Verb),
 		d.Temporary, d.Kind == ddl.Event, d.Kind == ddl.Trigger, d.Is(ddl.Create, ddl.Database):
 		return nil
-	case d.Is(ddl.Create, ddl.Function) && s.Is(d.Next, "returns"): // a stored function has a parameter list here
+	case d.Is(ddl.Create, ddl.Function) && s.Is(d.Next, "returns"): // RETURNS directly after the name means a loadable function
 		return []Change{{Command: "CREATE FUNCTION", Schema: Name, Hint: "use a stored function instead of a loadable function"}}
 	}
 	command, tables := strings.ToUpper(string(d.Verb)), d.Tables()
@@ -76,7 +76,7 @@ func Definitions(s sqltext.Tokens, current string) (changes []Change) {
 		switch schema, table, _ := s.QualifiedName(i + 1); {
 		case d.Unknown:
 			add(command, schema, table)
-		case d.Kind == ddl.Table && s.Match(i, "references"): // an unqualified parent is in the schema of its child
+		case d.Kind == ddl.Table && s.Match(i, "references"): // an unqualified parent table is in the child table's schema
 			add("REFERENCES", schema, table)
 		}
 	}

@@ -17,8 +17,8 @@ var grantable = slices.Concat(rewrite.AdminPrivileges, rewrite.AdminDynamic, []s
 // Privilege is the name, in uppercase, of a global privilege that clients cannot have.
 type Privilege string
 
-// Static reports whether the privilege is, or includes, a static privilege. The server itself
-// refuses to grant those, because no client has them.
+// Static reports whether p is a static (non-dynamic) privilege, or includes one, as ALL does. The
+// server itself refuses to grant such a privilege, because no client account has it.
 func (p Privilege) Static() bool {
 	return slices.Contains([]Privilege{
 		"ALL", "ALL PRIVILEGES", "CREATE TABLESPACE", "FILE", "RELOAD", "REPLICATION SLAVE", "SHUTDOWN", "SUPER",

@@ -10,9 +10,10 @@ import (
 // A Definition that was read from MariaDB is used on that server and on the MySQL server that holds
 // its copy. Its queries must therefore be valid on both, and return the same values.
 
-// exactFloat returns an expression for a floating-point value whose text keeps all digits. Otherwise
-// a FLOAT would print only six digits, and MySQL would round a DOUBLE to 22 characters. MariaDB skips
-// executable comments for MySQL 5.7, and MySQL skips those for MariaDB.
+// exactFloat returns an expression that prints a floating-point value with all its digits. Without
+// the cast, a FLOAT would print only six digits, and MySQL would round a DOUBLE to 22 characters.
+// The two servers need different casts, which executable comments select: only MySQL executes
+// /*!50700, and only MariaDB executes /*M!.
 func (c Column) exactFloat(value string) string {
 	if c.mariaDB {
 		return "CAST(" + value + " AS /*!50700 JSON */ /*M! DOUBLE */)"

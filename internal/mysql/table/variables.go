@@ -26,8 +26,9 @@ var variables = [...]variable{
 	{"block_encryption_mode", defaultOr(encryptionModes())},
 }
 
-// defaultOr returns the candidates for a PinnedVariable. The global value comes first, because a
-// cluster refuses all others for a table that depends on the variable.
+// defaultOr returns the candidate values for a PinnedVariable: the global value (DEFAULT), followed
+// by the given values. The global value comes first, because a cluster accepts no other value for a
+// table that depends on the variable.
 func defaultOr(others []string) []string { return append([]string{"DEFAULT"}, others...) }
 
 func numbers(from, to int) []string {

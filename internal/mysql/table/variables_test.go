@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestFirstEnvironmentKeepsPinnedVariablesGlobal(t *testing.T) {
+func TestPlannerFirstTriesGlobalValuesOfPinnedVariables(t *testing.T) {
 	for _, v := range PinnedVariables {
 		if set := (environment{}).statement(); !strings.Contains(set, v.Name+" = DEFAULT") {
 			t.Errorf("%s has a fixed value: %s", v.Name, set)

@@ -8,7 +8,7 @@ import (
 
 // Payloads are split into packets correctly, including a payload that ends with a maximum-size
 // packet.
-func TestPacketWriter(t *testing.T) {
+func TestPayloadsAreSplitIntoPackets(t *testing.T) {
 	var out bytes.Buffer
 	p := PacketWriter{W: bufio.NewWriter(&out), Seq: 255}
 	for _, n := range []int{0, 1, MaxPayload - 1, MaxPayload, MaxPayload + 1, 2 * MaxPayload} {

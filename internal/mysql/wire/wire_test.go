@@ -34,7 +34,7 @@ func TestLoginRoundTrip(t *testing.T) {
 	}
 }
 
-func TestLengthEncodedNumbers(t *testing.T) {
+func TestLengthEncodedNumbersRoundTrip(t *testing.T) {
 	for _, n := range []uint64{0, 250, 251, 1<<16 - 1, 1 << 16, 1<<24 - 1, 1 << 24, 1<<64 - 1} {
 		b := AppendLenenc(nil, n)
 		c := Cursor{Rest: b}
