@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-func TestCheckFreeSpace(t *testing.T) {
+func TestInsufficientFreeSpaceIsReportedWithHint(t *testing.T) {
 	if err := CheckFreeSpace(t.TempDir(), 1<<60, "look elsewhere"); err == nil || !strings.Contains(err.Error(), "not have enough space") ||
 		hint.Of(err) != "look elsewhere" {
 		t.Errorf("an exbibyte: %v", err)

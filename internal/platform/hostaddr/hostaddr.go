@@ -32,8 +32,8 @@ const MaxLifetime = time.Minute
 // ErrNoNetwork means that an address belongs to none of this machine's networks.
 var ErrNoNetwork = errors.New("it is outside the networks of this machine's Ethernet interfaces")
 
-// Address is an IP address and the interface on which this machine can have it. Two values are
-// equal if both are the same.
+// Address is an IP address together with the local interface to which it can be added. Address
+// values can be compared with ==.
 type Address struct {
 	ip    netip.Addr
 	index int
@@ -41,8 +41,9 @@ type Address struct {
 	mac   [6]byte
 }
 
-// Find returns the interface for an address: the one with the smallest network that contains it.
-// It fails if this process could not use the address there. It changes nothing.
+// Find selects the local interface for an IP address: the interface with the smallest subnet that
+// contains the address. It fails if this process could not add the address to that interface. It
+// changes nothing.
 func Find(ip netip.Addr) (Address, error) {
 	link, err := findLink(ip)
 	if err != nil {
@@ -134,8 +135,9 @@ func (a Address) request() (netlink.Link, *netlink.Addr) {
 		&netlink.Addr{IPNet: &net.IPNet{IP: a.ip.AsSlice(), Mask: net.CIDRMask(bits, bits)}}
 }
 
-// Add adds the address, or renews it. The lifetime is a whole number of seconds, up to MaxLifetime.
-// The kernel usually removes the address within a quarter of a second after it has ended.
+// Add adds the address to the interface, or renews its lifetime. The lifetime is a whole number of
+// seconds, up to MaxLifetime. The kernel usually removes the address within a quarter of a second
+// after the lifetime has expired.
 func (a Address) Add(lifetime time.Duration) error {
 	if lifetime < time.Second || lifetime > MaxLifetime {
 		return fmt.Errorf("add address to %s: the lifetime %v is out of range", a.name, lifetime)
@@ -143,8 +145,8 @@ func (a Address) Add(lifetime time.Duration) error {
 	link, addr := a.request()
 	addr.ValidLft = int(lifetime / time.Second)
 	if a.ip.Is6() {
-		// Probe replaces the kernel's duplicate address detection, which takes a second and does not
-		// recover from a conflict.
+		// Disable the kernel's duplicate address detection, which takes a second and does not
+		// recover from a conflict. The Probe method detects duplicates instead.
 		addr.Flags = unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE
 	}
 	if err := netlink.AddrReplace(link, addr); err != nil {

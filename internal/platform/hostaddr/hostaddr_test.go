@@ -20,7 +20,8 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 )
 
-// network is three machines whose interfaces ethp share a network. Machine N has the address N.
+// network is a test network of three machines, each connected through its interface "ethp". The
+// address of machine N ends in N.
 type network struct {
 	*testing.T
 	lab    *netlab.Lab

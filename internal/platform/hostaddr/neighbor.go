@@ -13,7 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Probe sends probeCount requests, and waits probeInterval for a response to each.
+// The Probe method sends probeCount requests, and waits for the duration probeInterval after each
+// request.
 const (
 	probeCount    = 3
 	probeInterval = 40 * time.Millisecond

@@ -10,7 +10,7 @@ import (
 
 // An online rotation of the cluster secret has three steps. Nodes that are one step apart accept
 // each other. After the last step, the old secret is no longer accepted.
-func TestSecretRotationSteps(t *testing.T) {
+func TestNodesOneRotationStepApartAcceptEachOther(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, first, second string) *Secret {
 		path := filepath.Join(dir, name)

@@ -66,7 +66,7 @@ func TestCertificatesAreRenewedAfterALongPause(t *testing.T) {
 // A clock skew of hours is tolerated, even at the end of a short certificate lifetime. A skew of
 // months makes the handshake fail, whether the wrong clock is the client's or the server's, and
 // whether it is ahead or behind.
-func TestCertificatesWithClockSkew(t *testing.T) {
+func TestHandshakeToleratesClockSkewOfHoursButNotMonths(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const life = 24 * time.Hour
 		right := credentialsWith(t, 1, CertOptions{Lifetime: life})

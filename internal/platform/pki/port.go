@@ -153,8 +153,8 @@ func (p *Ports) Renew(first Source, second *Source) error {
 	return nil
 }
 
-// SetVirtualIP adds an address to the certificate that this node issues to itself, in place of the
-// previous one. The zero value means no address.
+// SetVirtualIP adds a virtual IP address to the certificate that this node issues to itself. The
+// address replaces any earlier virtual IP address. The zero value removes it.
 func (p *Ports) SetVirtualIP(address netip.Addr) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

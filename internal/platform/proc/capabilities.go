@@ -13,7 +13,8 @@ import (
 type capabilities [2]unix.CapUserData
 
 // granted lists the ambient capabilities with which this program was started. A service manager
-// grants capabilities to an unprivileged user in that way.
+// such as systemd uses ambient capabilities to give privileges to a service that does not run as
+// root.
 var granted = ambientCapabilities()
 
 func ambientCapabilities() (list []uintptr) {
@@ -30,10 +31,10 @@ func ambientCapabilities() (list []uintptr) {
 }
 
 // WithholdCapabilities keeps child processes from inheriting this process's ambient capabilities.
-// The process itself keeps them, also through Exec.
+// The process itself keeps them, even when it replaces itself with Exec.
 //
-// A program that was built with cgo can change only the calling thread. In that case, the function
-// does so, and returns an error.
+// A program that was built with cgo cannot change all of its threads. In such a program,
+// WithholdCapabilities changes only the calling thread, and returns an error.
 func WithholdCapabilities() error {
 	if len(ambientCapabilities()) == 0 {
 		return nil
@@ -57,7 +58,7 @@ func restoreCapabilities() error {
 	header, sets, err := currentCapabilities()
 	for _, c := range granted {
 		bit := uint32(1) << (c % 32)
-		if set := &sets[c/32]; err == nil && set.Permitted&bit != 0 { // a change of user can have removed it
+		if set := &sets[c/32]; err == nil && set.Permitted&bit != 0 { // the process may have lost the capability by changing its user
 			set.Inheritable |= bit
 			err = errors.Join(unix.Capset(header, &sets[0]), unix.Prctl(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_RAISE, c, 0, 0))
 		}

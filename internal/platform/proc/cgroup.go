@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cgroupDirs returns the directories below /sys/fs/cgroup that can hold the files of a controller
-// for this process: its own cgroup first, and then the ancestors. The membership is the content of
-// /proc/self/cgroup. The list always ends with the root, which in a container is the container's own
-// cgroup. Directories that do not exist are included.
+// cgroupDirs returns the directories below /sys/fs/cgroup that can hold a controller's files for
+// this process. The parameter membership is the content of /proc/self/cgroup. The list begins with
+// the process's own cgroup, and continues with its ancestors. It always ends with the root, which
+// in a container is the container's own cgroup. It can include directories that do not exist.
 func cgroupDirs(membership, controller string) (dirs []string) {
 	root, own := ".", "/" // cgroup v2
 	for line := range strings.Lines(membership) {
@@ -42,8 +42,9 @@ type Limits struct {
 	Memory int64 // in bytes; 0 if unknown
 }
 
-// CurrentLimits returns the lowest limits of the machine, the CPU affinity, and the cgroup of this
-// process with its ancestors. They can change while the process runs.
+// CurrentLimits returns the effective CPU and memory limits. Each is the lowest of the limits that
+// come from the machine, the CPU affinity, this process's cgroup and that cgroup's ancestors. The
+// limits can change while the process runs.
 func CurrentLimits() Limits {
 	membership, _ := os.ReadFile("/proc/self/cgroup") // if this fails, only the root cgroup is read
 	machine := Limits{CPUs: float64(cpus), Memory: memory(os.DirFS("/proc"), 0)}

@@ -5,7 +5,7 @@ import (
 	"testing/fstest"
 )
 
-func TestMemoryLimit(t *testing.T) {
+func TestMemoryLimitIsReadFromCgroupV1AndV2(t *testing.T) {
 	for _, c := range []struct {
 		file, text string
 		want       int64
@@ -30,7 +30,7 @@ func TestMemoryIsTheSmallerOfMachineAndLimit(t *testing.T) {
 	}
 }
 
-func TestOOMKills(t *testing.T) {
+func TestOOMKillCountIsReadFromCgroupV1AndV2(t *testing.T) {
 	const v1, v2 = "oom_kill_disable 0\nunder_oom 0\noom_kill 3\n", "low 0\noom 7\noom_kill 3\noom_group_kill 0\n"
 	for _, c := range []struct{ membership, file, text string }{
 		{"0::/system.slice/phxsql.service\n", "system.slice/phxsql.service/memory.events", v2},

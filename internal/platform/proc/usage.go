@@ -23,7 +23,8 @@ const blockSize = 512
 
 // UsageWith returns the usage of this process and the given one. It does not access any disk.
 func UsageWith(pid int) (Usage, error) {
-	// /proc/self/io is unsuitable, because it grows by a child's whole I/O when that child exits.
+	// Use getrusage for this process's I/O. The counters in /proc/self/io are unsuitable, because
+	// the kernel adds all I/O of a child process to them when that child exits.
 	var self unix.Rusage
 	selfErr := unix.Getrusage(unix.RUSAGE_SELF, &self)
 	own, ownErr := StatOf(os.Getpid())

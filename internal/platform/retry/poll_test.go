@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestConditionsThatEndPolling(t *testing.T) {
+func TestPollingEndsOnSuccessErrorOrTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		calls := 0
 		third := func() bool { calls++; return calls == 3 }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestSleep(t *testing.T) {
+func TestSleepEndsAfterDurationOrWithContext(t *testing.T) {
 	for name, c := range map[string]struct {
 		sleep, timeout, want time.Duration
 		err                  error

@@ -44,8 +44,8 @@ func NewTicker(period time.Duration) Ticker { return Ticker{time.NewTimer(UntilT
 // Again schedules a tick at the next period boundary.
 func (t Ticker) Again() { t.Reset(UntilTick(t.period)) }
 
-// early sets the tolerance of a tick: a tick can fire up to 1/16 of a period before its boundary.
-// The tolerance is needed because the monotonic clock and the wall clock drift apart.
+// The constant early sets the tolerance of a tick: a tick can fire up to 1/16 of a period before
+// its boundary. The tolerance is needed because the monotonic clock and the wall clock drift apart.
 const early = 16
 
 // UntilTick returns the time until the next period boundary. Boundaries are at multiples of the period,

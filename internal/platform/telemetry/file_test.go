@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestFileRotation(t *testing.T) {
+func TestLogFileIsRotatedAtSizeLimit(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "actions.log")
 	f, err := OpenFile(path)
 	if err != nil {

@@ -37,7 +37,7 @@ func (z Zone) offset(at time.Time) int {
 }
 
 // A machine without zone files uses the built-in zones, and both databases give the same offsets.
-func TestZoneOffsets(t *testing.T) {
+func TestSystemAndBuiltInZonesGiveExpectedOffsets(t *testing.T) {
 	own, err := load(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
