@@ -8,18 +8,21 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// The intervals at which a dump polls the local server while it holds a transaction back. Waiting
-// in the server would be more prompt, but would keep a follower from forming batches.
+// A dump delays each transaction until the local server has executed it. These constants bound the
+// interval at which the dump polls the server meanwhile. Waiting inside the server would react
+// faster, but would keep a follower from merging transactions into batches.
 const (
 	minAppliedPoll = 2 * time.Millisecond
 	maxAppliedPoll = 50 * time.Millisecond
 )
 
 // awaitApplied waits until the local server has executed a transaction, and sends heartbeats in the
-// meantime. Readers compare the stream with the tables and with SHOW BINARY LOG STATUS at the same
-// port, and assume that the stream is never ahead of them.
+// meantime. The wait is needed because readers also query the tables and SHOW BINARY LOG STATUS
+// through the same port. They assume that these results include every transaction that the stream
+// has delivered.
 //
-// A non-blocking dump fails after Options.CatchUpTimeout, because its client expects it to end.
+// A non-blocking dump fails after Options.CatchUpTimeout, because its client expects the dump to
+// end.
 func (d *dump) awaitApplied(ctx context.Context, g gtid.GTID) error {
 	if d.applied.Contains(g) || d.r.executed != nil && d.r.executed.Contains(g) {
 		return nil

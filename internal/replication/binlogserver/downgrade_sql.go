@@ -44,9 +44,9 @@ func (f *FormerSource) isHousekeeping(q queryevent.Query) bool {
 	return slices.Contains(f.InternalUsers, user) || user == "root" && host == "%" && makesDefiner(s) || liftsRestrictions(s, account)
 }
 
-// changesExcluded reports whether a statement may change or drop an object that the import has
-// excluded. The cluster logs such a statement although it lacks the object, for example DROP
-// DATABASE, DROP TABLE IF EXISTS and CREATE OR REPLACE VIEW.
+// changesExcluded reports whether a statement may change or drop an object that was excluded from
+// the import. Some statements succeed and are logged even though the cluster lacks the object, for
+// example DROP DATABASE, DROP TABLE IF EXISTS and CREATE OR REPLACE VIEW.
 func (f *FormerSource) changesExcluded(q queryevent.Query) bool {
 	if f.Migrated == nil {
 		return false

@@ -393,7 +393,8 @@ func (d *dump) startOf(number uint64) (_ fileStart, err error) {
 	return d.start, err
 }
 
-// closeFile ends the current file, once the local server has reached the next one.
+// closeFile sends the rotate event that ends the current file. It first waits until the local
+// server has executed the first transaction of the next file.
 func (d *dump) closeFile(next journal.Files) error {
 	start, err := d.startOf(next.Number)
 	if err == nil && next.End > next.Start() && start.gtid.GNO != 0 {
@@ -422,7 +423,7 @@ func (d *dump) File(f journal.Files) error {
 		if end := d.last.get().Pos; want.Pos != end && want.Pos != end+closingSize(f.Number) {
 			return fatal("Client requested source to start replication from position > file size")
 		}
-		if want.Pos > d.last.get().Pos { // the reader has the closing event, and continues in the next file
+		if want.Pos > d.last.get().Pos { // the reader already has the file's final rotate event, so it continues in the next file
 			d.r.from = journal.Position{File: f.Number, Pos: uint64(binlog.MagicSize)}
 			want = d.r.from
 		} else if err := d.begin(want.Pos); err != nil {
@@ -450,7 +451,7 @@ func (d *dump) Transaction(t *entry.Txn, at journal.Position) (bool, error) {
 	want := d.r.from
 	end := journal.Position{File: at.File, Pos: at.Pos + t.Size}
 	if !d.begun && want.File == at.File && want.Pos < end.Pos {
-		d.last.set(want) // the position of heartbeats while the transaction is held back
+		d.last.set(want) // heartbeats report this position until the local server has executed the transaction
 		d.out.from = want.Pos
 		if err := d.begin(want.Pos); err != nil {
 			return false, err

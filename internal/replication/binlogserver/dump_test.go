@@ -201,7 +201,7 @@ func TestSequenceNumbersContinueAcrossRotation(t *testing.T) {
 }
 
 // Events arrive intact, whether they take one packet or several.
-func TestDumpOfLargeEvents(t *testing.T) {
+func TestDumpDeliversLargeEventsIntact(t *testing.T) {
 	l := newLog()
 	l.master()
 	const head = 1 + binlog.HeaderSize + binlog.ChecksumSize
@@ -249,8 +249,9 @@ func TestDumpSkipsExecutedGTIDs(t *testing.T) {
 	}
 }
 
-// A dump holds a transaction back until the local server has executed it, and also the start of
-// that transaction's file. The list of files ends at the same position.
+// A dump does not send a transaction until the local server has executed it. If the transaction
+// begins a new file, the start of that file is delayed too. The list of binary log files ends at
+// the same position as the dump.
 func TestDumpIsNotAheadOfLocalServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newTestServer(t, busyLog())

@@ -21,7 +21,7 @@ func (l *chosen) Commit(t entry.Txn, events []byte, chunk int) { l.put(t, events
 // TrimAll marks the whole log as trimmed.
 func (l *chosen) TrimAll() { l.trimmed.Store(uint64(l.Chosen())) }
 
-// BeginFile starts an empty binary log file, as a cloned member requests.
+// BeginFile starts an empty binary log file by changing the setting journal.FilesKey.
 func (l *chosen) BeginFile(number uint64) error {
 	c, err := journal.FilesKey.Change("test", number)
 	if err != nil {

@@ -28,8 +28,8 @@ type FormerSource struct {
 	// InternalUsers and InternalSchemas are the accounts and schemas that were created for the
 	// migration. They do not exist on the former source.
 	InternalUsers, InternalSchemas []string
-	// Migrated selects the objects that the cluster has copied. The former source has the only copy
-	// of the others. It is nil if nothing was excluded.
+	// Migrated selects the objects that the import has copied to the cluster. All other objects
+	// exist only on the former source. Migrated is nil if the import excluded nothing.
 	Migrated Selection
 }
 

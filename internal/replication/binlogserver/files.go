@@ -13,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// fileStart identifies the first transaction of a file. Its commit time counts as the time at which
-// the file was created, because it is the same on all members, and no event of an earlier file is
-// later.
+// fileStart identifies the first transaction of a file. That transaction's commit time is used as
+// the file's creation time. This time is the same on all members, and no event in an earlier file
+// has a later time.
 type fileStart struct {
 	number    uint64
 	gtid      gtid.GTID
@@ -73,7 +73,8 @@ func closingEvent(next uint64, serverID uint32, at time.Time, pos uint64) []byte
 // closingSize returns the size of the closingEvent that leads to the given file.
 func closingSize(next uint64) uint64 { return uint64(len(closingEvent(next, 0, time.Time{}, 0))) }
 
-// filesThrough returns the files as a server that has reached the given position lists them.
+// filesThrough returns the list of files for SHOW BINARY LOGS, cut off at the given position. The
+// size of each file but the last includes the rotate event that ends the file.
 func filesThrough(all []journal.File, end journal.Position) (files []journal.File) {
 	for _, f := range all {
 		if f.Number < end.File {

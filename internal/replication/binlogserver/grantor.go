@@ -29,11 +29,13 @@ func withoutGrantor(b []byte, agent string) []byte {
 // newPrivileges are those privileges of an administrator that MySQL 8.0 does not have.
 var newPrivileges = []string{"ALLOW_NONEXISTENT_DEFINER", "FLUSH_PRIVILEGES", "SET_ANY_DEFINER"}
 
-// withNewPrivilegesInComment moves the newPrivileges of a global GRANT into an executable comment.
-// MySQL logs GRANT ALL with the keyword ALL, but the cluster logs a list of privileges, and Debezium
-// before 3.3 stops at a privilege that it does not know. Debezium skips the comment, whereas a
-// replica executes it. The spaces in the list are removed to make room for the comment. For the
-// parameter b, see withoutGrantor.
+// withNewPrivilegesInComment edits a global GRANT: it moves the privileges listed in newPrivileges
+// into an executable comment. Debezium before 3.3 stops at a privilege that it does not know. This
+// does not affect a MySQL server, which logs GRANT ALL with the keyword ALL, but the cluster logs
+// the list of privileges. Debezium skips the comment, whereas a replica executes it. The spaces in
+// the list are removed to make room for the comment.
+//
+// The slice b must start at the beginning of the transaction. It is not modified.
 func withNewPrivilegesInComment(b []byte) []byte {
 	return editGrant(b, func(text string) string {
 		privileges := rewrite.GlobalPrivileges(text)
@@ -56,8 +58,9 @@ func withNewPrivilegesInComment(b []byte) []byte {
 	})
 }
 
-// editGrant returns the events of a transaction with an edited GRANT statement. A shorter text is
-// padded with spaces, and a longer one is not used.
+// editGrant returns the events of a transaction after passing its GRANT statement through the edit
+// function. The event must keep its size. A shorter result is therefore padded with spaces, and a
+// longer result is ignored.
 func editGrant(b []byte, edit func(text string) string) []byte {
 	rest := binlog.AfterGTID(b)
 	event, ok := queryevent.First(rest)

@@ -230,11 +230,12 @@ func openSession(t *testing.T, user, addr string) *sql.DB {
 	return db
 }
 
-// purged is in the gtid_purged of mysqld, and not in that of the cluster.
+// purged is a GTID that is in mysqld's own gtid_purged, but not in the gtid_purged that the cluster
+// reports.
 const purged = "dd000000-0000-0000-0000-000000000000:1"
 
-// logVariables checks that each spelling returns the cluster's values, under the column names and in
-// the order that the server itself uses.
+// logVariables queries the variables that describe the binary log, in many spellings. Each query
+// must return the cluster's values, with the same column names and order as on the server itself.
 func logVariables(t *testing.T, source *server, addr string) {
 	reader, plain := openSession(t, "reader", addr), openSession(t, "plain", addr)
 	var own, base string
@@ -313,8 +314,8 @@ func otherStatements(t *testing.T, addr string) {
 	}
 }
 
-// earlierResults checks that a query about the log's variables sees the results of the statement
-// before it.
+// earlierResults checks that ROW_COUNT(), FOUND_ROWS() and the warning counts still describe the
+// client's previous statement in a query that also reads one of the cluster's variables.
 func earlierResults(t *testing.T, addr string) {
 	db := openSession(t, "reader", addr)
 	for _, variable := range []string{"@@server_id", "@@gtid_purged"} {
@@ -372,7 +373,8 @@ func preparedVariables(t *testing.T, l *binlogserver.Chosen, addresses ...string
 	}
 }
 
-// logCascades makes changes that MySQL 9.7 logs in a form at which a replica stops.
+// logCascades makes changes that involve foreign key cascades. MySQL 9.7 logs these changes in a
+// form that would stop a replica unless the events are corrected.
 func logCascades(t *testing.T, source *server) {
 	const columns = " (id INT PRIMARY KEY, p INT, n INT, FOREIGN KEY (p) REFERENCES "
 	source.Exec(t, "CREATE TABLE d.ring"+columns+"d.ring (id) ON DELETE CASCADE)", "CREATE TABLE d.owner (id INT PRIMARY KEY)",

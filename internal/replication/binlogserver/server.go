@@ -27,7 +27,8 @@ type Session interface {
 	// Amend executes a statement and sends the result to the client, after passing each value
 	// through the edit function. If any value changes, the response carries the given warning.
 	Amend(sql string, edit func(string) string, warning string) error
-	// Forward leaves the response to mysqld, which receives the command with the given text.
+	// Forward passes the client's command on to mysqld, with the given text in place of the
+	// original statement. mysqld then sends the response.
 	Forward(sql string)
 	// Stream marks the response as an unbounded stream.
 	Stream()
@@ -62,7 +63,8 @@ type Options struct {
 	// FormerSource, if set, returns the server that the cluster was migrated from, or nil if there
 	// is no such server.
 	FormerSource func() *FormerSource
-	// Supersede, if set, records that a standby takes over; see SupersedeStatement.
+	// Supersede, if set, records that a standby cluster is taking over from this cluster; see
+	// SupersedeStatement.
 	Supersede func(ctx context.Context) error
 	// SettleGTIDs, if set, is called before each query of the server's GTID set.
 	SettleGTIDs func(ctx context.Context) error

@@ -2,9 +2,9 @@ package binlogserver
 
 import "context"
 
-// SupersedeStatement tells a cluster in read-only mode that its standby takes over. The cluster
-// then refuses to leave that mode unless it is forced. The statement requires the REPLICATION SLAVE
-// privilege, and fails on a cluster that accepts writes.
+// SupersedeStatement tells a cluster in read-only mode that its standby cluster is taking over. The
+// cluster then refuses to leave read-only mode unless it is forced. The statement requires the
+// REPLICATION SLAVE privilege, and fails on a cluster that accepts writes.
 const SupersedeStatement = "DO @@GLOBAL.phxsql_supersede"
 
 // supersede executes SupersedeStatement.

@@ -34,23 +34,27 @@ func mayUseVariables(text []byte) bool {
 	return beginsWithShow(text)
 }
 
-// variableQuery holds the statements of a text in which clusterVariables are replaced.
+// variableQuery is a parsed query, which can have several statements. It holds those statements in
+// which references to clusterVariables must be replaced.
 type variableQuery struct {
 	text       string
 	statements []sqltext.Tokens
-	names      []string    // those of clusterVariables that the statements may read
-	earlier    []reference // the references of the first statement to earlierResults
-	tooLong    bool        // there is a reference beyond maxQueryTokens
+	names      []string    // the clusterVariables that the statements may read
+	earlier    []reference // the first statement's references to earlierResults, such as ROW_COUNT()
+	tooLong    bool        // the query reads one of clusterVariables after its first maxQueryTokens tokens
 }
 
-// maxQueryTokens limits the memory for a query. A query with a reference beyond the limit is refused.
+// maxQueryTokens limits how many tokens of a query are kept in memory. A query is refused if it
+// reads one of clusterVariables after that many tokens.
 const maxQueryTokens = 1 << 18
 
-// incomplete follows the known tokens of a statement that has more.
+// incomplete is a marker token. It is appended to a statement of which only the beginning was
+// tokenized.
 var incomplete = sqltext.Token{Kind: sqltext.End}
 
-// evaluatingVerbs begin the statements that evaluate their expressions at once, and whose text is
-// not logged.
+// evaluatingVerbs are the first tokens of the statements in which variables can safely be replaced.
+// These statements evaluate their expressions immediately, and their text is not written to the
+// binary log.
 var evaluatingVerbs = []string{"select", "with", "(", "values", "do", "set", "call", "insert", "replace", "update", "delete"}
 
 func parseVariableQuery(text string) variableQuery {
@@ -61,11 +65,13 @@ func parseVariableQuery(text string) variableQuery {
 	if len(tokens) == maxQueryTokens || certain < len(text) {
 		tokens = append(tokens, incomplete)
 	}
-	if tokens.Is(0, "get") || tokens.Is(0, "show") && tokens.Is(1, "warnings", "errors", "count") { // the node's own statements would clear the warnings
+	// Leave statements that read warnings unchanged. Replacing variables requires additional
+	// statements in the session, which would clear the warnings.
+	if tokens.Is(0, "get") || tokens.Is(0, "show") && tokens.Is(1, "warnings", "errors", "count") {
 		return q
 	}
 	for i, s := range tokens.Split(";") {
-		if s.DefinesProgram() { // the statements that follow can be its body
+		if s.DefinesProgram() { // stop here, because the text after a semicolon can belong to the program's body
 			return q
 		}
 		if _, filter, ok := cutShowVariables(s); ok {
@@ -87,10 +93,10 @@ func parseVariableQuery(text string) variableQuery {
 	return q
 }
 
-// syntaxOf returns a mode in which to tokenize a text, and the length of the text that all possible
-// modes tokenize alike. The session's sql_mode and character set are unknown here. They determine
-// where a token with a backslash or a multibyte character ends, but most texts are valid only in modes
-// that agree.
+// syntaxOf chooses a lexer mode for a text whose sql_mode and character set are unknown. These
+// settings determine where a token with a backslash or a multibyte character ends. syntaxOf
+// considers all modes in which the text can be valid. It returns one of them, and the length of the
+// prefix that all of them tokenize identically. For most texts, that prefix is the whole text.
 func syntaxOf(text string) (mode sqltext.Mode, certain int) {
 	modes := []sqltext.Mode{{}}
 	if strings.Contains(text, `\`) {
@@ -118,7 +124,8 @@ func syntaxOf(text string) (mode sqltext.Mode, certain int) {
 	return modes[0], certain
 }
 
-// mayBeValid reports whether a text has, in a mode, neither an open quotation nor a backslash outside one.
+// mayBeValid reports whether a text can be valid SQL in the given mode. It returns false if the
+// text ends inside quotes or a comment, or has a backslash outside quotes.
 func mayBeValid(text string, mode sqltext.Mode) bool {
 	l := sqltext.NewLexer(text, mode)
 	for t := l.Next(); t.Kind != sqltext.End; t = l.Next() {
@@ -129,7 +136,8 @@ func mayBeValid(text string, mode sqltext.Mode) bool {
 	return !l.Unterminated()
 }
 
-// with returns the text of a query that has the same columns, but takes its values from a source.
+// with returns the query's text with each variable replaced by the expression that the given
+// function supplies. The edited query has the same result columns as the original.
 func (q variableQuery) with(from source) string {
 	e := sqltext.Editor{Text: q.text}
 	earlier := q.earlier
@@ -157,10 +165,12 @@ func cutShowVariables(s sqltext.Tokens) (head, filter sqltext.Tokens, ok bool) {
 	return head, filter, len(filter) == 0 || filter.Is(0, "like", "where")
 }
 
-// likeToGlob converts a LIKE pattern to a pattern for path.Match that matches at least as much.
+// likeToGlob converts a LIKE pattern to a pattern for path.Match. The result matches every name
+// that the LIKE pattern matches, and possibly more.
 var likeToGlob = strings.NewReplacer(`\`, "", "%", "*", "_", "?")
 
-// listedBy returns those of clusterVariables that may pass the filter of SHOW VARIABLES.
+// listedBy returns the clusterVariables that the LIKE or WHERE clause of SHOW VARIABLES might
+// select.
 func listedBy(filter sqltext.Tokens) []string {
 	return slices.DeleteFunc(slices.Clone(clusterVariables), func(name string) bool {
 		return len(filter) > 0 && !slices.ContainsFunc(filter, func(t sqltext.Token) bool {

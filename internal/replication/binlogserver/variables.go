@@ -12,16 +12,18 @@ import (
 )
 
 // clusterVariables are the system variables for which clients get the cluster's value instead of
-// mysqld's. The values of mysqld describe its own binary log, and its max_connections includes the
-// node's reserved connections.
+// mysqld's value. mysqld's values would mislead: they describe its local binary log, and its
+// max_connections includes the connections that the node reserves.
 var clusterVariables = append([]string{"gtid_purged", "log_replica_updates", "log_slave_updates", "max_connections"}, readerVariables...)
 
-// readerVariables are those clusterVariables that are replaced only for an account that may read the
-// log. Other accounts have no position to keep, and can still tell the members apart.
+// readerVariables are the clusterVariables that are replaced only for accounts with the privilege
+// to read the binary log. Other accounts never resume from a binary log position, so they get
+// mysqld's own values, by which they can tell the members apart.
 var readerVariables = []string{"binlog_expire_logs_seconds", "log_bin_basename", "log_bin_index", "server_id", "server_uuid"}
 
-// earlierResults are the expressions that return something about the previous statement. If the
-// node runs its own statements before a query, it must first read them on behalf of that query.
+// earlierResults are the expressions that describe the session's previous statement. The node
+// sometimes runs additional statements in the session before a client's query, which changes these
+// values. It must therefore read them first, and substitute them in the client's query.
 var earlierResults = []string{"row_count()", "found_rows()", "@@warning_count", "@@error_count"}
 
 // values holds values as text, by their name in clusterVariables or earlierResults.
@@ -87,8 +89,9 @@ func (s *Server) variables(x Session, text string) error {
 	return err
 }
 
-// Substitute returns the text to prepare in place of a query about clusterVariables, or "" for any other
-// text. The substitute reads the values from user variables, which Bind sets.
+// Substitute handles a prepared statement that reads clusterVariables. It returns the text to
+// prepare instead, or "" if the statement reads none of them. The returned text takes the values
+// from user variables, which Bind sets before each execution.
 func (s *Server) Substitute(text []byte) string {
 	if !mayUseVariables(text) {
 		return ""
@@ -98,14 +101,15 @@ func (s *Server) Substitute(text []byte) string {
 		return ""
 	}
 	return q.with(func(name, own string) string {
-		if strings.HasPrefix(name, "@@") { // in a prepared statement, MySQL does not count the previous statement's conditions
+		if strings.HasPrefix(name, "@@") { // keep @@warning_count and @@error_count: in a prepared statement, they ignore the previous statement
 			return ""
 		}
 		return "IFNULL(CONVERT(" + userVariable(name) + " USING ascii), CONVERT(" + own + " USING ascii))" // ASCII is comparable in any collation
 	})
 }
 
-// Bind sets the user variables for one execution of a substitute that reads them.
+// Bind sets the user variables that a statement from Substitute reads. Call it before each
+// execution of that statement.
 func (s *Server) Bind(variables []string, run func(sql string) (rows [][][]byte, err error)) error {
 	isRead := func(name string) bool { return slices.Contains(variables, userVariable(name)) }
 	names := slices.DeleteFunc(slices.Concat(clusterVariables, earlierResults), func(name string) bool { return !isRead(name) })

@@ -177,7 +177,7 @@ func TestDecodeAcceptsNoticeKindsFromNewerVersions(t *testing.T) {
 	}
 }
 
-func TestSettingsChangeEncoding(t *testing.T) {
+func TestSettingsChangeRoundTrips(t *testing.T) {
 	want, err := DecodeChange(samples()["settings"].Events)
 	if err != nil || want.After != 7 || want.Set["log.keep"] != "1GiB" || want.By != "ann" {
 		t.Fatalf("read %+v, %v", want, err)

@@ -49,7 +49,8 @@ func (c *Cursor) Forgotten() *gtid.Set { return c.forgotten }
 // Next returns the instance that the next call of Read will consume.
 func (c *Cursor) Next() paxos.Instance { return c.next }
 
-// Point returns the point of the instance that Read has consumed last.
+// Point returns the instance that Read has consumed last, with the epoch and the settings in effect
+// there.
 func (c *Cursor) Point() Point {
 	return Point{Instance: c.next - 1, Epoch: c.fold.epoch.Instance, Settings: c.settings}
 }

@@ -169,8 +169,8 @@ func (f Files) before(number uint64) bool {
 
 // Binlog describes the part of the cluster's binlog that this member can serve.
 type Binlog struct {
-	Files    []File // the files, oldest first; only the current file is listed without its beginning
-	Partial  bool   // the journal has started within the current file, and lacks its beginning
+	Files    []File // oldest first; a file whose beginning is trimmed is listed only if it is the current file
+	Partial  bool   // the journal started in the middle of the current file, and lacks that file's beginning
 	Executed *gtid.Set
 	Purged   *gtid.Set // transactions that this member can no longer serve
 }

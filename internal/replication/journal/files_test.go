@@ -180,7 +180,7 @@ func TestReaderFailsWhenLogIsTrimmed(t *testing.T) {
 
 // After FilesKey is set, members that started without file coordinates have the same coordinates as
 // all other members.
-func TestEnablingRotationGivesMembersSameBinlogPositions(t *testing.T) {
+func TestStartingNewBinlogFileGivesAllMembersSamePositions(t *testing.T) {
 	l := failoverLog(t)
 	old := New(l, Base{}, quiet())
 	if err := old.Advance(t.Context()); err != nil {

@@ -120,14 +120,15 @@ func (j *Journal) OnStatement(f func(Statement)) {
 	j.observe = f
 }
 
-// Recorder receives the events of each valid transaction, and the instance that completes it. The events
-// are nil for a transaction that spans several entries, and for instances that the journal has skipped.
-// The last parameter is false only if no statement, such as DDL, can be among them. Like a Listener, a
+// Recorder is a callback that receives the events of each valid transaction, and the instance at
+// which the transaction ends. The events are nil if the transaction spans several entries, or if
+// the call stands for instances that the journal has skipped. The last parameter is true if the
+// transaction, or any skipped transaction, might be a statement such as DDL. Like a Listener, a
 // Recorder must not block or call the journal. It must not retain the events.
 type Recorder func(instance uint64, events []byte, statement bool)
 
-// OnTransaction arranges for f to be called for each transaction from now on. The first call stands for
-// all earlier instances.
+// OnTransaction arranges for f to be called for each transaction from now on. It first calls f once
+// with nil events, to report all earlier instances as skipped.
 func (j *Journal) OnTransaction(f Recorder) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -141,8 +141,9 @@ type currentSettings struct {
 	settingsObserver SettingsObserver         // may be nil
 }
 
-// SettingsObserver receives the settings in effect after an instance that changes them, or that begins
-// an epoch. Like a Listener, it must not block or call the journal.
+// SettingsObserver is called for each instance that changes the settings or begins an epoch. It
+// receives the settings in effect after that instance. Like a Listener, it must not block or call
+// the journal.
 type SettingsObserver func(i paxos.Instance, s *Settings, newEpoch bool)
 
 // OnSettings sets the observer for all instances that are processed from now on.
@@ -170,7 +171,7 @@ func (p *currentSettings) setSettings(s *Settings) {
 	p.settingsChanged.Send()
 }
 
-// Point returns the point of the last processed instance.
+// Point returns the last processed instance, with the epoch and the settings in effect there.
 func (j *Journal) Point() Point {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -31,8 +31,9 @@ type Query struct {
 	Tables []string
 	// Key lists values that a row must all have, before or after the change.
 	Key []Match
-	// Cascades, if set, returns the child tables to which foreign keys cascade the changes of each
-	// parent table. It is called at most once, at the first change whose cascades were not logged.
+	// Cascades, if set, returns a map from each parent table to the child tables that its foreign
+	// key cascades can change. It is called at most once, when the search first finds a change
+	// whose cascades were not logged.
 	Cascades func() (children map[string][]string, err error)
 }
 
@@ -90,7 +91,7 @@ type search struct {
 	undecided map[string]bool // XA transactions whose rows were reported, but whose commit or rollback has not been reported yet
 	failed    error           // the error that the caller's callback returned
 	noted     map[string]bool
-	children  map[string][]string // the result of Query.Cascades, without the parents that have been noted
+	children  map[string][]string // the result of Query.Cascades; a parent table is removed once a note has reported its cascades
 }
 
 func newSearch(q Query, f func(Found) error, trimmed bool) *search {
