@@ -117,7 +117,8 @@ func (a *acceptor) sendAck() {
 	}
 }
 
-// ackLearned acknowledges newly learned entries to the leader.
+// ackLearned schedules an acknowledgment to the leader for entries that this member has just
+// learned to be chosen.
 func (a *acceptor) ackLearned(leader NodeID, able bool) {
 	if a.ballot.IsZero() || leader == 0 {
 		return

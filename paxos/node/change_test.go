@@ -158,9 +158,9 @@ func TestNewVoterMustBeCaughtUp(t *testing.T) {
 	c.wantValues(0, c.propose(0, 3, 3), seq(0, 6))
 }
 
-// TestReplaceLeader asks the leader to replace itself with a learner. The leader must transfer
-// leadership, and the new leader then makes the replacement.
-func TestReplaceLeader(t *testing.T) {
+// TestLeaderTransfersLeadershipBeforeBeingReplaced asks the leader to replace itself with a
+// learner. The leader must transfer leadership, and the new leader then makes the replacement.
+func TestLeaderTransfersLeadershipBeforeBeingReplaced(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, nil)
 	c.wantValues(0, c.propose(0, 0, 5), seq(0, 5))
@@ -177,9 +177,9 @@ func TestReplaceLeader(t *testing.T) {
 	c.wantValues(0, c.propose(0, 5, 5), seq(0, 10))
 }
 
-// TestRemoveLeader asks the leader to remove itself. It must transfer leadership and return
-// ErrNotLeader, and the new leader then removes the old leader.
-func TestRemoveLeader(t *testing.T) {
+// TestLeaderTransfersLeadershipBeforeBeingRemoved asks the leader to remove itself. It must
+// transfer leadership and return ErrNotLeader, and the new leader then removes the old leader.
+func TestLeaderTransfersLeadershipBeforeBeingRemoved(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, nil)
 	c.wantValues(0, c.propose(0, 0, 5), seq(0, 5))

@@ -86,9 +86,9 @@ func decodeChunk(b []byte) (p chunk, isChunk bool) {
 
 // assemble returns the application's value for a chosen entry. If the entry is the last chunk of a
 // large value, assemble searches the log backward for the other chunks, and joins them. The search
-// covers only instances after the given instance, because the rest of the log belongs to other
-// values. The result ok is false if the entry is a chunk other than the last, or if the value is
-// void.
+// stops at the instance in the parameter through, because that instance and all earlier ones belong
+// to other values. The result ok is false if the entry is a chunk other than the last, or if the
+// value is void.
 func (g *group) assemble(e paxos.Entry, through paxos.Instance) (value []byte, ok bool, err error) {
 	p, isChunk := decodeChunk(e.Data)
 	switch {
