@@ -50,7 +50,8 @@ func startCluster(t *testing.T, extra string) *drill.Cluster {
 	return fixture.Start(t, drill.Options{Namespaces: true, Split: true, Extra: fixture.LongLease + extra})
 }
 
-// hostNames returns pairs of the page's host names and the nodes' addresses.
+// hostNames returns arguments for strings.NewReplacer. They map the host names in the manual's page
+// "Connecting" (db1, db2, ...) to the addresses of the test's nodes.
 func hostNames(c *drill.Cluster, suffix string) (pairs []string) {
 	for _, n := range c.Nodes {
 		host, _, _ := net.SplitHostPort(n.RW)
@@ -67,7 +68,7 @@ func kill(t *testing.T, n *drill.Node) func() error {
 	return n.Start
 }
 
-// unplug takes down a node's link to the clients, but not that to its peers.
+// unplug takes down a node's link to the clients. The node's link to its peers stays up.
 func unplug(t *testing.T, n *drill.Node) func() error {
 	ns, err := netns.GetFromPid(n.PID())
 	fixture.NoError(t, err)
@@ -81,7 +82,8 @@ func unplug(t *testing.T, n *drill.Node) func() error {
 	return func() error { return h.LinkSetUp(link) }
 }
 
-// cutPower kills a node without a packet that tells its clients.
+// cutPower simulates a power failure. It disconnects the node before killing it, so that clients
+// receive no TCP reset.
 func cutPower(t *testing.T, n *drill.Node) func() error {
 	plug := unplug(t, n)
 	fixture.NoError(t, errors.Join(n.Isolate(), n.KillAll()))
@@ -127,7 +129,8 @@ func TestConnectingWithSeveralHosts(t *testing.T) {
 	c := startCluster(t, "")
 	e := newExamples(t, c)
 	all := e.all(strings.NewReplacer(hostNames(c, "")...))
-	// The kills go round all nodes, so that a client must return to a host that has failed.
+	// The case "kill" kills each node in turn, so that a client must reconnect to a host that has
+	// failed before.
 	for _, x := range []struct {
 		name  string
 		fault fault
@@ -137,7 +140,8 @@ func TestConnectingWithSeveralHosts(t *testing.T) {
 			makeMaster(t, c, c.Nodes[0])
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
-			// Clients that choose at random must also begin on the first node.
+			// Disconnect the other nodes while the clients start. Even clients that choose a random
+			// host then begin on the first node.
 			plug2, plug3 := unplug(t, c.Nodes[1]), unplug(t, c.Nodes[2])
 			pools := e.start(ctx, t, all...)
 			fixture.NoError(t, errors.Join(plug2(), plug3()))
@@ -150,7 +154,9 @@ func TestConnectingWithSeveralHosts(t *testing.T) {
 	}
 }
 
-// The relay breaks the connection at a COMMIT, which it drops, forwards, or forwards late.
+// The manual's retry example must apply a transaction exactly once even if the outcome of its
+// COMMIT is unknown. A relay breaks the client's connection at a COMMIT, and then drops that
+// COMMIT, forwards it, or forwards it late.
 func TestConnectingRetriesUnknownCommitOnce(t *testing.T) {
 	c := startCluster(t, "")
 	e := newExamples(t, c)
@@ -180,9 +186,10 @@ func TestConnectingRetriesUnknownCommitOnce(t *testing.T) {
 	}
 }
 
-// startCommitRelay forwards MySQL connections without TLS to addr. At each COMMIT it takes the next
-// of the functions, in a cycle. Unless that is nil, it disconnects the client, and calls the function
-// with one that forwards the COMMIT and waits for the response.
+// startCommitRelay forwards MySQL connections without TLS to addr. Each COMMIT selects the next
+// function in breaks, cyclically. If that function is nil, the COMMIT passes normally. Otherwise
+// the relay disconnects the client and calls the function. The function's argument is a callback
+// that forwards the COMMIT and waits for the response.
 func startCommitRelay(t *testing.T, addr string, breaks ...func(commit func())) (host, port string) {
 	l, err := net.Listen("tcp", netlab.Loopback()+":0")
 	fixture.NoError(t, err)

@@ -22,9 +22,9 @@ const connectingPage = "../../docs/deploy/connecting.md"
 
 var (
 	codeBlock = regexp.MustCompile("(?s)```(\\w+)\n(.*?)```")
-	// comment matches the comments of the examples, which are translated.
+	// comment matches the comments in the manual's examples, which differ between the translations.
 	comment = regexp.MustCompile(`(?m)\s*(# |// |""").*$`)
-	// exampleMark is the line of a program in testdata that an example replaces.
+	// exampleMark matches the placeholder line in a testdata program where an example is inserted.
 	exampleMark = regexp.MustCompile(`(?m)^(#|//) EXAMPLE$`)
 )
 
@@ -35,7 +35,8 @@ func read(t *testing.T, path string) string {
 	return string(b)
 }
 
-// example returns the code block in the given language below a heading of the page.
+// example returns a code block from the manual's page "Connecting", selected by its heading and its
+// programming language.
 func example(t *testing.T, heading, language string) string {
 	t.Helper()
 	_, text, _ := strings.Cut(read(t, connectingPage), "# "+heading+"\n")
@@ -62,8 +63,9 @@ func TestTranslationHasTheSameExamples(t *testing.T) {
 	}
 }
 
-// examples builds programs from the page's examples, and runs them against a cluster. Each program
-// inserts the rows 1, 2, ... of its client into shop.entries, and reports like the clients in main.go.
+// examples builds client programs from the examples on the manual's page "Connecting", and runs
+// them against a cluster. Each program inserts consecutively numbered rows into shop.entries, and
+// prints its results in the format that main.go describes.
 type examples struct {
 	t       *testing.T
 	cluster *drill.Cluster
@@ -99,7 +101,8 @@ func (e *examples) build(args ...string) {
 	}
 }
 
-// goExample and retryExample return clients. Their argument replaces the page's addresses.
+// goExample and retryExample each build a client from one of the manual's examples. The argument
+// replaces the example's host names with the test's addresses.
 func (e *examples) goExample(hosts *strings.Replacer) driver {
 	path := filepath.Join(e.dir, "open")
 	e.build("go", "build", "-o", path, e.write("open.go", e.program("open.go.txt", hosts.Replace(example(e.t, "go-sql-driver", "go")))))
@@ -111,7 +114,7 @@ func (e *examples) retryExample(hosts *strings.Replacer) driver {
 	return driver{name: "run_once", program: []string{"/usr/bin/python3", e.write("retry.py", e.program("retry.py", code))}}
 }
 
-// all returns a client for each example of a driver.
+// all returns one client for each driver example in the manual.
 func (e *examples) all(hosts *strings.Replacer) []driver {
 	script := func(heading, language, interpreter, name string) driver {
 		return driver{name: heading, program: []string{interpreter, e.write(name, e.program(name, hosts.Replace(example(e.t, heading, language))))}}

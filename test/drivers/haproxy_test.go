@@ -21,8 +21,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// startHAProxy runs the page's configuration, and returns a pool for each of its ports. The pools
-// keep no idle connection, and have no timeouts of their own.
+// startHAProxy runs HAProxy with the configuration from the manual's page "Connecting". It returns
+// a connection pool for each of HAProxy's ports. The pools keep no idle connection, and have no
+// timeouts of their own.
 func startHAProxy(t *testing.T, c *drill.Cluster) map[string]*sql.DB {
 	ports, err := netlab.FreePorts(netlab.Loopback(), 3)
 	fixture.NoError(t, err)
@@ -45,8 +46,8 @@ func startHAProxy(t *testing.T, c *drill.Cluster) map[string]*sql.DB {
 	return pools
 }
 
-// awaitUsable waits until ten new sessions in a row work on each port. HAProxy gives at least one
-// of them to each node that it considers healthy.
+// awaitUsable waits until ten consecutive new sessions work on each port. Ten sessions are enough
+// for HAProxy to try every node that it considers healthy.
 func awaitUsable(t *testing.T, pools map[string]*sql.DB) {
 	for port, db := range pools {
 		testenv.EventuallyNil(t, "new sessions work on port "+port, func() error {
@@ -62,7 +63,8 @@ func awaitUsable(t *testing.T, pools map[string]*sql.DB) {
 }
 
 func TestConnectingThroughHAProxy(t *testing.T) {
-	// Trust the range of all test networks, which includes the members, as a cloud's subnet would.
+	// Configure the whole range of test networks as trusted load balancer addresses. The range
+	// includes the members themselves, as a cloud subnet would.
 	c := startCluster(t, strings.Replace(example(t, "Load balancer", "toml"), "192.0.2.7", "10.128.0.0/9", 1))
 	pools := startHAProxy(t, c)
 	awaitUsable(t, pools)
@@ -111,8 +113,9 @@ func TestConnectingThroughHAProxy(t *testing.T) {
 	}
 }
 
-// spreadSessions returns one read-write session on each node. It waits until the read-only port,
-// which tracks the same checks, leads to all three servers.
+// spreadSessions returns one read-write session on each node. It first waits until HAProxy's
+// read-only port reaches all three servers. That port uses the same health checks, so HAProxy then
+// considers all nodes healthy.
 func spreadSessions(t *testing.T, pools map[string]*sql.DB) (sessions []*sql.Conn) {
 	servers := map[string]bool{}
 	testenv.Eventually(t, "HAProxy uses all nodes", func() bool {

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// virtualIP uses a virtual IP under the packaged unit. The client is db4, which is not a member.
+// virtualIP tests a virtual IP address with the package's systemd unit. The client runs on db4,
+// which is not a member.
 func (c *cluster) virtualIP(t *testing.T) {
 	bytes := netip.MustParseAddr(c.db1.clientAddr).As4()
 	bytes[3] = 100
@@ -39,7 +40,8 @@ func (c *cluster) virtualIP(t *testing.T) {
 		m.expectNone(t, "Inh|Prm|Eff|Amb", "/proc/"+mysqldPID+"/status")
 	}
 
-	// The node of the holder is killed, and returns without the capabilities.
+	// Kill the node that holds the virtual IP address, and restart it without the network
+	// capabilities.
 	old := holder("123")
 	optOut := blocks(t, "deploy/virtual-ip.md#Capabilities")[0]
 	old.run(t, "systemctl kill --signal KILL phxsql; "+optOut)
