@@ -154,7 +154,8 @@ var literalEscaper = strings.NewReplacer(`\`, `\\`, `'`, `''`)
 
 func literal(s string) string { return "'" + literalEscaper.Replace(s) + "'" }
 
-// send executes a statement in the given form. The seed names the routine that the form may need.
+// send executes a statement in the given form. If the form needs a stored routine, the seed becomes
+// part of the routine's name.
 func (c *client) send(ctx context.Context, f form, text string, seed uint64) outcome {
 	switch f {
 	case asPrepared:

@@ -20,8 +20,9 @@ const (
 	// outdatedID is a KILL inside a routine, with an ID from before a change of master. It may fail
 	// with error 1094, or 1095 if a thread of the node has that ID. It must then end no session.
 	outdatedID exception = "KILL of an ID from an earlier master in a routine"
-	// ambiguousID is a KILL of an ID that two sessions have had, or a KILL in a routine while there
-	// is such an ID. It may be refused as ambiguous, and must then end no session.
+	// ambiguousID is a KILL of a connection ID that two sessions have had. It is also any KILL in a
+	// routine while such an ID exists. The KILL may be refused as ambiguous, and must then end no
+	// session.
 	ambiguousID exception = "KILL of an ID that can mean several sessions"
 	// changedAccount is a session whose account or roles have changed so that it could not log in
 	// again. A change of master may close it.
@@ -32,8 +33,9 @@ const (
 	// lostValue is a routine with dynamic SQL in a session that has survived a failover. The routine
 	// could read the lost LAST_INSERT_ID(), so the session may be closed before it runs.
 	lostValue exception = "dynamic SQL in a routine after a failover"
-	// possibleTransaction is a session in which a CALL or EXECUTE has failed, with no success since.
-	// The error does not show whether a transaction has begun, so a failover may report error 1213.
+	// possibleTransaction is a session in which a CALL or EXECUTE has failed, and no statement has
+	// succeeded since. The error does not tell the proxy whether a transaction has begun. After a
+	// failover, the session may therefore receive error 1213 (transaction rolled back).
 	possibleTransaction exception = "error 1213 after a failed CALL and a failover"
 	// undefinedOrder is a user with two schema patterns of equal rank. MySQL uses the first one that
 	// matches, and their order changes when it reloads the grant tables. If only one system denies

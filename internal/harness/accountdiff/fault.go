@@ -79,17 +79,17 @@ func (r *runner) resume(user string) error {
 	default:
 		return fmt.Errorf("resume the session of %s at %s\n\tcluster: %v\n\tstock:   OK", s.user, s.address, got)
 	}
-	if !nodeFailed { // the IDs of a failed node's clients can be used again
+	if !nodeFailed { // skip the clients of a failed node, because their connection IDs can be assigned again
 		r.lostIDs = append(r.lostIDs, s.cluster.greeting.connectionID())
 	}
 	r.end(user)
 	return nil
 }
 
-// renewStockSession replaces the connection to the stock server with a new one that has the same
-// account and roles, because a migrated session has its privileges as at a login. A switchover
-// preserves the active roles; a failover repeats the session's last SET ROLE. The result reports
-// whether the renewal is possible.
+// renewStockSession replaces the connection to the stock server with a new connection that has the
+// same account and roles. This imitates the cluster, where a session that has moved to a new master
+// has the privileges of a new login. A switchover preserves the active roles; a failover repeats
+// the session's last SET ROLE. The result reports whether the renewal is possible.
 func (r *runner) renewStockSession(s *session) bool {
 	if s.user == administrator {
 		return true // its privileges never change

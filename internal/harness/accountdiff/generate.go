@@ -28,10 +28,11 @@ type generator struct {
 	Sequence
 	users, roles []account
 	granted      []grant
-	// passwords is true if the accounts have passwords. Hashing them takes most of such a sequence's
-	// time, so the other sequences use empty ones.
+	// The field passwords is true if the accounts have passwords. Hashing passwords takes most of a
+	// sequence's time, so the remaining sequences use empty passwords.
 	passwords bool
-	// tracked is true if one failed login locks an account. The sequence then uses no wrong password.
+	// The field tracked is true if the server tracks failed logins, so that one failed login locks
+	// an account. The sequence then never uses a wrong password.
 	tracked bool
 }
 

@@ -22,7 +22,7 @@ const (
 // kill is a step that kills a user's session or its statement. If the KILL hits another session,
 // that session's next step reports the difference.
 type kill struct {
-	statement // the text lacks the ID
+	statement // the KILL statement, without the connection ID
 	victim    string
 	busy      bool // the victim is executing a statement
 	source    idSource
@@ -52,8 +52,8 @@ func (k kill) run(r *runner) error {
 		return err
 	}
 	killer := admin
-	// A user sends KILL through a new connection, as drivers do. A KILL in dynamic SQL also needs a
-	// new connection; see lostValue.
+	// Use a new connection in two cases. A user sends KILL through a new connection, as drivers do.
+	// A KILL in dynamic SQL could close a session that has survived a failover; see lostValue.
 	if k.user != "" || k.form == inDynamicRoutine {
 		if killer, err = r.openAs(k.user); killer == nil {
 			return err
@@ -96,12 +96,14 @@ func (k kill) compare(r *runner, admin, killer, victim *session) error {
 		r.compare("state of the victim", outcome{rows: []string{got.victim}}, outcome{rows: []string{want.victim}}))
 }
 
-// untranslated reports whether the exception outdatedID allows the outcome.
+// untranslated reports whether the KILL ran in a routine, where the proxy cannot translate
+// connection IDs, and failed with an error that the exception outdatedID allows.
 func (k kill) untranslated(got outcome) bool {
 	return k.form >= inDynamicRoutine && (got.code() == errUnknownThread || got.code() == errKillDenied)
 }
 
-// killLostSessions checks that the IDs of closed sessions have not passed to other sessions.
+// killLostSessions sends KILL for the ID of each session that the fault has closed. Each KILL must
+// fail, because the ID must not have been assigned to another session.
 func (k kill) killLostSessions(r *runner, killer *session) error {
 	for _, id := range r.lostIDs {
 		if got := killer.cluster.send(r.ctx, k.form, k.withID(id), r.seed); got.code() != errUnknownThread && !k.untranslated(got) {

@@ -52,7 +52,7 @@ func (t *Tester) execOnBoth(ctx context.Context, statements ...string) error {
 	return nil
 }
 
-// batch is the state that the sequences of one fault share.
+// batch is the state shared by the sequences that run concurrently and experience the same fault.
 type batch struct {
 	nodes           []string // addresses of the read-write ports, beginning with the master before the fault
 	stock           string

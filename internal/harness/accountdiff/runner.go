@@ -130,8 +130,8 @@ func (r *runner) runSteps(steps []step) error {
 	return nil
 }
 
-// compareGrants compares SHOW GRANTS for all accounts of the sequence. The trace keeps only a
-// difference.
+// compareGrants compares SHOW GRANTS for all accounts of the sequence. These queries are left out
+// of the trace; a difference is returned as an error.
 func (r *runner) compareGrants(s *session) error {
 	defer func(n int) { r.result.Trace = r.result.Trace[:n] }(len(r.result.Trace))
 	for _, a := range r.accounts {

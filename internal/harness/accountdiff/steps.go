@@ -57,16 +57,16 @@ func (st statement) run(r *runner) error {
 	return r.query(admin, "FLUSH PRIVILEGES")
 }
 
-// outdatesCache reports whether MySQL may apply the statement differently to its cache and to its
-// grant tables. Any failed account statement reloads that cache, so the stock server's results would
-// depend on the timing of other sequences.
+// outdatesCache reports whether the statement may leave MySQL's privilege cache inconsistent with
+// the grant tables. Such a statement cannot be compared. Any failed account statement reloads the
+// cache, so the stock server's results would depend on the timing of other sequences.
 func (st statement) outdatesCache(r *runner) bool {
 	switch {
 	case strings.HasSuffix(st.text, " WITH ADMIN OPTION"):
 		r.grantedAdminOption = true
 	case strings.HasPrefix(st.text, "GRANT '"): // only the cache loses an existing ADMIN OPTION
 		return r.grantedAdminOption
-	case strings.HasPrefix(st.text, "RENAME USER"): // the cache keeps the order that the former host gave the grants
+	case strings.HasPrefix(st.text, "RENAME USER"): // the cache keeps the grants sorted by the account's former host
 		return true
 	}
 	return strings.Contains(st.text, "GRANT OPTION ON *.*") // the cache keeps the option for dynamic privileges

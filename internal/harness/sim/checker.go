@@ -31,8 +31,8 @@ type checker struct {
 	wanted        map[uint64]bool
 	visible       paxos.Instance // newest instance that any client has observed
 	replacedDisks []logTracker   // trackers for the faulty node's former disks, which were replaced by copies
-	// suspended is set once a node's disk has been reverted to an older copy in a way that the
-	// other members cannot detect. Paxos then guarantees nothing, so all checks except
+	// The field suspended is set once a node's disk has been reverted to an older copy in a way
+	// that the other members cannot detect. Paxos then guarantees nothing, so all checks except
 	// compareBranches are disabled.
 	suspended bool
 }

@@ -183,7 +183,8 @@ func (j *checker) held(n *node, i paxos.Instance, sum uint64) bool {
 }
 
 // recovery reports whether an encoded membership differs from the current membership only in the
-// victim's recovery token.
+// Recovery field of the node whose disk was restored. That field records the node's request to
+// resume voting.
 func (j *checker) recovery(data []byte) bool {
 	ms, err := paxos.DecodeMembers(data)
 	return err == nil && j.w.stats.Restores > 0 && slices.EqualFunc(ms.List, j.members[j.current].List, func(a, b paxos.Member) bool {

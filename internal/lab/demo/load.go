@@ -70,7 +70,7 @@ func startLoad(ctx context.Context, l Layout, wg *sync.WaitGroup) error {
 			{l.Addresses(i).RW, 100 * time.Millisecond, placeOrder},
 			{l.Addresses(i).RW, 20 * time.Second, deleteOldOrders},
 			{reads, 100 * time.Millisecond, browse},
-			{reads, 100 * time.Millisecond, browse}, // a session stays with one follower, so it takes two to use both
+			{reads, 100 * time.Millisecond, browse}, // a second client, because each session reads from only one of the two followers
 			{l.Addresses(i).RO, 5 * time.Second, report},
 		} {
 			wg.Go(func() { runClient(ctx, c.addr, password, c.pause, c.work) })

@@ -42,9 +42,10 @@ type Node struct {
 	pipe     *logPipe // feeds the log file; nil if unused
 }
 
-// ownReads makes a node's read-only port always show that node's data, which the checks rely on. These
-// are environment variables because earlier releases ignore them, but would reject the keys in a file.
-// A cluster-wide setting overrides them.
+// ownReads holds settings that make a node's read-only port always serve that node's own data, as
+// the drill's checks require. The settings are passed as environment variables, because earlier
+// releases ignore unknown variables but reject unknown keys in a configuration file. A cluster-wide
+// setting overrides the variables.
 var ownReads = []string{"PHXSQL_READ_PORT_FORWARD=never", "PHXSQL_READ_PORT_MAX_STALENESS=0s"}
 
 // Start starts the node's agent.

@@ -295,7 +295,8 @@ func (r *run) report() error {
 		if err := copyFile(n.LogFile, filepath.Join(r.plan.Out, filepath.Base(n.LogFile))); err != nil {
 			return err
 		}
-		// closeDisks saves the error log under the second path.
+		// The error log is in the data directory. If that was on a simulated disk, closeDisks has
+		// saved the log under the second path.
 		for _, path := range []string{filepath.Join(n.DataDir, DataPart, "error.log"), n.DataDir + ".mysqld.log"} {
 			if err := copyFile(path, filepath.Join(r.plan.Out, fmt.Sprintf("node%d.mysqld.log", n.ID))); err != nil && !errors.Is(err, os.ErrNotExist) {
 				return err

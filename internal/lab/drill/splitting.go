@@ -7,10 +7,13 @@ import (
 
 // SplitResult summarizes what a drill has seen on the splitting ports.
 type SplitResult struct {
-	// Reads and FollowerReads are the nodes' own counts. They lack the last seconds of a killed node.
+	// Reads counts the reads on all splitting ports, and FollowerReads counts the reads that
+	// followers served. The nodes report these counts, so the last seconds before a node is killed
+	// are missing.
 	Reads         uint64 `json:"reads"`
 	FollowerReads uint64 `json:"follower_reads"`
-	// FollowerFaults is the number of faults during which no client was allowed to get an error.
+	// FollowerFaults is the number of faults of a single follower that checkFollowerFaults has
+	// checked. Such a fault must cause no error on the splitting ports of the other nodes.
 	FollowerFaults int `json:"follower_faults"`
 }
 
@@ -20,17 +23,19 @@ func (s SplitResult) String() string {
 		s.FollowerReads, s.Reads, s.FollowerFaults)
 }
 
-// clientError is an operation of the workload "registers" that has failed. Times are those of the Recorder.
+// clientError is a failed operation of the "registers" workload. Its times are measured with the
+// Recorder's clock.
 type clientError struct {
 	node  int
 	split bool // the port is a splitting port, and not a read-write port
-	// previous is the end of the client's previous operation. The connection worked at that time, or was
-	// opened later.
+	// The field previous is the time at which the client's previous operation ended. The connection
+	// either worked at that time or was opened later. The field at is the time of the error.
 	previous, at int64
 	err          error
 }
 
-// noteOutcome records the end of an operation for checkFollowerFaults. The caller holds mu.
+// noteOutcome records when a client's operation ended, and the operation's error, if any.
+// checkFollowerFaults uses these records. The caller must hold mu.
 func (r *Registers) noteOutcome(port string, client int, err error) {
 	now := r.rec.Now()
 	for _, p := range r.ports {
@@ -56,9 +61,10 @@ func (r *run) checkSplitting() {
 	}
 }
 
-// checkFollowerFaults checks that a fault of a single follower has caused no error on the splitting port
-// of another node. It skips a fault if the master was disturbed too, as can happen on a busy machine:
-// its state has changed, or its read-write port has returned an error.
+// checkFollowerFaults checks that a fault of a single follower has caused no error on the splitting
+// port of another node. It skips a fault if the master was affected too, as can happen on a busy
+// machine. The master counts as affected if its state has changed, or if its read-write port has
+// returned an error.
 func checkFollowerFaults(faults []FaultRecord, changes []Change, failed []clientError) (checked int, violations []string) {
 	lastChange := func(node int, until int64) (at int64) {
 		for _, c := range changes {
@@ -70,7 +76,9 @@ func checkFollowerFaults(faults []FaultRecord, changes []Change, failed []client
 	}
 	var repaired int64 // the end of the previous fault
 	for _, f := range faults {
-		// A connection that an earlier event has broken fails when it is next used.
+		// Keep only the errors that this fault can have caused. Ignore a client that has been idle
+		// since an earlier fault or state change, because that event may have broken its
+		// connection.
 		during := slices.DeleteFunc(slices.Clone(failed), func(e clientError) bool {
 			return e.at < f.InjectedAt || e.at > f.HealthyAt ||
 				e.previous < max(repaired, lastChange(f.Master, f.InjectedAt), lastChange(e.node, f.InjectedAt))

@@ -209,7 +209,8 @@ func execAll(ctx context.Context, t Target, addr string, statements []string) er
 
 // serverAt returns the UUID of the server that a port leads to.
 func (s *Stage) serverAt(ctx context.Context, addr string) (string, error) {
-	const who = "SELECT VARIABLE_VALUE FROM performance_schema.global_variables WHERE VARIABLE_NAME = 'server_uuid'" // @@server_uuid is the cluster's
+	// Do not use @@server_uuid, which returns the cluster's UUID on every node.
+	const who = "SELECT VARIABLE_VALUE FROM performance_schema.global_variables WHERE VARIABLE_NAME = 'server_uuid'"
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
 	db, err := s.Open(addr, "")
@@ -224,9 +225,9 @@ func (s *Stage) serverAt(ctx context.Context, addr string) (string, error) {
 	return lines[0], nil
 }
 
-// ownServers returns the index of each node by the UUID of its server, and the errors of the nodes that
-// do not respond. The map is nil while a read-only port forwards to another node, because the drill
-// could then not tell the nodes apart.
+// ownServers returns a map from each server's UUID to the index of its node. It also returns the
+// errors of the nodes that do not respond. The map is nil while a read-only port forwards to
+// another node, because the drill cannot then tell the nodes apart.
 func (s *Stage) ownServers(ctx context.Context) (map[string]int, error) {
 	var errs []error
 	own := map[string]int{}
