@@ -20,7 +20,7 @@ type Finding struct {
 	Blocks bool
 }
 
-// The names of findings that callers treat specially.
+// These constants name the findings that callers treat specially.
 const (
 	PasswordNeeded = "password_needed"
 	NotApplied     = "accounts_differ"

@@ -49,8 +49,8 @@ type authMethod struct {
 // globalPriv is the column Priv of mysql.global_priv.
 type globalPriv struct {
 	authMethod
-	// Alternatives lists all methods if there are several. An empty element refers to the embedded
-	// authMethod.
+	// Alternatives lists all authentication methods if the account has several. An empty element
+	// stands for the authMethod that is embedded in this struct.
 	Alternatives []authMethod `json:"auth_or"`
 
 	Access      uint64 `json:"access"`
@@ -150,8 +150,8 @@ func (p *globalPriv) account(name Name) Account {
 	return a
 }
 
-// mariaDBAccounts holds the accounts and roles of a MariaDB server by their names there. The host of
-// a role is empty.
+// mariaDBAccounts holds the accounts and roles of a MariaDB server, keyed by their names on that
+// server. The host of a role is empty.
 type mariaDBAccounts map[Name]*Account
 
 // ReadMariaDB is like Read, but for MariaDB 10.5 and later. It describes each account in MySQL's
@@ -216,7 +216,9 @@ func (m mariaDBAccounts) addGrants(tables map[string][]row) {
 			}
 			for _, g := range t.grants(r) {
 				switch {
-				case g.Privilege == "DELETE HISTORY", g.Privilege == "DELETE VERSIONING ROWS": // no table of a cluster has a history
+				// Omit these privileges, because they apply only to system-versioned tables, which
+				// a cluster does not have.
+				case g.Privilege == "DELETE HISTORY", g.Privilege == "DELETE VERSIONING ROWS":
 				case g.Privilege == "SHOW CREATE ROUTINE":
 					a.Lost = append(a.Lost, g.Privilege+" in "+g.Schema)
 				case strings.HasPrefix(r["routine_type"], "PACKAGE"):
@@ -229,8 +231,8 @@ func (m mariaDBAccounts) addGrants(tables map[string][]row) {
 	}
 }
 
-// nameRoles gives each role the host %, which MySQL assumes for a name without a host. If a user has
-// that name, the role gets a host that matches no client.
+// nameRoles gives each role the host %, which MySQL assumes for a name without a host. If a user
+// account already has the resulting name, the role instead gets a host that matches no client.
 func (m mariaDBAccounts) nameRoles() {
 	for name, a := range m {
 		if name.Host != "" {

@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// These keys in an account's ATTRIBUTE are reserved for the cluster. Earlier releases maintain
-// patternsKey.
+// These keys in an account's ATTRIBUTE are reserved for the cluster. Under patternsKey, earlier
+// releases record the schema patterns that they have expanded into individual grants.
 const (
 	markKey     = "phxsql_import"
 	patternsKey = "phxsql_patterns"

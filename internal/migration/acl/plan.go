@@ -168,9 +168,10 @@ func defaultRoles(account Name, roles []Grant) string {
 	return "ALTER USER " + account.quoted() + " DEFAULT ROLE " + strings.Join(list, ", ")
 }
 
-// identified returns the clause that sets credentials. For an empty password it omits AS, as MySQL
-// does in the binary log. The clause then expires the password on the master too, and not only on
-// the followers; see alter.
+// identified returns the IDENTIFIED clause that sets credentials. For an empty password, it omits
+// the AS part, because MySQL also omits that part in the binary log. A clause without AS expires
+// the password. Omitting AS here thus gives the master and the followers the same state. The
+// function alter then clears the expiry if necessary.
 func identified(c Credentials) string {
 	clause := " IDENTIFIED WITH " + sqltext.Text(c.Plugin)
 	if c.Hash != "" {
@@ -218,7 +219,9 @@ func alter(have, want *Account) []string {
 	if expire {
 		texts = append(texts, head+" PASSWORD EXPIRE")
 	}
-	if renew { // the only statement with an empty password that is logged correctly
+	// Clear the expiry that the IDENTIFIED clause has caused. SET PASSWORD is the only statement
+	// that MySQL logs correctly if the password is empty.
+	if renew {
 		texts = append(texts, "SET PASSWORD FOR "+want.quoted()+" = ''")
 	}
 	return texts

@@ -12,7 +12,8 @@ import (
 const partialRevokes = "partial_revokes"
 
 // restrictions returns the partial revokes of a source account that the cluster cannot represent.
-// Write privileges on the mysql schema do not count, because no client can use them.
+// It ignores partial revokes of write privileges on the mysql schema, because no client of a
+// cluster can write to that schema anyway.
 func (t *target) restrictions(a *Account) []Grant {
 	return slices.DeleteFunc(a.grantsAt(PartialRevoke), func(g Grant) bool { return t.restricts || g.writesSystemSchema() })
 }
@@ -30,8 +31,9 @@ func (t *target) withoutRestricted(global []Grant, a *Account) []Grant {
 	})
 }
 
-// patternGrants returns the schema-level grants of a source account, for a server that treats schema
-// names in grants as patterns. If the source reads the names literally, their wildcards are escaped.
+// patternGrants returns the schema-level grants of a source account, for a server that treats
+// schema names in grants as patterns. If the source server treats the names as literals, the
+// wildcard characters in the names are escaped.
 func patternGrants(a *Account) []Grant {
 	grants := a.grantsAt(Schema)
 	for i := range grants {

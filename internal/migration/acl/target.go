@@ -19,7 +19,7 @@ type target struct {
 	absent     map[Grant]bool  // grant scopes whose table does not exist; set by the grantable method
 	dormant    []string        // grants that were omitted, because their column or routine does not exist
 	lowercase  bool            // lower_case_table_names
-	restricts  bool            // partial_revokes, which is on until a cluster of an earlier release is converted
+	restricts  bool            // true if partial_revokes is on, as in a cluster from an earlier release whose grants are not converted yet
 	localhost  bool            // true if all clients appear to the server to come from localhost
 }
 

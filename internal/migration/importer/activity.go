@@ -11,17 +11,19 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// Activity is what the source server reports, apart from its binary log, about writes. Two readings
-// show whether rows may have changed in between without being logged.
+// Activity holds the evidence of writes that the source server provides outside its binary log.
+// Comparing two Activity values shows whether rows may have changed in between without being
+// logged.
 type Activity struct {
 	Server string // server_uuid
 	// Started and Now are Unix times on the server's clock. Started is accurate to a second.
 	Started, Now int64
-	// Observed is true if the Performance Schema sees the statements that turn off a session's binary
-	// log. Only then are the following three fields set.
+	// Observed is true if the Performance Schema records the statements that turn off a session's
+	// binary logging. The following three fields are set only if Observed is true.
 	Observed bool
-	// Switches counts the statements that have set sql_log_bin. Undigested counts the statements
-	// that did not fit into the table of digests, and may have set it too.
+	// The field Switches counts the statements that have set sql_log_bin. The field Undigested
+	// counts the statements that did not fit into the Performance Schema's digest table; any of
+	// them may also have set sql_log_bin.
 	Switches, Undigested uint64
 	// Unlogged counts the sessions that have sql_log_bin off.
 	Unlogged int
@@ -58,8 +60,8 @@ const (
 		COALESCE(table_rows, 0), COALESCE(data_length, 0) FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND table_schema NOT IN (`
 )
 
-// Activity reads the source server's activity. If an earlier reading is given, it skips the slow
-// queries that are not needed for a comparison with that reading.
+// Activity reads the source server's activity. If an earlier result is given, Activity skips the
+// slow queries that are not needed for a comparison with that result.
 func (o *Source) Activity(ctx context.Context, earlier *Activity) (a Activity, err error) {
 	conn, err := o.session(ctx)
 	if err != nil {
@@ -80,7 +82,8 @@ func (o *Source) Activity(ctx context.Context, earlier *Activity) (a Activity, e
 	return a, nil
 }
 
-// Observes reports whether Switches counts all statements since an earlier reading.
+// Observes reports whether a.Switches is certain to count every statement that has set sql_log_bin
+// since the earlier Activity was read.
 func (a Activity) Observes(earlier Activity) bool {
 	return a.Observed && earlier.Observed && a.Undigested == earlier.Undigested
 }
@@ -98,8 +101,9 @@ func (a *Activity) readClock(ctx context.Context, conn *sql.Conn) error {
 	return err
 }
 
-// readSessions reads the counters first, so that a session that turns its log off is either counted
-// as unlogged now or changes the counter afterward.
+// readSessions reads which sessions have turned off binary logging. It reads the statement counters
+// before it lists the sessions, so that no such session is missed. A session that turns off logging
+// either appears in the list, or increments a counter that the next call reads.
 func (a *Activity) readSessions(ctx context.Context, conn *sql.Conn, first bool) error {
 	err := conn.QueryRowContext(ctx, observedQuery).Scan(&a.Observed)
 	if err == nil && a.Observed && first {
@@ -111,7 +115,8 @@ func (a *Activity) readSessions(ctx context.Context, conn *sql.Conn, first bool)
 	if err := conn.QueryRowContext(ctx, switchesQuery).Scan(&a.Switches, &a.Undigested); err != nil {
 		return err
 	}
-	if !first || a.Switches+a.Undigested == 0 { // the following query locks each session in turn
+	// Avoid the following query if possible, because it locks each session in turn.
+	if !first || a.Switches+a.Undigested == 0 {
 		return nil
 	}
 	return conn.QueryRowContext(ctx, unloggedQuery).Scan(&a.Unlogged)

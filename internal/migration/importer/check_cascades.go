@@ -8,9 +8,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// cascades warns of a defect of the foreign key implementation that is the default since MySQL 9.6.
-// A cascade that returns to the same table can exceed its limit on tables, although InnoDB's
-// implementation accepts the statement.
+// cascades warns about a defect in the foreign key implementation that is the default since MySQL
+// 9.6. That implementation limits the number of tables in a cascade. A cascade that leads back to
+// its starting table can exceed the limit, although InnoDB's own implementation accepts the same
+// statement.
 func (c *checker) cascades(ctx context.Context) error {
 	if c.variables["innodb_native_foreign_keys"] != "OFF" || c.source.variables["innodb_native_foreign_keys"] == "OFF" {
 		return nil
@@ -27,7 +28,7 @@ func (c *checker) cascades(ctx context.Context) error {
 	return err
 }
 
-// cascadeCycles returns the tables in which a deletion can cascade to the same table.
+// cascadeCycles returns the tables that are on a cycle of ON DELETE CASCADE foreign keys.
 func cascadeCycles(keys []catalog.ForeignKey) (names []string) {
 	children := map[table.Name][]table.Name{}
 	for _, k := range keys {

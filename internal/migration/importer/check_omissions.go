@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// omissions lists what an import does not carry over. Each query returns the affected objects, and
-// fails on a release that lacks the feature.
+// omissions lists the features that an import does not copy. Each query returns the affected
+// objects. A query fails on a MySQL release that lacks the feature.
 var omissions = []struct {
 	Finding
 	query    string
@@ -41,7 +41,7 @@ var omissions = []struct {
 // omissions reports what the source server has and the cluster will not have.
 func (c *checker) omissions(ctx context.Context) error {
 	if c.member {
-		return nil // a cluster's plugins and components are the agent's
+		return nil // the source is a cluster, so its plugins and components were installed by the agent
 	}
 	for _, o := range omissions {
 		rows, err := c.list(ctx, o.query)

@@ -25,7 +25,7 @@ var ignoredOptions = []string{
 // have both.
 var renamedOptions = map[string]string{"tx_isolation": "transaction_isolation", "tx_read_only": "transaction_read_only"}
 
-// isCompared reports whether the finding "options" covers an option.
+// isCompared reports whether checker.options compares the server option with the given name.
 func isCompared(name string) bool {
 	_, common := mysqld.CommonOption(name)
 	return (common || slices.Contains(sessionOptions, name)) && !slices.Contains(ignoredOptions, name)

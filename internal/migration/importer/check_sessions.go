@@ -18,8 +18,9 @@ var sessionOptions = strings.Fields(`
 	information_schema_stats_expiry innodb_lock_wait_timeout interactive_timeout lc_messages lock_wait_timeout max_execution_time max_join_size
 	max_prepared_stmt_count max_user_connections net_read_timeout net_write_timeout wait_timeout`)
 
-// sessionDefaults are the variables that affect results, but have no option. Only SET GLOBAL
-// changes their defaults, until the next restart unless they are persisted.
+// sessionDefaults are the system variables that affect query results, but have no startup option.
+// Their defaults can be changed only with SET GLOBAL, which lasts until the next restart, or with
+// SET PERSIST.
 var sessionDefaults = strings.Fields("foreign_key_checks sql_auto_is_null sql_safe_updates sql_select_limit unique_checks")
 
 // sessions compares the initial state of a new session on both servers. It covers only the state that
@@ -54,11 +55,12 @@ func zoneOffsets(ctx context.Context, server table.Queryer) (sessions, system st
 	return rows[0][0], rows[0][1], nil
 }
 
-// TimeZoneSetting is the name of the finding about the time zone, and its key in the result of Settings.
+// TimeZoneSetting is the name of the finding about the time zone. It is also the key of the time
+// zone in the map that Settings returns.
 const TimeZoneSetting = "time_zone"
 
-// Settings returns the global settings of a server that the check compares, by name. Equivalent
-// settings of different releases have equal values.
+// Settings returns a server's values of the global settings that Check compares, by name. The
+// values are normalized, so that equivalent settings are equal across MySQL releases.
 func Settings(ctx context.Context, server table.Queryer) (map[string]string, error) {
 	variables, err := variablesOf(ctx, server)
 	if err != nil {

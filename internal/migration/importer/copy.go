@@ -81,7 +81,9 @@ type copier struct {
 // Copy copies a consistent snapshot of the source server. After an interruption, another call
 // resumes the copy, even with a different filter.
 func Copy(ctx context.Context, source *Source, to *Cluster, o Options) (Result, error) {
-	o.Verify = o.Verify || source.Version.MariaDB // no replication follows, during which the rows would be compared
+	// Always verify a copy from MariaDB. For other sources, rows are compared during the
+	// replication that follows the copy, but a MariaDB source cannot be replicated.
+	o.Verify = o.Verify || source.Version.MariaDB
 	c := &copier{o: o, source: source, to: to, main: to.session("0")}
 	defer c.main.Close()
 	if err := c.main.Retry(ctx, "connect to the cluster", func(*sql.Conn) error { return nil }); err != nil {

@@ -60,12 +60,15 @@ func (m *objectCreator) createViews(ctx context.Context, all []Object) error {
 	views, earlier := byKind(all, catalog.View), m.failed
 	failed, err := createAll(ctx, views, m.create)
 	for before := len(views) + 1; err == nil && len(failed) > 0 && len(failed) < before; {
-		if _, err = m.accounts(ctx, byKind(all, kindAccount)); err == nil { // repeat this, to grant the privileges on views that exist by now
+		// Reconcile the accounts on every iteration, to grant the privileges on the views that have
+		// been created in the meantime.
+		if _, err = m.accounts(ctx, byKind(all, kindAccount)); err == nil {
 			before = len(failed)
 			failed, err = createAll(ctx, views, m.create)
 		}
 	}
-	m.failed = slices.Concat(earlier, failed) // the end of the copy reports the accounts that fail
+	// Discard the failures of accounts here, because they are reported at the end of the copy.
+	m.failed = slices.Concat(earlier, failed)
 	return err
 }
 

@@ -14,8 +14,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// A MariaDB server is a source for a copy, but not for replication. Its definitions, accounts and
-// settings are translated when they are read, so the rest of the import sees them as MySQL's.
+// A MariaDB server can be copied, but the cluster cannot replicate from it. Its definitions,
+// accounts and settings are translated when they are read, so the rest of the import can treat them
+// as if they came from MySQL.
 
 // dialect holds the SQL that differs between MySQL and MariaDB.
 type dialect struct {
@@ -70,8 +71,8 @@ func (o *Source) unsupportedMariaDB(copyOnly bool) *Finding {
 	return nil
 }
 
-// Supports returns an error if the source server cannot be imported in the given way, whichever
-// findings are accepted.
+// Supports returns an error if the source server cannot be imported in the given mode (with or
+// without replication). Unlike a finding, this error cannot be overridden by the operator.
 func (o *Source) Supports(copyOnly bool) error {
 	if f := o.unsupportedMariaDB(copyOnly); f != nil {
 		return hint.Add(errors.New(f.What), f.Do)
@@ -81,8 +82,8 @@ func (o *Source) Supports(copyOnly bool) error {
 
 // fromMariaDB translates a definition of the source server.
 func (o *Source) fromMariaDB(d Object) (_ Object, changes []mariadb.Change) {
-	// Where no collation is printed, the default applies. It is utf8mb4_general_ci unless this
-	// variable of MariaDB 11.2 changes it.
+	// If a definition names no collation, MariaDB's default collation applies. That default is
+	// utf8mb4_general_ci, unless character_set_collations (MariaDB 11.2 and later) changes it.
 	general := !strings.Contains(o.variables["character_set_collations"], "utf8mb4=")
 	if general {
 		d.Text = rewrite.ExplicitCollation(d.Text, d.Mode())

@@ -42,8 +42,9 @@ var mariaDBChecks = []check{
 // adviceOnly lists the warnings that describe no difference in data or behavior.
 var adviceOnly = []string{"no_primary_key", "engine_series", "filter_unmatched"}
 
-// requireAcceptance turns warnings into blockers. Unlike replication, a copy has no cut-over before
-// which the operator could act on them.
+// requireAcceptance turns warnings into blockers, except for the warnings in adviceOnly. With
+// replication, the operator can act on a warning before the cut-over. An import from MariaDB has no
+// cut-over, so the operator must accept each warning before the copy.
 func (c *checker) requireAcceptance(context.Context) error {
 	for i, f := range c.report.Findings {
 		if f.Severity == Warning && !slices.Contains(adviceOnly, f.Name) {
@@ -196,8 +197,8 @@ func (c *checker) mariaDBAccounts(ctx context.Context) error {
 	return err
 }
 
-// neutralSettings maps the variables of MariaDB that affect sessions or stored data, and that MySQL
-// lacks, to the values with which MariaDB behaves as MySQL does.
+// neutralSettings lists MariaDB variables that affect sessions or stored data, and that MySQL
+// lacks. It maps each variable to the values with which MariaDB behaves like MySQL.
 var neutralSettings = map[string][]string{
 	"aria_encrypt_tables": {"OFF"}, "check_constraint_checks": {"ON"}, "default_regex_flags": {""}, "default_storage_engine": {"InnoDB"},
 	"idle_readonly_transaction_timeout": {"0"}, "idle_transaction_timeout": {"0"}, "idle_write_transaction_timeout": {"0"},

@@ -15,9 +15,11 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// confirm completes the copy of a MariaDB server, given the definitions that were copied. No
-// replication follows, so it proves that the source has not changed since the copy began. The proof
-// is a comparison and not a binary log position, because the log may be off or incomplete.
+// confirm completes the copy of a MariaDB server. The last argument holds the definitions that were
+// copied. No replication follows the copy, so any later write on the source would be lost. If the
+// source is read-only, confirm therefore verifies that it has not changed since the copy began. It
+// compares the data instead of binary log positions, because the binary log may be disabled or
+// incomplete.
 func (c *copier) confirm(ctx context.Context, copied []Object) error {
 	if len(c.creator.failed) > 0 && !c.o.LeaveOut {
 		return rejected(c.creator.failed, rejectedObjectsHint)
@@ -175,7 +177,8 @@ func structure(ctx context.Context, server table.Queryer, name table.Name) (part
 	return parts, nil
 }
 
-// comparableType returns the type and the collation of a column for structure.
+// comparableType normalizes the type and the collation of a column, so that they can be compared
+// between MariaDB and MySQL.
 func comparableType(dataType, columnType, collation string) (string, string) {
 	switch text := mariadb.TextType(dataType); {
 	case text != "":

@@ -17,7 +17,7 @@ import (
 )
 
 // ComputedColumnHint is the remedy for a stored generated column whose values the cluster cannot
-// reproduce. MySQL keeps the values when it converts the column.
+// reproduce. The remedy is to convert the column to an ordinary column, which preserves its values.
 const ComputedColumnHint = "on the source server, make the stored generated columns ordinary columns with ALTER TABLE ... MODIFY, which keeps their values"
 
 // changeBytes is the approximate size of the rows in one Change.
@@ -27,7 +27,7 @@ const changeBytes = 512 << 10
 type Change struct {
 	Statement string
 	Rows      []byte
-	TimeZone  string // in which the replica must compute generated columns
+	TimeZone  string // the time zone in which the replica must compute generated columns
 }
 
 // Recopier makes tables of a replica equal to a snapshot of the source server. The replica must
@@ -52,19 +52,20 @@ type Recopied struct {
 	Keyed bool
 }
 
-// weekMode matches the end of a call of WEEK, into which the server embeds default_week_format.
+// weekMode matches the last argument of a call of WEEK(), which is the mode. If a column's
+// definition omits the mode, the server inserts the session's default_week_format there.
 var weekMode = regexp.MustCompile(`,(\d+)\)`)
 
 func callsWeek(c table.Column) bool { return strings.Contains(c.Expression, "week(") }
 
-// ComputesValues reports whether a replica computes a part of a table itself, from session
-// variables that are not in the binary log.
+// ComputesValues reports whether a replica computes some of a table's values itself, using session
+// variables that the binary log does not record.
 func ComputesValues(d table.Definition) bool {
 	return d.HasStoredGenerated() || slices.ContainsFunc(d.Columns, callsWeek)
 }
 
-// otherWeekModes returns the source's columns whose expressions have another mode of WEEK on the
-// replica.
+// otherWeekModes returns the source's columns whose expressions call WEEK() with a different mode
+// than the same columns on the replica.
 func otherWeekModes(source, replica table.Definition) []table.Column {
 	return slices.DeleteFunc(slices.Clone(source.Columns), func(c table.Column) bool {
 		return !callsWeek(c) || !slices.ContainsFunc(replica.Columns, func(r table.Column) bool {
@@ -126,7 +127,9 @@ type tableRecopy struct {
 	zone   string
 }
 
-// prepare reads both definitions, and corrects the replica's expressions.
+// prepare reads the table's definition on the source server, and checks that the replica has the
+// same columns. If a generated column uses a different WEEK() mode on the replica, prepare
+// redefines that column.
 func (c *tableRecopy) prepare(ctx context.Context) (err error) {
 	name := c.copied.Name
 	if c.source, err = describe(ctx, c.From, name); err != nil {
@@ -184,8 +187,9 @@ func encodingOf(ctx context.Context, s table.Session, d table.Definition) (*rowe
 	return t, err
 }
 
-// replace writes the chunks, and reports whether they are equal afterward. All deletions precede
-// the insertions, because a value of a unique key can move to another chunk.
+// replace rewrites the differing chunks on the replica, and reports whether they match the source
+// afterward. All deletions precede the insertions, because a value of a unique key can move to
+// another chunk.
 func (c *tableRecopy) replace(ctx context.Context, chunks []differingChunk) (equal bool, err error) {
 	each := func(f func(context.Context, *differingChunk) error) {
 		for i := 0; i < len(chunks) && err == nil; i++ {

@@ -17,7 +17,8 @@ import (
 // pinnedExpression matches the generated columns that depend on a table.PinnedVariable.
 var pinnedExpression = regexp.MustCompile(`/ 7|%M`)
 
-// The replica's table has other values in every column, and must get the source's from row events.
+// The replica's table starts with different values in every column. The row events from the
+// Recopier must restore the source's values.
 func TestRecopierReproducesGeneratedTables(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)

@@ -22,7 +22,8 @@ import (
 // written in a transaction by itself.
 const batchBytes = 4 << 20
 
-// batchRows limits the rows in a transaction, so that no value of flow.max_transaction_rows refuses it.
+// batchRows limits the number of rows in a transaction. It is low enough that the cluster accepts
+// the transaction regardless of the setting flow.max_transaction_rows.
 const batchRows = 50_000
 
 // errNoLocalData means that LOAD DATA LOCAL is disabled.

@@ -42,7 +42,7 @@ func (o *Source) session(ctx context.Context) (*sql.Conn, error) {
 type session struct {
 	*sql.Conn
 	id       uint64
-	server   string // the value of the expression identity
+	server   string // identifies the server; the result of the SQL expression in the identity field
 	identity string // see dialect
 }
 

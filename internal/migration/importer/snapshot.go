@@ -72,8 +72,9 @@ func (o *Source) awaitSnapshot(ctx context.Context, n int, notify func(string)) 
 }
 
 // snapshot starts a snapshot with n readers. If the server has no binary log, the snapshot has only
-// one reader, because nothing can prove that two sessions see the same data. The same holds for
-// MariaDB, unless it is read-only: copier.confirm then proves that the data has not changed.
+// one reader, because nothing can prove that two sessions see the same data. A MariaDB server also
+// gets only one reader, unless the server is read-only. For a read-only MariaDB server,
+// copier.confirm later proves that the data has not changed.
 func (o *Source) snapshot(ctx context.Context, n int) (*snapshot, error) {
 	if !o.hasPositions() && !o.readOnlyMariaDB() {
 		n = 1

@@ -15,13 +15,15 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// A snapshot does not cover definitions, so they are read before and after it starts. Equal readings
-// are not enough, because a table can be created before the snapshot and dropped right after it.
-// The server's statement counters must therefore also show that no other session has run DDL.
+// A snapshot does not cover definitions, so they are read twice: before and after the snapshot
+// starts. It is not enough that both results are equal, because a table can be created before the
+// snapshot and dropped right after it. The server's statement counters must therefore also show
+// that no other session has run DDL in between.
 
 const (
-	// The counters include temporary tables and excluded schemas, so they may never stand still. Equal
-	// readings are accepted after maxDDLWaits waits of ddlWait each.
+	// The server's DDL counters also count statements on temporary tables and excluded schemas, so
+	// they may never stop increasing. The import therefore retries at most maxDDLWaits times, with
+	// a delay of ddlWait. After that, it ignores the counters and requires only equal definitions.
 	maxDDLWaits = 5
 	ddlWait     = time.Second
 )
@@ -32,8 +34,9 @@ var ddlCounter = regexp.MustCompile(`^Com_(create_|alter_|drop_|rename_|grant|re
 // definitionsReading is the result of reading all definitions once.
 type definitionsReading struct {
 	objects []Object
-	// first and last are the server's numbers of DDL statements at the start and at the end. own is the
-	// number that the reading has run itself, on temporary tables.
+	// The fields first and last hold the server's count of DDL statements before and after the
+	// definitions were read. The field own counts the DDL statements that this session ran on
+	// temporary tables in order to read the definitions.
 	first, last, own int64
 }
 

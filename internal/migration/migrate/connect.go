@@ -23,7 +23,7 @@ import (
 // Source specifies the server or cluster to replicate from.
 type Source struct {
 	Config   *mysql.Config
-	endpoint endpoint.Endpoint // for the cluster's members, which connect in the same way as the command
+	endpoint endpoint.Endpoint // sent to the cluster's members, so that they connect in the same way as this command
 }
 
 // NewSource returns the source at an endpoint.

@@ -94,8 +94,9 @@ func checkFormerSource(ctx context.Context, c *api.Client, s *failback.Server) (
 	return r, err
 }
 
-// checkUnchanged refuses a server that has committed a transaction since the cut-over. It returns a
-// notice if the cut-over has not recorded enough to tell.
+// checkUnchanged returns an error if the server has committed a transaction since the cut-over. If
+// the server has no GTIDs and the cut-over did not record its binary log position, the check is
+// impossible, and checkUnchanged returns a notice instead.
 func checkUnchanged(ctx context.Context, s *failback.Server, cutover api.FollowResult) (notices []api.Problem, err error) {
 	var found string
 	switch {
@@ -228,7 +229,8 @@ func setReadOnly(ctx context.Context, c *api.Client, on bool) (api.ReadOnlyResul
 	return api.SetReadOnly.Call(ctx, c, api.ReadOnlyRequest{Enabled: &on, By: c.By})
 }
 
-// supersede makes the cluster refuse to leave read-only mode. It does nothing on an earlier release.
+// supersede records in the cluster that another server has taken over, so that the cluster refuses
+// to leave read-only mode. It does nothing if the cluster runs an earlier release.
 func supersede(ctx context.Context, c *api.Client) error {
 	_, err := api.SetReadOnly.Call(ctx, c, api.ReadOnlyRequest{Enabled: new(true), Superseded: true, By: c.By})
 	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Status == http.StatusBadRequest {

@@ -66,10 +66,11 @@ func (a *alterations) since(t time.Time) func(table.Name) bool {
 // comparesRows reports whether a cut-over requires that all rows have been compared.
 func comparesRows(accept []string) bool { return !slices.Contains(accept, api.NotCompared) }
 
-// remainingTables returns a predicate that selects the tables for which the last complete
-// comparison proves nothing, because it skipped them, because they were altered after it started,
-// or because they may have unlogged changes. Tables that the operator has accepted are excluded. If
-// no table remains, the predicate is nil.
+// remainingTables returns a predicate that selects the tables that must still be compared. The last
+// complete comparison does not cover a table in three cases: the comparison skipped the table, the
+// table was altered after the comparison started, or the table may have unlogged changes. Tables
+// whose differences the operator has accepted are excluded. If no table remains, the predicate is
+// nil.
 func (c *cutover) remainingTables(st State, unlogged suspicion) func(table.Name) bool {
 	altered, skipped := c.altered.since(c.comparison.coveredFrom(st)), map[table.Name]bool{}
 	for _, name := range slices.Concat(unlogged.required, unlogged.spare) {

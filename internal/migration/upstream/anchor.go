@@ -15,9 +15,9 @@ import (
 
 // A plain MySQL server reuses file names, positions and GTIDs after RESET MASTER, and after it has
 // lost the end of its binary log. A replica then skips new transactions without an error. The
-// leader therefore remembers a point that it has read, and verifies that the source still has it.
-// If that cannot be verified, the cut-over compares all rows again. For a source that is a cluster,
-// see checkContinuity.
+// leader therefore remembers a point in the binary log that it has read, called the anchor. It
+// verifies that the source's binary log still contains that point. If this cannot be verified, the
+// cut-over compares all rows again. For a source that is a cluster, see checkContinuity.
 
 // errLogReset means that the source's binary log does not continue the one that the cluster has
 // read.
@@ -36,7 +36,8 @@ type anchor struct {
 
 func (a anchor) pos() binlogPos { return binlogPos{file: a.File, position: a.Position} }
 
-// beyond reports whether the anchor lies after the end of a binary log with the same base name.
+// beyond reports whether the anchor lies after the given end of a binary log. It returns false if
+// the two file names have different base names, because such positions cannot be compared.
 func (a anchor) beyond(end binlogEnd) bool {
 	base := func(file string) string { return strings.TrimSuffix(file, path.Ext(file)) }
 	return base(a.File) == base(end.file) && a.pos().after(binlogPos{file: end.file, position: end.position})
@@ -49,8 +50,8 @@ type newestAnchor struct {
 	at  anchor
 }
 
-// get returns the newest anchor. Until this node has read from the source, that is the anchor from
-// the start of the import.
+// get returns the newest anchor. If this node has not read from the source yet, get returns the
+// anchor that was recorded at the start of the import.
 func (n *newestAnchor) get(st State) anchor {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -66,8 +67,9 @@ func (n *newestAnchor) set(st State, a anchor) {
 	n.own, n.at = st.Own, a
 }
 
-// advance moves the anchor forward to a. It never moves backward, and never to another file of the
-// same name, because that would erase the evidence of a reset.
+// advance replaces the newest anchor with the given anchor, if the given anchor is at a later
+// position. It ignores an anchor in a file that has the same name but a different creation time.
+// Moving backward or to such a file would hide a reset of the source's binary log.
 func (n *newestAnchor) advance(st State, a anchor) {
 	switch old := n.get(st); {
 	case a == anchor{}, a.File == old.File && a.Created != old.Created:
@@ -77,8 +79,8 @@ func (n *newestAnchor) advance(st State, a anchor) {
 }
 
 // verifyAnchor returns errLogReset if the source's binary log no longer contains the newest anchor.
-// If the anchor's file was purged or belongs to another server, it requires a new comparison of all
-// rows instead.
+// The check is impossible if the anchor's file was purged or belongs to another server. In that
+// case, verifyAnchor makes the cut-over compare all rows again.
 func (f *Replicator) verifyAnchor(ctx context.Context, st State, src *source) error {
 	a := f.anchor.get(st)
 	if a == (anchor{}) {
@@ -99,10 +101,10 @@ func (f *Replicator) verifyAnchor(ctx context.Context, st State, src *source) er
 	return nil
 }
 
-// verifyIfStalled calls verifyAnchor if the stream is idle although it is not at the end of the
-// source's binary log. After a reset, the source can keep sending heartbeats from the deleted file.
-// The parameter verified stores the last end position that was verified, so that an idle source is
-// asked only once.
+// verifyIfStalled calls verifyAnchor if the stream is idle although it has not reached the end of
+// the source's binary log. This can happen after a reset, because the source can keep sending
+// heartbeats for the deleted file. The last argument stores the end position at the latest
+// successful check, so that the check is not repeated while the source stays idle.
 func (f *Replicator) verifyIfStalled(ctx context.Context, st State, r *stream, src *source, end binlogEnd, verified *binlogPos) error {
 	at := binlogPos{file: end.file, position: end.position}
 	if _, idle := r.age(); !idle || at == f.anchor.get(st).pos() || at == *verified {
@@ -115,7 +117,8 @@ func (f *Replicator) verifyIfStalled(ctx context.Context, st State, r *stream, s
 	return err
 }
 
-// findAnchor looks for an anchor in the binary log of the server that it belongs to.
+// findAnchor verifies that the source's binary log contains the anchor. The source must be the
+// server on which the anchor was recorded.
 func (f *Replicator) findAnchor(ctx context.Context, st State, src *source, a anchor) error {
 	end, err := src.end(ctx)
 	if err != nil {

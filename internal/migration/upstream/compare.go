@@ -57,8 +57,9 @@ type comparison struct {
 	demanded time.Time // a complete comparison that starts after this time is required; set by the demand method
 	asked    time.Time // the last call of the demand method
 
-	// running and complete are the baselines of the running pass and of the last complete pass. They
-	// are nil if the source is a cluster, whose clients cannot turn off the binary log.
+	// The fields running and complete hold the source's activity at the start of the running pass
+	// and of the last complete pass. They are used to detect unlogged changes. Both are nil if the
+	// source is a cluster, whose clients cannot turn off the binary log.
 	running, complete *baseline
 	recopies          recopies
 }

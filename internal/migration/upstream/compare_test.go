@@ -27,7 +27,7 @@ func TestOutdatedComparisonIsRestartedOnDemand(t *testing.T) {
 	}
 }
 
-func TestWaitingCutOverShortensBackoff(t *testing.T) {
+func TestBackoffIsShortenedWhileCutOverWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c comparison
 		waited := func() time.Duration {

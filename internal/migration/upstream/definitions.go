@@ -35,8 +35,8 @@ func (d definition) String() string {
 	return text
 }
 
-// object returns the name with which the operator accepts a difference in d. A part of a table is
-// accepted with that table.
+// object returns the name that the operator must pass to --accept in order to allow a difference in
+// d. For a column or an index, that is the name of its table.
 func (d definition) object() string {
 	if d.kind == "database" {
 		return d.schema
@@ -79,8 +79,9 @@ func readDefinitions(ctx context.Context, s table.Session, selected filter.Filte
 	return all, nil
 }
 
-// omitExpired removes from all the expired events that have ON COMPLETION NOT PRESERVE. The source
-// keeps such an event while it is disabled, but no server can create it.
+// omitExpired removes the expired events that have ON COMPLETION NOT PRESERVE from the given set of
+// definitions. The source keeps such an event while it is disabled, but the cluster cannot have it,
+// because a server drops the event as soon as it is created.
 func omitExpired(ctx context.Context, s table.Session, all map[definition]bool) error {
 	expired, err := table.Strings(ctx, s, `SELECT event_schema, event_name FROM information_schema.events
 		WHERE on_completion = 'NOT PRESERVE' AND CONVERT_TZ(COALESCE(execute_at, ends), time_zone, '+00:00') <= UTC_TIMESTAMP()`)
@@ -124,8 +125,8 @@ const (
 	definitionRounds = 3
 	// catchUpTimeout limits how long a round waits for the source's latest transactions.
 	catchUpTimeout = 2 * time.Second
-	// definitionsUnread is the name of the refusal for definitions that cannot be read. The operator
-	// overrides the refusal by accepting this name.
+	// definitionsUnread names the error with which a cut-over is refused if the definitions cannot
+	// be read. The operator can override the refusal by passing this name to --accept.
 	definitionsUnread = "definitions_unread"
 )
 

@@ -9,13 +9,16 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// attributeQuery reads an attribute that all releases report alike, apart from letter case.
+// attributeQuery reads an attribute that all MySQL releases report identically, apart from letter
+// case.
 type attributeQuery struct {
 	name string
-	// query returns the four fields of a definition, and then one part of the attribute's value. The
-	// order of the parts does not matter.
+	// The field query holds the SQL text. Each result row has the four fields of the definition
+	// type, followed by one element of the attribute's value, such as one column of an index. The
+	// order of the rows does not matter.
 	query string
-	// ofAllTables means that the value is empty, and not unknown, for a table without any part.
+	// If ofAllTables is true, a table for which the query returns no rows has an empty value.
+	// Otherwise, the value of that table is unknown and is not compared.
 	ofAllTables bool
 }
 
@@ -39,8 +42,8 @@ var attributeQueries = []attributeQuery{
 	{name: "SQL SECURITY", query: "SELECT 'view', table_schema, table_name, '', security_type FROM information_schema.views"},
 }
 
-// addAttributes adds the results of attributeQueries to the contents of the given definitions, and of
-// their databases.
+// addAttributes runs attributeQueries and stores the results in the last argument. It keeps only
+// the results for the given definitions and for the databases that contain them.
 func addAttributes(ctx context.Context, s table.Session, of map[definition]bool, all map[definition]content) error {
 	databases := map[definition]bool{}
 	for d := range of {

@@ -34,7 +34,8 @@ var programQueries = []string{
 
 var (
 	displayWidth = regexp.MustCompile(`(int|year)\(\d+\)`)
-	// adaptedClauses matches what the import changes in the body of a stored program.
+	// adaptedClauses matches the clauses that the import may rewrite in the body of a stored
+	// program.
 	adaptedClauses = regexp.MustCompile(`(engine|collate)[\s='"` + "`" + `]*\w+|_(utf8\w*|latin1|binary)\b|\\.`)
 	insignificant  = regexp.MustCompile(`[^a-z0-9+*/<>=!-]+`)
 	// exactDefaults are the data types whose constant defaults all releases print alike.

@@ -9,20 +9,21 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/importer"
 )
 
-// A cut-over requires that every object is known to equal the source's. The operator can exempt an
-// object by listing its name, as schema.name, in api.FollowFinish.Accept. The result of the
-// cut-over then reports it.
+// A cut-over requires that every object in the cluster is known to equal the same object on the
+// source. The operator can exempt an object by listing its name, as schema.name, in
+// api.FollowFinish.Accept. The result of the cut-over then reports the exempted object.
 
 // recopyHint is the remedy for data that differs.
 const recopyHint = "run 'phxsql import abort', then the same 'phxsql import' again, which copies only what differs"
 
-// mismatch is an object that is not known to equal the source's.
+// mismatch is an object that differs between the source and the cluster, or that could not be
+// compared.
 type mismatch struct {
-	object string // the name with which the operator accepts the mismatch
+	object string // the name that the operator passes to --accept to allow the mismatch
 	text   string
 }
 
-// mismatchKind describes one way in which objects fail to be equal.
+// mismatchKind describes one category of mismatch, such as differing rows.
 type mismatchKind struct {
 	name, what    string
 	before, after string // the remedies before and after the cut-over
@@ -37,8 +38,8 @@ var (
 		recopyHint, "run the missing DDL in the cluster"}
 )
 
-// judge refuses the cut-over unless the operator has accepted all mismatches. Otherwise it returns
-// a notice that lists them, if there are any.
+// judge returns an error that refuses the cut-over, unless the operator has accepted all of the
+// mismatches. If there are mismatches and all are accepted, it returns a notice that lists them.
 func (k mismatchKind) judge(found []mismatch, accept []string) ([]api.Problem, error) {
 	var all, refused, names []string
 	for _, m := range found {
@@ -77,8 +78,9 @@ func skippedRows(skipped []importer.Skip) (found []mismatch) {
 // deferrable reports whether a skipped table can be compared while writes are stopped.
 func deferrable(s importer.Skip) bool { return !s.Permanent && s.Rows <= maxFinalCompareRows }
 
-// checkRows refuses the cut-over while rows are known to differ, or if the comparison has skipped a
-// table that compareRemaining will not compare either.
+// checkRows refuses the cut-over in two cases. First, rows are known to differ. Second, the
+// comparison has skipped a table, and compareRemaining cannot compare that table after writes have
+// stopped.
 func (c *cutover) checkRows(ctx context.Context, st State, accept []string) ([]api.Problem, error) {
 	differ, err := c.judgeRows(append(differingRows(c.comparison.recheck(ctx, st)), staleRows(st)...), accept)
 	if err != nil || !comparesRows(accept) {

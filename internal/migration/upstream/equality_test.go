@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-func TestSkippedTablesBlockUntilAcceptedOrCompared(t *testing.T) {
+func TestSkippedTablesBlockCutOverUntilAcceptedOrCompared(t *testing.T) {
 	small, keyless := table.Name{Schema: "s", Name: "small"}, table.Name{Schema: "s", Name: "keyless"}
 	c := cutover{comparison: &comparison{}}
 	c.comparison.startPass()
@@ -29,7 +29,7 @@ func TestSkippedTablesBlockUntilAcceptedOrCompared(t *testing.T) {
 	}
 }
 
-func TestComparisonMustBeNewerThanFirstAttempt(t *testing.T) {
+func TestComparisonMustStartAfterFirstCutOverAttempt(t *testing.T) {
 	var c cutover
 	first := time.Now()
 	large := &api.FollowCompared{Done: first.Add(-time.Hour), RowsTotal: 10 * fewRows}
@@ -44,7 +44,7 @@ func TestComparisonMustBeNewerThanFirstAttempt(t *testing.T) {
 	}
 }
 
-func TestAnchorKeepsEvidenceOfReset(t *testing.T) {
+func TestAnchorNeverMovesBackwardOrToRecreatedFile(t *testing.T) {
 	st := State{Own: "a", Anchor: anchor{"s", "log.000002", 100, 7}}
 	var n newestAnchor
 	for _, a := range []anchor{{}, {"s", "log.000001", 900, 8}, {"s", "log.000002", 900, 8}} {

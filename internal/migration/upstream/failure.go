@@ -251,9 +251,10 @@ func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFai
 	return err
 }
 
-// pauseUnlessComputed voids a transaction and pauses the import, unless the transaction has failed at
-// a row that the cluster has computed differently. In that case, the row's table becomes stale, the
-// import continues, and the transaction is read again.
+// pauseUnlessComputed voids a failed transaction, and normally pauses the import. There is one
+// exception: the transaction failed because rows differ, in a table whose values the cluster has
+// computed itself. In that case, the table is added to State.Stale so that it is copied again. The
+// import then continues, and reads the transaction again.
 func (a *applier) pauseUnlessComputed(ctx context.Context, p api.FollowPause, voiding func(*entry.Change) error) error {
 	if p.RowsDiffer {
 		if marked, err := a.markStale(ctx, tablesInError(string(p.Reason))); err != nil {

@@ -60,8 +60,8 @@ type cutover struct {
 	mu        sync.Mutex
 	demanded  time.Time // the cut-over requires a row comparison that started after this time
 	requested time.Time // when a cut-over was last refused because the comparison was incomplete
-	// firstAttempt and lastAttempt are when the current series of requests for a cut-over began, and
-	// when it was last continued; see attemptsWithin.
+	// The fields firstAttempt and lastAttempt hold the times of the first and the latest request in
+	// the current series of cut-over requests; see attemptsWithin.
 	firstAttempt, lastAttempt time.Time
 }
 

@@ -25,16 +25,17 @@ const (
 	// readyTimeout is the time limit for each wait in the checks that precede a cut-over. The
 	// source is still writable during these checks.
 	readyTimeout = 10 * time.Second
-	// fewRows is the number of rows that can be compared in about a second. For the use of fewRows
-	// and repeatedWithin, see cutover.comparisonStart.
+	// fewRows is the number of rows that can be compared in about a second. repeatedWithin is the
+	// maximum delay after which a cut-over request counts as a repetition of a refused request. See
+	// cutover.comparisonStart for both.
 	fewRows        = 100_000
 	repeatedWithin = 15 * time.Second
-	// attemptsWithin is the longest gap between two requests that belong to the same series of
-	// attempts. Within a series, an operator who corrects the cause of a refusal need not wait for
+	// attemptsWithin is the maximum interval between two cut-over requests that belong to the same
+	// series. Within a series, an operator who corrects the cause of a refusal need not wait for
 	// another comparison of all rows.
 	attemptsWithin = 10 * time.Minute
-	// acceptEarlierComparison is the name that the operator accepts to let the cut-over rely on a
-	// comparison that began before the first attempt.
+	// acceptEarlierComparison is a name that the operator can pass to --accept. It lets the
+	// cut-over rely on a comparison that began before the first cut-over request.
 	acceptEarlierComparison = "earlier_comparison"
 )
 
@@ -135,7 +136,7 @@ func (c *cutover) fencing(ctx context.Context, st State, force bool) (readOnly, 
 // notices about the mismatches that the operator has accepted.
 func (c *cutover) check(ctx context.Context, st State, accept []string) ([]api.Problem, error) {
 	err := c.account.withSource(st, func(src *source) error { return c.verifyAnchor(ctx, st, src) })
-	if errors.Is(err, errLogReset) { // checkReady reports a source that does not answer
+	if errors.Is(err, errLogReset) { // other errors are ignored here, because checkReady reports an unreachable source
 		return nil, api.Refused("source_reset", err.Error(), recopyHint)
 	}
 	if err := c.checkReady(ctx); err != nil {
@@ -193,13 +194,15 @@ func (c *cutover) checkReady(ctx context.Context) error {
 	return c.canServe()
 }
 
-// comparisonStart returns the time after which a comparison must have started to count for a
-// request that arrives now. That is at least the time of the last table DDL.
+// comparisonStart returns the time after which a row comparison must have started to be valid for a
+// cut-over request that arrives now. That time is never earlier than the last table DDL.
 //
-// A plain MySQL server can change rows without logging them, so the comparison must also be newer
-// than the first of the operator's attempts. For a source with fewer than fewRows rows, it must be
-// newer than this request. A request that is refused for an incomplete comparison can be repeated
-// within the duration repeatedWithin. It then keeps its start time, so that continual DDL cannot
+// A plain MySQL server can change rows without logging them, so the comparison must also start
+// after the first request in the current series. If the source has fewer than fewRows rows, the
+// comparison must start after this request.
+//
+// A request can be refused because the comparison is incomplete. If it is repeated within the
+// duration repeatedWithin, the required start time stays the same. Otherwise, continual DDL could
 // postpone the cut-over forever.
 func (c *cutover) comparisonStart(now time.Time, status *api.FollowCompared, mayBeUnlogged bool) time.Time {
 	c.mu.Lock()
@@ -226,7 +229,8 @@ func (c *cutover) requireComparison(ctx context.Context, st State, accept []stri
 	since := c.comparisonStart(time.Now(), c.comparison.compared(st), mayBeUnlogged)
 	c.comparison.demand(since)
 	err := await(ctx, readyTimeout, func() bool {
-		now, _ := c.state() // the comparison begins again whenever a table becomes stale or has been copied
+		// Read the state again, because the comparison restarts whenever State.Stale changes.
+		now, _ := c.state()
 		return c.comparison.coveredFrom(now).After(since) && len(c.dueForRecopy(now)) == 0 || c.paused() != nil
 	})
 	c.mu.Lock()

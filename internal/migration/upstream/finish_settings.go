@@ -9,10 +9,11 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/importer"
 )
 
-// The check before the copy has shown the operator how the settings of the source and of the cluster
-// differ. The cut-over reports the differences that have arisen on the source since.
+// Before the copy, the import reports how the settings of the source and of the cluster differ. The
+// cut-over reports only new differences, which result from later changes on the source.
 
-// settingSums returns a checksum of each value, because a value such as init_connect can be long.
+// settingSums returns a checksum of each setting's value. Checksums are stored instead of the
+// values, because a value such as init_connect can be long.
 func settingSums(settings map[string]string) map[string]uint32 {
 	sums := map[string]uint32{}
 	for name, value := range settings {
@@ -21,8 +22,9 @@ func settingSums(settings map[string]string) map[string]uint32 {
 	return sums
 }
 
-// checkSettings refuses the cut-over if the source has changed to another time zone than the
-// cluster's. It returns a notice about all settings that have changed in this way.
+// checkSettings finds the settings that have changed on the source during the import, and that now
+// differ from the cluster's settings. It returns a notice that lists them. If the time zone is
+// among them, it refuses the cut-over, unless the operator has accepted that difference.
 func (c *cutover) checkSettings(ctx context.Context, st State, accept []string) ([]api.Problem, error) {
 	var changed []string
 	err := c.mirror.withNewConn(ctx, st, func(ctx context.Context, s *mirrorSessions) error {

@@ -12,18 +12,20 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
 )
 
-// This file holds what a cut-over records and reports about the source that it leaves behind.
+// This file implements what a cut-over records and reports about the former source server.
 
 // maxNarrowed limits the encoded size of remainder.Migrated, because it is part of a settings change.
 const maxNarrowed = 6 << 10
 
-// remainder is the state in which a cut-over has left the source.
+// remainder describes the source server at the end of a cut-over. A later failback needs this
+// information.
 type remainder struct {
 	// File and Position are the end of the source's binary log. File is empty if that is unknown.
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
-	// Migrated excludes the objects that exist only on the source. If they could not be listed, it
-	// is the import's filter, which also excludes names that are not in use.
+	// Migrated is a filter that excludes, by exact name, the objects that exist only on the source.
+	// If those objects could not be listed, Migrated is the import's own filter, whose patterns can
+	// also match objects that are created later.
 	Migrated filter.Filter `json:"migrated,omitzero"`
 }
 
@@ -51,8 +53,9 @@ func (s *source) remainder(ctx context.Context, f filter.Filter) remainder {
 	return r
 }
 
-// supersede tells a source that is a cluster to stay in read-only mode. It returns a notice if that
-// fails, as it does with an earlier release.
+// supersede is used if the source is a cluster. It tells that cluster that it has been replaced,
+// and must stay in read-only mode. It returns a notice if the request fails, for example because
+// the source cluster runs an earlier release.
 func (s *source) supersede(ctx context.Context) []api.Problem {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -73,7 +76,9 @@ func (c *cutover) forcedNotices(st State) []api.Problem {
 		Hint:   "keep applications away from it; then run 'phxsql read-only on' there if it is a cluster, or else SET GLOBAL super_read_only = ON",
 	}}
 	if st.byPosition() {
-		return notices // the loss is described as the rest of the source's binary log, which is complete
+		// Add no notice about unknown losses. Without GTIDs, the loss is reported as everything
+		// after a position in the source's binary log, which covers all missing transactions.
+		return notices
 	}
 	c.progress.mu.Lock()
 	defer c.progress.mu.Unlock()

@@ -39,8 +39,9 @@ const (
 	maxRecopies = 3
 )
 
-// errRecopying refuses a cut-over until stale tables have been copied. The command repeats its
-// request after a refusal of this name.
+// errRecopying refuses a cut-over until the tables in State.Stale have been copied again. It has
+// the name api.NotCompared, because the command automatically repeats a request that is refused
+// under that name.
 var errRecopying = api.Refused(api.NotCompared, "tables whose values the cluster has computed differently are being copied again", "repeat the command")
 
 // recopies counts the attempts to copy each table. It is safe for concurrent use.
@@ -78,23 +79,28 @@ func (c *cutover) countAttempts(name table.Name, n int) {
 // gaveUp reports whether copying a table again would not make it equal.
 func (c *cutover) gaveUp(name table.Name) bool { return c.attemptsOf(name) >= maxRecopies }
 
-// dueForRecopy returns the stale tables that are worth copying.
+// dueForRecopy returns the tables in State.Stale that have not reached the limit of maxRecopies
+// attempts.
 func (c *cutover) dueForRecopy(st State) []table.Name {
 	return slices.DeleteFunc(slices.Clone(st.Stale), c.gaveUp)
 }
 
-// sameName ignores letter case, because lower_case_table_names may be set.
+// sameName returns a predicate that matches the given table name. It ignores letter case, because
+// lower_case_table_names may be set.
 func sameName(a table.Name) func(table.Name) bool {
 	return func(b table.Name) bool {
 		return strings.EqualFold(a.Schema, b.Schema) && strings.EqualFold(a.Name, b.Name)
 	}
 }
 
-// track connects a new stream to the records of changed tables.
+// track installs the callbacks through which a new stream records which tables are altered or
+// written. It also tells the stream which tables are stale, so that their row events are omitted.
 func (c *cutover) track(ctx context.Context, st State, r *stream) {
 	r.events.stale, r.wrote = st.Stale, c.altered.recordRows
 	r.altered = func(d ddl.Statement, tables []ddl.Name) error {
-		if c.altered.record(tables); r.events.trusted { // a primary cluster logs the inputs of its DDL
+		// If the source is a cluster, its binary log includes the session variables that DDL
+		// depends on, so State.Computed is not needed.
+		if c.altered.record(tables); r.events.trusted {
 			return nil
 		}
 		return c.recordComputed(ctx, d)
@@ -126,8 +132,9 @@ func (n *node) recordComputed(ctx context.Context, d ddl.Statement) error {
 	return n.update(ctx, edit)
 }
 
-// markStale adds to State.Stale those of the given tables in which the cluster has computed values
-// itself, which can explain a difference. It reports whether it has added any.
+// markStale adds tables to State.Stale, so that they are copied again. It adds a given table only
+// if the cluster has computed some of that table's values itself, because that can explain a
+// difference. It reports whether it has added any table.
 func (n *node) markStale(ctx context.Context, tables []table.Name) (marked bool, err error) {
 	if len(tables) == 0 {
 		return false, nil
@@ -160,7 +167,8 @@ func (n *node) markStale(ctx context.Context, tables []table.Name) (marked bool,
 	return marked && err == nil, err
 }
 
-// markDiffering calls markStale for the tables of the differences that are worth copying.
+// markDiffering calls markStale for the tables that have differing rows. It skips tables that have
+// reached the limit of maxRecopies attempts.
 func (c *cutover) markDiffering(ctx context.Context, differences []importer.Difference) (marked bool, err error) {
 	var tables []table.Name
 	for _, d := range differences {
@@ -189,8 +197,9 @@ func tablesNamed(name string) (candidates []table.Name) {
 	return candidates
 }
 
-// recopy copies stale tables. If any table stops being stale, recopy returns only after the stream
-// has ended, because the transaction that waits at the barrier lacks that table's row events.
+// recopy copies stale tables again; see State.Stale. If it removes any table from State.Stale, it
+// returns only after the stream has ended. Returning earlier would open the barrier, and the
+// transaction that is waiting there was read without that table's row events.
 func (c *comparer) recopy(ctx context.Context, tables []table.Name) error {
 	defer c.r.barrier.set(false, binlogPos{})
 	v, end, err := c.alignSnapshots(ctx)
@@ -225,7 +234,8 @@ func (c *comparer) recopy(ctx context.Context, tables []table.Name) error {
 	return err
 }
 
-// errChangeRejected means that the members cannot apply a change that copies a table.
+// errChangeRejected means that the members cannot apply one of the transactions with which a table
+// is copied again.
 var errChangeRejected = errors.New("the members reject the change")
 
 func (c *comparer) applyChange(ctx context.Context, change importer.Change) error {
@@ -262,7 +272,8 @@ func staleRows(st State) (found []mismatch) {
 	return found
 }
 
-// judgeRows is rowsDiffer.judge, with the remedy for tables that copying has not made equal.
+// judgeRows is like rowsDiffer.judge. If a table still differs after it was copied again, the error
+// has a different hint, because another copy would not help.
 func (c *cutover) judgeRows(found []mismatch, accept []string) (notices []api.Problem, err error) {
 	kind := rowsDiffer
 	if slices.ContainsFunc(found, func(m mismatch) bool {

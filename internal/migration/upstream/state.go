@@ -56,9 +56,9 @@ type State struct {
 	Own  string         `json:"own,omitempty"`
 	// Overridden counts the transactions that the operator has skipped or replaced.
 	Overridden int `json:"overridden,omitempty"`
-	// Computed lists the tables in which a replicated ALTER TABLE has computed values, oldest first.
-	// Stale lists the tables whose row events are omitted until they have been copied again. Recopies
-	// counts the changes of that list.
+	// Computed lists the tables in which a replicated ALTER TABLE has computed values, oldest
+	// first. The field Stale lists the tables that must be copied again; until then, their row
+	// events are omitted. The field Recopies counts the changes to Stale.
 	Computed []table.Name `json:"computed,omitempty"`
 	Stale    []table.Name `json:"stale,omitempty"`
 	Recopies int          `json:"recopies,omitempty"`

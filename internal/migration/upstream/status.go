@@ -20,7 +20,7 @@ type progress struct {
 	known            *gtid.Set        // the source's executed GTID set at the last poll
 	knownAt          time.Time        // the time of that poll
 	unreachableSince time.Time        // when the source became unreachable for this leader; zero if it is reachable
-	permanent        bool             // the last error was permanent, so only a working stream ends it, and not a new connection
+	permanent        bool             // true after a permanent error; unreachableSince is then reset only when events arrive, not on connecting
 }
 
 // failedCutoverRetention is how long a failed cut-over is reported as a problem.

@@ -22,7 +22,8 @@ func TestPauseOverridesAnnouncedStatus(t *testing.T) {
 	}
 }
 
-// The source accepts each new connection before it reports that files are purged.
+// If binary log files are purged, the source still accepts each new connection, and only then
+// reports the error. Such a connection must not reset the replication lag.
 func TestLagKeepsGrowingAfterPermanentError(t *testing.T) {
 	var p progress
 	r := &stream{feed: &feed{}}

@@ -248,8 +248,9 @@ func (r *stream) reached() (file string, position uint64) {
 	return r.done.file, r.done.position
 }
 
-// checkpoint returns the latest position before which the cluster's log has all transactions, or the
-// zero value. It also returns the log position of the newest of them that this stream has proposed.
+// checkpoint returns the latest position in the source's binary log up to which the cluster's log
+// has all transactions, or the zero value. The second result is the position, in the cluster's log,
+// of the newest chosen transaction that this stream has proposed.
 func (r *stream) checkpoint() (binlogPos, paxos.Instance) {
 	r.mu.Lock()
 	done, added := r.done, r.doneAdded

@@ -209,8 +209,8 @@ func TestAnonymousTransactionsAreAssignedGTIDs(t *testing.T) {
 	}
 }
 
-// A checkpoint follows the source into a new file, even if no transaction is there yet. It never
-// passes a transaction that the log has not accepted.
+// The checkpoint advances to the source's new binary log file, even if that file has no transaction
+// yet. The checkpoint never advances past a transaction that the cluster's log has not accepted.
 func TestCheckpointFollowsRotation(t *testing.T) {
 	o := newFakeBinlog(true)
 	o.gtid(binlog.AnonymousGTID, 0)

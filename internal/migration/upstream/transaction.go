@@ -57,8 +57,9 @@ type transaction struct {
 	omitted   [2]string        // a statement that was omitted, and why
 	refused   *api.FollowPause // why members cannot apply the transaction; nil if they can
 
-	// lastInsertID is like context, for the value of LAST_INSERT_ID(). The source also logs this value
-	// for a statement that does not use it, if another session reads
+	// The field lastInsertID is true if an event that sets LAST_INSERT_ID() for the next statement
+	// was omitted. It is separate from the field context, because the source can log this event for
+	// a statement that does not use the value. That happens if another session reads
 	// performance_schema.variables_by_thread while the statement runs.
 	lastInsertID bool
 

@@ -18,11 +18,12 @@ import (
 // compares the tables that may have unlogged changes, or refuses the cut-over if they are too large.
 
 const (
-	// unloggedWrites is the name of the refusal for possible unlogged changes. The operator overrides
-	// the refusal by accepting this name.
+	// unloggedWrites names the error with which a cut-over is refused if the source may have
+	// unlogged changes. The operator can override the refusal by passing this name to --accept.
 	unloggedWrites = "unlogged_writes"
-	// Tables with logged changes are compared again even without a sign of unlogged ones, smallest
-	// first, within these limits.
+	// As a precaution, tables with logged changes are compared again even if there is no sign of
+	// unlogged changes. The smallest tables are chosen first, up to these limits on the total
+	// number of tables, rows and bytes.
 	spareTables, spareRows, spareBytes = 20, 10_000, 8 << 20
 	// clockSlack covers the resolution of the source's timestamps, and the time to read them.
 	clockSlack = 2 * time.Second
@@ -36,15 +37,16 @@ type baseline struct {
 
 // suspicion lists the tables that may have unlogged changes.
 type suspicion struct {
-	cause     string       // why the tables in required are suspected
-	required  []table.Name // must be compared again
-	rows      int64        // the estimated size of required
-	spare     []table.Name // are cheap to compare again
-	unchecked []table.Name // have logged changes that would hide unlogged ones
+	cause     string       // why the tables in the next field may have unlogged changes
+	required  []table.Name // tables that must be compared again
+	rows      int64        // estimated number of rows in the required tables
+	spare     []table.Name // small tables that are compared again as a precaution
+	unchecked []table.Name // tables that are not compared again, although their logged changes could hide unlogged changes
 }
 
-// suspect compares two readings of the source's activity. The callback reports whether the binary log
-// has had changes of a table in between.
+// suspect finds the tables that may have unlogged changes, by comparing the source's activity at
+// two points in time. The callback reports whether the binary log contains changes to a table
+// between those points.
 func suspect(before, now importer.Activity, logged func(table.Name) bool) (s suspicion) {
 	tables := now.Tables
 	if tables == nil {
@@ -81,8 +83,9 @@ func suspect(before, now importer.Activity, logged func(table.Name) bool) (s sus
 }
 
 // suspectUnlogged looks for signs of unlogged changes since the last complete comparison began. The
-// cluster's log must have the source's recent transactions. If the tables in question cannot be
-// compared while writes are stopped, it refuses the cut-over and requires a new comparison.
+// cluster's log must have the source's recent transactions. If the suspected tables are too large
+// to compare while writes are stopped, suspectUnlogged refuses the cut-over and requires a new
+// comparison.
 func (c *cutover) suspectUnlogged(ctx context.Context, st State, accept []string) (s suspicion, err error) {
 	base := c.comparison.coveredBaseline(st)
 	if base == nil || slices.Contains(accept, unloggedWrites) {

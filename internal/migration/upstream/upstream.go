@@ -384,8 +384,9 @@ type pendingMark struct {
 	log *gtid.Set // nil if no mark is pending
 }
 
-// markInOlderFile reports whether a stream has left the file of the latest checkpoint. A new
-// checkpoint is then urgent, because the source may purge a file as soon as it has been read.
+// markInOlderFile reports whether the latest recorded checkpoint (Mark) is in an older binary log
+// file than the stream's position. A new checkpoint is then urgent, because the source may purge a
+// file as soon as it has been read.
 func (f *Replicator) markInOlderFile(st State, r *stream) bool {
 	now, _ := f.o.Journal.Settings()
 	end, _ := r.checkpoint()
