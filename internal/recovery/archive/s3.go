@@ -79,7 +79,8 @@ func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
 	return b.do(ctx, "write", name, len(data), func(ctx context.Context) error {
 		_, err := b.client.PutObject(ctx, b.Name, b.Prefix+name, bytes.NewReader(data), int64(len(data)), minio.PutObjectOptions{
 			ContentType: "application/octet-stream", SendContentMd5: true, DisableMultipart: true,
-			// Over HTTP, SHA-256 would select aws-chunked encoding, which Alibaba OSS refuses. The signed MD5
+			// Disable the SHA-256 payload signature. Over plain HTTP, it makes the client use
+			// aws-chunked encoding, which Alibaba OSS rejects. The signed Content-MD5 header
 			// protects the content instead.
 			DisableContentSha256: true,
 		})

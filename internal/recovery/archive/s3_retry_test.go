@@ -95,7 +95,7 @@ func TestRotatedKeysAreReloaded(t *testing.T) {
 	})
 }
 
-func TestVirtualHostAddressing(t *testing.T) {
+func TestBucketSupportsVirtualHostAddressing(t *testing.T) {
 	s, b := openInProcess(t, "&addressing=virtual")
 	s.intercept = func(_ http.ResponseWriter, r *http.Request) bool {
 		if r.URL.Host != "vault.localhost:1" {

@@ -73,8 +73,9 @@ func (w *logWriter) recordRepair(ctx context.Context, e paxos.Entry, now time.Ti
 // before that ALTER. Otherwise it returns the given time.
 func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, now time.Time) time.Time {
 	exact, altered, repairing := now, false, map[auditPass]bool{}
-	// reachedEnd records, for each pass of a consistency check, whether it covered the table's end. Passes
-	// interleave, and only a pass over the whole table ends the search.
+	// reachedEnd records, for each pass of a consistency check, whether that pass covered the last
+	// chunk of the table. The entries of several passes can be interleaved in the log, and only a
+	// pass that covered the whole table ends the search.
 	reachedEnd := map[auditPass]bool{}
 	for i, size := notice, 0; i >= max(log.First(), 1) && size < maxRepairScan; i-- {
 		e, err := log.Read(i)
@@ -103,8 +104,11 @@ func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, 
 	return exact
 }
 
-// lastApplied returns the time just before the first transaction between two log positions, or the
-// given time if there is none. If the log has been trimmed, the search starts at its beginning.
+// lastApplied returns the last point in time that a follower is known to have replayed. The two log
+// positions are the last entry that the follower applied, and the entry that reports its failure.
+// The result is the time just before the first transaction between these positions, or the given
+// time if there is no such transaction. If the log has been trimmed, the search starts at the log's
+// first entry.
 func lastApplied(log journal.Log, applied, notice paxos.Instance, now time.Time) time.Time {
 	for i := max(applied+1, log.First()); i < notice; i++ {
 		e, err := log.Read(i)
@@ -129,8 +133,9 @@ func valueOf(e paxos.Entry) entry.Value {
 }
 
 // replayFailed reports whether v is an event saying that a follower was rebuilt because it could
-// not apply the log. A restore from an earlier full backup may fail at the same transaction. For
-// the first result, see events.Event.Applied.
+// not apply the log. A restore from an earlier full backup may fail at the same transaction. The
+// first result is the log position through which the follower had applied everything, or 0 if that
+// position is unknown.
 func replayFailed(v entry.Value) (applied paxos.Instance, failed bool) {
 	if v.Kind != entry.Event {
 		return 0, false
@@ -139,8 +144,8 @@ func replayFailed(v entry.Value) (applied paxos.Instance, failed bool) {
 	return e.Applied, err == nil && e.Kind == events.Rebuilt && e.Cause == events.CauseDiverged
 }
 
-// voids reports whether v is a settings change that voids transactions of an import. A restore from
-// an earlier full backup may apply those transactions before it reads this change.
+// voids reports whether v is a settings change that voids (cancels) transactions of an import. A
+// restore from an earlier full backup may apply those transactions before it reads this change.
 func voids(v entry.Value) bool {
 	if v.Kind != entry.Settings {
 		return false

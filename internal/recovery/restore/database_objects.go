@@ -140,9 +140,10 @@ func (o *object) moveToStagedTable(name string, tables []*tableCopy) bool {
 	return true
 }
 
-// namesakeColumns returns the columns of the table that has the same name as its database, in lower
-// case. The form name.column refers to such a column and not to the database. The result omits
-// columns that are named like an object of the database, because that form is then ambiguous.
+// namesakeColumns handles a table that has the same name as its database. It returns that table's
+// column names in lowercase. In a database shop with a table shop, the name shop.price refers to a
+// column, and is not qualified with the database. The result omits a column if the database has an
+// object with the same name, because such a reference is ambiguous.
 func (d *database) namesakeColumns(schema string) map[string]bool {
 	columns := map[string]bool{}
 	for _, t := range d.tables {
@@ -159,8 +160,9 @@ func (d *database) namesakeColumns(schema string) map[string]bool {
 }
 
 // qualifiesWith reports whether a statement may contain a name that is qualified with the given
-// schema. It also searches strings that could be executed as prepared statements. For the last
-// argument, see database.namesakeColumns.
+// schema. It also searches strings that could be executed as prepared statements. The last argument
+// lists the columns of a table that is named like the schema; references to these columns do not
+// count.
 func qualifiesWith(tokens sqltext.Tokens, schema string, columns map[string]bool) bool {
 	dynamic := slices.ContainsFunc(tokens, func(t sqltext.Token) bool { return t.Is("prepare") })
 	for i, t := range tokens {

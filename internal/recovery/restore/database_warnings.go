@@ -31,7 +31,8 @@ func (l *DatabaseLoader) examine(ctx context.Context, res DatabaseResult) (Datab
 		return res, err
 	}
 	for _, k := range keys {
-		// Keys within the database need no check, because both tables are from the same point in time.
+		// Check only the foreign keys between the restored database and another database. Within
+		// the restored database, the parent and child tables are from the same point in time.
 		if strings.EqualFold(k.Child.Schema, l.into) == strings.EqualFold(k.Parent.Schema, l.into) {
 			continue
 		}

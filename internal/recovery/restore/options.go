@@ -21,8 +21,8 @@ import (
 // The result of a logged statement can depend on the server's time zone and options. The server that
 // replays the log must therefore have the values that the master had at each position.
 
-// clientOptions are common options that cannot affect a replay, because they concern only client
-// sessions, or because each statement is logged with their values.
+// clientOptions lists options that are equal on all members, but cannot affect a replay. Each of
+// them either concerns only client sessions, or is recorded in the binary log with every statement.
 var clientOptions = []string{
 	"auto_increment_increment", "auto_increment_offset", "autocommit", "character_set_server", "collation_server",
 	"init_connect", "sql_mode", "transaction_isolation", "transaction_read_only",
@@ -30,13 +30,15 @@ var clientOptions = []string{
 
 const defaultZone = "default_time_zone"
 
-// optionPeriod holds the options of the transactions that follow a log instance.
+// optionPeriod holds the server options that are in effect for the transactions after a log
+// instance.
 type optionPeriod struct {
 	after   paxos.Instance
 	options config.Common
 }
 
-// optionHistory records the master's options along the log. It is safe for concurrent use.
+// optionHistory records which server options the master had at each log position. It is safe for
+// concurrent use.
 type optionHistory struct {
 	file config.Config // supplies the options until the log has recorded any
 
@@ -44,14 +46,17 @@ type optionHistory struct {
 	periods []optionPeriod // in log order; never empty
 	epoch   paxos.Instance // the instance that began the newest epoch
 	applied config.Common  // the options of the running server
-	// restartedAt is the instance for which the server was last restarted, or 0 after its first start.
+	// restartedAt is the log instance whose options required the latest restart of the server. It
+	// is 0 if the server has not been restarted.
 	restartedAt paxos.Instance
-	// missingZone is a named default_time_zone that the server's time zone tables did not have yet.
+	// missingZone holds the value of default_time_zone if that value is a zone name that the
+	// server's time zone tables do not contain yet.
 	missingZone string
 }
 
-// newOptionHistory returns the history at a base. The parameter first holds the first common options
-// that the log records, with which the master has also run before that record. It may be nil.
+// newOptionHistory returns a history that begins at the given journal.Base. The second argument
+// holds the earliest cluster-wide options that the log records, or nil. The master had the same
+// options before they were recorded.
 func newOptionHistory(file config.Config, first config.Common, base journal.Base) *optionHistory {
 	h := &optionHistory{file: file.WithCommon(first), epoch: base.Epoch.Instance}
 	h.observe(0, cmp.Or(base.Settings, &journal.Settings{}), false)
@@ -60,7 +65,9 @@ func newOptionHistory(file config.Config, first config.Common, base journal.Base
 
 // observe implements journal.SettingsObserver.
 func (h *optionHistory) observe(i paxos.Instance, s *journal.Settings, newEpoch bool) {
-	c, _ := settings.Resolve(h.file, s) // settings that conflict with the file do not affect the options
+	// The error is ignored, because settings that conflict with the configuration file do not
+	// affect the server options.
+	c, _ := settings.Resolve(h.file, s)
 	options := c.Common()
 	maps.DeleteFunc(options, func(name, _ string) bool {
 		return slices.Contains(clientOptions, name) || slices.Contains(config.OptionsFixedAtInit(), name)
@@ -87,7 +94,8 @@ func (h *optionHistory) at(i paxos.Instance) config.Common {
 }
 
 // differs reports whether the server must restart to get the options in effect at an instance. It
-// returns false for instances before the last restart, whose transactions that restart may have lost.
+// returns false for instances up to h.restartedAt. The restart can lose transactions of those
+// instances, and applying them again must not cause another restart.
 func (h *optionHistory) differs(ctx context.Context, server *mysqld.Server, i paxos.Instance) (bool, error) {
 	h.mu.Lock()
 	later, changed, zone := i > h.restartedAt, !maps.Equal(h.at(i), h.applied), h.missingZone
@@ -101,8 +109,9 @@ func (h *optionHistory) differs(ctx context.Context, server *mysqld.Server, i pa
 // errUnknownTimeZone is ER_UNKNOWN_TIME_ZONE.
 const errUnknownTimeZone = 1298
 
-// setNamedZone sets a default time zone that mysqld cannot be started with. It returns false if the
-// time zone tables lack the name, as they do until a new cluster has loaded them.
+// setNamedZone sets the default time zone of a running server to a named zone, because mysqld
+// cannot be started with that name. It returns false if the time zone tables lack the name, which
+// is the case until a new cluster has loaded those tables.
 func setNamedZone(ctx context.Context, server *mysqld.Server, zone string) (known bool, err error) {
 	err = server.Exec(ctx, "set the default time zone", "SET GLOBAL time_zone = ?", zone)
 	if wire.HasCode(err, errUnknownTimeZone) {
@@ -111,8 +120,9 @@ func setNamedZone(ctx context.Context, server *mysqld.Server, zone string) (know
 	return err == nil, err
 }
 
-// use records that the server starts with the options in effect at an instance, and returns them. The
-// first start sets no lower bound, because the backup's data can be older than that instance.
+// use returns the options in effect at an instance, and records that the server is being started
+// with them. The first start does not set h.restartedAt. The backup's data can be older than the
+// given instance, so earlier instances may still require a restart with other options.
 func (h *optionHistory) use(i paxos.Instance) config.Common {
 	h.mu.Lock()
 	defer h.mu.Unlock()

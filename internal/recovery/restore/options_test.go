@@ -17,10 +17,10 @@ func zoneSettings(zone, running string, recordedAt paxos.Instance) *journal.Sett
 	return s
 }
 
-func TestOptionHistoryHasTimeZoneOfMaster(t *testing.T) {
+func TestOptionHistoryTracksTimeZoneOfMaster(t *testing.T) {
 	const tokyo, paris, lima = "Asia/Tokyo", "Europe/Paris", "America/Lima"
 	h := newOptionHistory(config.Default(), config.Common{config.ZoneOption: tokyo}, journal.Base{})
-	h.observe(10, zoneSettings(paris, "", 0), false) // by an earlier release
+	h.observe(10, zoneSettings(paris, "", 0), false) // a change under an earlier release, whose master keeps its time zone until the next epoch
 	h.observe(20, zoneSettings(paris, "", 0), true)
 	h.observe(30, zoneSettings(lima, paris, 30), false)
 	h.observe(40, zoneSettings(lima, paris, 30), true)

@@ -104,7 +104,7 @@ func openRestorer(t *testing.T, store archive.Store, m archive.Moment) *restorer
 }
 
 // A restore falls back to an older backup only if the newer backup itself is defective.
-func TestFallbackToAnOlderBackup(t *testing.T) {
+func TestRestoreFallsBackOnlyIfNewerBackupIsDefective(t *testing.T) {
 	r := openRestorer(t, sampleArchive(t), archive.Moment{At: noon.Add(21 * time.Minute)})
 	for failure, fallsBack := range map[error]bool{archive.ErrDamaged: true, archive.ErrNotFound: true, archive.ErrWrongKey: true, os.ErrPermission: false} {
 		got, err := r.choose(t.Context(), func(b baseBackup) error { return map[paxos.Instance]error{20: failure}[b.Through] })

@@ -33,7 +33,8 @@ type reference struct {
 	// tuples holds the key values to check: values that the undo has written to the child table, or
 	// has removed from the parent table.
 	tuples stack
-	// displaced is set if the undo could not give a parent row its former key back.
+	// The field displaced is true if the undo has skipped a change that would have restored a
+	// parent row's former key.
 	displaced bool
 }
 
