@@ -2,6 +2,7 @@ package settings
 
 import (
 	"context"
+	"os"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/control"
@@ -14,6 +15,10 @@ import (
 // zonesKey is the settings key that records which release of the time zone data is loaded in
 // MySQL's time zone tables.
 const zonesKey journal.Key[string] = "engine.time_zones"
+
+// EnvSkipTimeZones is the environment variable that keeps a node from loading the time zone tables.
+// Only tests set it, because the load costs every new cluster seconds of CPU time.
+const EnvSkipTimeZones = "PHXSQL_TEST_SKIP_TIME_ZONES"
 
 const (
 	zonesEvery   = time.Second     // how often the node checks whether it has become the master
@@ -31,6 +36,9 @@ type zoneKeeper struct {
 
 // run keeps the tables up to date until ctx is canceled.
 func (k zoneKeeper) run(ctx context.Context) {
+	if os.Getenv(EnvSkipTimeZones) != "" {
+		return
+	}
 	var next time.Time
 	for range retry.Every(ctx, zonesEvery) {
 		if s := k.loop.Last(); s == nil || !s.InMode(false) {

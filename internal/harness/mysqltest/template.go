@@ -195,6 +195,11 @@ func copyTree(to, from string) error {
 		if d.IsDir() {
 			return os.MkdirAll(filepath.Join(to, name), 0o750)
 		}
+		// A cleanly stopped server does not need its doublewrite files. It creates them in less time
+		// than it takes to read them.
+		if filepath.Ext(name) == ".dblwr" {
+			return nil
+		}
 		return copySparse(filepath.Join(to, name), filepath.Join(from, name))
 	})
 }

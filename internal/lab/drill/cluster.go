@@ -27,6 +27,9 @@ import (
 // pollInterval is how often a condition of the cluster is checked.
 const pollInterval = 25 * time.Millisecond
 
+// maxPollPause is the longest pause after a slow check; see Eventually.
+const maxPollPause = 250 * time.Millisecond
+
 // SmallBufferPool is a value of Options.BufferPool with which servers start faster.
 const SmallBufferPool = "56MiB"
 
@@ -47,6 +50,8 @@ type Options struct {
 	LogPipes bool
 	// Split gives each node a splitting port. Earlier releases do not start with this option.
 	Split bool
+	// SkipTimeZones leaves the time zone tables empty, which saves CPU time.
+	SkipTimeZones bool
 	// BufferPool is the size of every server's buffer pool. The default is 64MiB.
 	BufferPool string
 	// Extra is TOML that is appended to every node's configuration.
@@ -406,18 +411,25 @@ func (c *Cluster) Exec(ctx context.Context, statements ...string) error {
 }
 
 // Eventually calls f until it succeeds. If the context ends first, it returns the last error of f.
+// After a call that takes longer than pollInterval, such as a run of the program, it pauses for twice
+// as long as the call took, so that polling does not occupy a processor.
 func Eventually(ctx context.Context, f func() error) error {
 	t := time.NewTicker(pollInterval)
 	defer t.Stop()
 	for {
+		began := time.Now()
 		err := f()
 		if err == nil {
 			return nil
 		}
+		next := t.C
+		if took := time.Since(began); took > pollInterval {
+			next = time.After(min(2*took, maxPollPause))
+		}
 		select {
 		case <-ctx.Done():
 			return err
-		case <-t.C:
+		case <-next:
 		}
 	}
 }

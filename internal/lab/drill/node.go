@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/lab/launch"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
@@ -87,6 +88,9 @@ func (n *Node) run(args ...string) error {
 	cmd := launch.Command{Program: c.opt.Program, Args: args, Env: slices.Concat(ownReads, n.Env), LogFile: n.LogFile}
 	if c.opt.Clocks {
 		cmd.Env = append(cmd.Env, host.EnvSkew+"="+n.clock.path)
+	}
+	if c.opt.SkipTimeZones {
+		cmd.Env = append(cmd.Env, settings.EnvSkipTimeZones+"=1")
 	}
 	if c.opt.LogPipes {
 		cmd.Redirect = n.redirectLog

@@ -12,7 +12,7 @@ import (
 // restored cluster must give the same results.
 func TestRestoreReplaysWithOptionsOfMaster(t *testing.T) {
 	fixture.Parallel(t)
-	old, ctx := fixture.Start(t, drill.Options{Nodes: 2, Extra: fixture.LongLease}), fixture.Timeout(t, 10*time.Minute)
+	old, ctx := fixture.StartWithTimeZones(t, drill.Options{Nodes: 2, Extra: fixture.LongLease}), fixture.Timeout(t, 10*time.Minute)
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
