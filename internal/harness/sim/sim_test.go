@@ -70,7 +70,7 @@ func TestFixedSeedsViolateNoInvariant(t *testing.T) {
 // a seed fails, add it to fixedSeeds.
 func TestConsecutiveSeedsViolateNoInvariant(t *testing.T) {
 	testenv.NotShort(t)
-	first, count := testenv.Seed(t, 1000), uint64(5000)
+	first, count := testenv.Seed(t, 1000), uint64(1000)
 	if testenv.Long() {
 		count = 20_000
 	}

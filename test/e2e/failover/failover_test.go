@@ -21,13 +21,13 @@ func TestNothingAcknowledgedIsLost(t *testing.T) {
 		fault drill.Fault
 		times int
 	}{
-		{drill.KillMaster, 5},
-		{drill.KillMasterServer, 3},
+		{drill.KillMaster, fixture.Size(2, 5)},
+		{drill.KillMasterServer, fixture.Size(1, 3)},
 		{drill.KillMasterAgent, 1},
 		{drill.PauseMaster, 1},
 		{drill.PauseFollower, 1},
 		{drill.KillAll, 1},
-		{drill.Switchover, 10},
+		{drill.Switchover, fixture.Size(3, 10)},
 	} {
 		s.Run(k.fault.Name, func(t *testing.T, c *drill.Cluster) { fixture.InjectUnderLoad(t, c, k.fault, k.times) })
 	}
@@ -40,5 +40,5 @@ func TestNothingAcknowledgedIsLost(t *testing.T) {
 func TestPartitionedMasterStopsServing(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Namespaces: true})
-	fixture.InjectUnderLoad(t, c, drill.IsolateMaster, 2)
+	fixture.InjectUnderLoad(t, c, drill.IsolateMaster, fixture.Size(1, 2))
 }

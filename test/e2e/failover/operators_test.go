@@ -37,7 +37,7 @@ func TestClusterSurvivesDisruptiveOperatorsAndClients(t *testing.T) {
 func killEachNewMaster(t *testing.T, c *drill.Cluster) {
 	w := fixture.LoadAt(t, c, fixture.FullSpeed)
 	ctx := fixture.Timeout(t, 3*time.Minute)
-	for range 8 {
+	for range fixture.Size(4, 8) {
 		m, err := c.Master(ctx)
 		if err != nil {
 			t.Fatal(err)

@@ -28,7 +28,7 @@ import (
 func TestRollingRestartUnderLoad(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
-	w := fixture.LoadAt(t, c, fixture.FullSpeed)
+	w := fixture.Load(t, c)
 	ctx := fixture.Timeout(t, 4*time.Minute)
 	if _, err := c.Run(ctx, "config", "set", "log.keep", "16MiB", "switchover.drain", "3s"); err != nil {
 		t.Fatal(err)
@@ -38,7 +38,11 @@ func TestRollingRestartUnderLoad(t *testing.T) {
 	}
 	before := bootIDs(t, c)
 	began := time.Now()
-	out, err := c.Run(ctx, "rolling-restart", "-o", "json")
+	var out string
+	err := w.AtFullSpeed(ctx, func() (err error) {
+		out, err = c.Run(ctx, "rolling-restart", "-o", "json")
+		return err
+	})
 	if err != nil {
 		t.Fatal(err, out)
 	}

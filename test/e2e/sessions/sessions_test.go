@@ -56,9 +56,9 @@ drain = %q
 `
 
 var (
-	sessionCount  = flag.Int("sessions", 1200, "number of sessions in TestSessionsMatchStockServer")
-	splitCount    = flag.Int("split-sessions", 600, "number of sessions on the splitting port")
-	sessionBatch  = flag.Int("sessions-batch", 300, "concurrent sessions per fault")
+	sessionCount  = flag.Int("sessions", fixture.Size(600, 1200), "number of sessions in TestSessionsMatchStockServer")
+	splitCount    = flag.Int("split-sessions", fixture.Size(300, 600), "number of sessions on the splitting port")
+	sessionBatch  = flag.Int("sessions-batch", fixture.Size(150, 300), "concurrent sessions per fault")
 	sessionSeed   = flag.Uint64("sessions-seed", 0, "seed of the first session; the others follow consecutively")
 	sessionOnly   = flag.Uint64("sessions-only", 0, "run only 32 copies of the session with this seed")
 	sessionFaults = flag.String("sessions-faults", sessionFaultCycle, "faults of successive batches; + joins two faults, and none is a batch without one")
