@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -21,10 +22,19 @@ type pkg struct {
 	clock   map[string]bool // the identifiers from package time that this package uses
 }
 
-// packages parses the module's packages. It reads the source files directly, so that go test
-// notices a change in any of them and does not reuse a cached result.
+// packages returns the module's packages. All tests share the result, and must not modify it.
 func packages(t *testing.T) map[string]*pkg {
 	t.Helper()
+	all, err := parsePackages()
+	if err != nil {
+		t.Fatalf("read the module: %v", err)
+	}
+	return all
+}
+
+// parsePackages reads the source files directly, so that go test notices a change in any of them and
+// does not reuse a cached result.
+var parsePackages = sync.OnceValues(func() (map[string]*pkg, error) {
 	all := map[string]*pkg{}
 	err := filepath.WalkDir(root, func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -52,11 +62,8 @@ func packages(t *testing.T) map[string]*pkg {
 		p.read(f)
 		return nil
 	})
-	if err != nil {
-		t.Fatalf("read the module: %v", err)
-	}
-	return all
-}
+	return all, err
+})
 
 func (p *pkg) read(f *ast.File) {
 	clock := ""
