@@ -33,6 +33,12 @@ func (c *Canaries) WatchCommits(ctx context.Context, of Commits, log *slog.Logge
 			c.commits.Store(0)
 			continue
 		}
+		if bytes, _ := of.Progress(); bytes != got { // skip the query, whose cost grows with the number of sessions
+			_, wrote = proc.IO(of.PID())
+			got = bytes
+			c.commits.Store(0)
+			continue
+		}
 		n, err := of.Committing(ctx)
 		if err != nil {
 			log.Debug("cannot count pending commits", telemetry.KeyError, err)
