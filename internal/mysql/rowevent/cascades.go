@@ -29,22 +29,26 @@ func rewriteStatements(events []byte) ([]byte, bool) {
 }
 
 // mayNeedRewrite is a quick filter that runs for every transaction. It reports whether any
-// statement deletes rows or changes several tables. Only statements whose foreign key cascades are
-// logged can need a rewrite.
+// statement changes several tables, or deletes rows that a cascade could reach again. Only
+// statements whose foreign key cascades are logged can need a rewrite.
 func mayNeedRewrite(events []byte) bool {
-	first := uint64(0) // table ID of the current statement's first row event
+	first := uint64(0)         // table ID of the current statement's first row event
+	maps, isolated := 0, false // isolated: the statement maps only one table, and no foreign key references that table
 	for event, err := range binlog.Events(events) {
 		if err != nil {
 			return false
 		}
-		if r, ok := readRowsHead(event); ok {
+		if event.Type() == binlog.TableMap {
+			maps++
+			isolated = maps == 1 && len(event) > rowsFlagsAt && event[rowsFlagsAt]&mapReferenced == 0
+		} else if r, ok := readRowsHead(event); ok {
 			switch {
 			case r.flags&rowsCascades == 0:
 				return false
-			case first != 0 && first != r.table, event.Type() == binlog.DeleteRows:
+			case first != 0 && first != r.table, event.Type() == binlog.DeleteRows && !isolated:
 				return true
 			case r.flags&rowsEnd != 0:
-				first = 0
+				first, maps, isolated = 0, 0, false
 			default:
 				first = r.table
 			}
