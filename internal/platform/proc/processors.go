@@ -21,10 +21,10 @@ const (
 	sampleInterval = 200 * time.Millisecond
 	// busyLoad is the CPU usage, as a fraction of one CPU, at which GOMAXPROCS is immediately
 	// raised to all CPUs.
-	busyLoad = 0.5
+	busyLoad = 0.6
 	// idleLoad is the CPU usage, as a fraction of one CPU, below which the process counts as idle.
 	// GOMAXPROCS is lowered to 1 after idleSamples consecutive idle samples.
-	idleLoad    = 0.25
+	idleLoad    = 0.45
 	idleSamples = 25
 )
 
