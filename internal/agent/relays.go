@@ -123,7 +123,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		User: sourceUser, Password: password,
 		ServerID: sourceServerID, ServerUUID: deriveUUID(a.secret, "log"), ServerVersion: a.install.Version.Release(),
 		Workers: a.db.Parallelism(), RewriteCascades: rowevent.RewriteCascades, Alters: a.db.alters, SpatialIndexes: a.db.Spatial,
-		Batches: a.db.Batches, BatchedApply: func() bool { return a.settings.Now().Replication.BatchedApply },
+		Batches: a.db.Batches, BatchedApply: func() bool { return a.settings.Now().Replication.BatchedApply }, Saturated: proc.Saturated,
 		Variables: a.db.Variables, VariableColumns: a.db.Replica.VariableColumns, EndPartialRevokes: a.db.Accounts.EndPartialRevokes,
 		OmitSkipped: func() bool { s := a.loop.Last(); return s != nil && s.View.Restore.Accepted },
 		Options:     replicaOptions{a.settings, a},
@@ -180,10 +180,10 @@ func (a *Agent) sourceRefused(err error) {
 
 func (a *Agent) newTail(ctx context.Context, epoch uint64) *relay.Tail {
 	user, password := a.db.Agent()
-	var cpus proc.RunQueue
 	return relay.NewTail(a.intake, a.journal, relay.TailOptions{
 		Socket: a.db.Socket(), User: user, Password: password, ReplicaID: tailServerID, ReplicaUUID: deriveUUID(a.secret, "tail"),
 		Epoch: epoch, Node: uint64(a.cfg.Node.ID), Errant: a.db.errant.Harmless, Amender: a.inputs.NewAmender(ctx), Logger: a.component("tail"),
-		ExpandDeletions: true, Saturated: func() bool { return a.settings.Now().Replication.GroupCommit && cpus.Long() },
+		ExpandDeletions: true, Saturated: func() bool { return a.settings.Now().Replication.GroupCommit && proc.Saturated() },
+		UseBatchPolicy: func() (func() error, error) { return proc.UseBatchPolicy(a.db.PID()) },
 	})
 }

@@ -24,16 +24,19 @@ var machine = sync.OnceValues(func() (loadavg, cpus int) {
 	return loadavg, bytes.Count(stat, []byte("\ncpu")) // counts the per-CPU lines; the first line, which is the total, has no preceding newline
 })
 
-// RunQueue detects whether threads are waiting for a CPU. The zero value is ready to use. It is not
-// safe for concurrent use.
-type RunQueue struct {
+// runQueues caches the latest reading of the run queues.
+var runQueues struct {
+	sync.Mutex
 	long bool
 	read time.Time
 }
 
-// Long reports whether the machine has more than two runnable threads per CPU at this moment. It
-// reports false if that is not known.
-func (q *RunQueue) Long() bool {
+// Saturated reports whether threads are waiting for a CPU: the machine has more than two runnable
+// threads per CPU at this moment. It reports false if that is not known.
+func Saturated() bool {
+	q := &runQueues
+	q.Lock()
+	defer q.Unlock()
 	if now := time.Now(); now.Sub(q.read) >= runQueueMaxAge {
 		var text [128]byte
 		loadavg, cpus := machine()

@@ -15,6 +15,9 @@ import (
 const (
 	// gatherTime is how long a busy source lets transactions accumulate.
 	gatherTime = 50 * time.Millisecond
+	// maxGatherTime is the corresponding limit while the CPUs are saturated. Larger batches need
+	// less CPU time per transaction.
+	maxGatherTime = 4 * gatherTime
 	// idleSpacing and idleBurst define when a source counts as busy. A source is idle while it
 	// sends at most one transaction per idleSpacing. It is busy once it has sent idleBurst more
 	// transactions than that rate allows.
@@ -60,19 +63,27 @@ func (d *dump) gather(events []byte) bool {
 	return o.Batches != nil && len(events) <= maxPacked && !d.cursor.InGap() && o.BatchedApply() && d.batcher.window.Add(events)
 }
 
-// gatherMore pauses a busy source for up to gatherTime, so that transactions accumulate for a
-// batch. It does not pause while a caller is waiting for the replica to catch up.
+// gatherMore pauses a busy source, so that transactions accumulate for a batch. The pause lasts for
+// gatherTime, and is extended up to maxGatherTime while the CPUs are saturated. It ends as soon as a
+// caller waits for the replica to catch up.
 func (d *dump) gatherMore() {
 	if time.Until(d.batcher.due) < idleBurst*idleSpacing {
 		return
 	}
-	if urgent := d.s.o.Batches.Ledger().Urgent(); urgent != nil {
-		t := time.NewTimer(gatherTime)
-		defer t.Stop()
+	urgent := d.s.o.Batches.Ledger().Urgent()
+	if urgent == nil {
+		return
+	}
+	for range maxGatherTime / gatherTime {
 		select {
-		case <-t.C:
+		case <-time.After(gatherTime):
 		case <-urgent:
+			return
 		case <-d.ctx.Done():
+			return
+		}
+		if d.s.o.Saturated == nil || !d.s.o.Saturated() {
+			return
 		}
 	}
 }
@@ -90,7 +101,7 @@ func (d *dump) writeGathered() error {
 	if b.window.Len() == 0 {
 		return nil
 	}
-	const most = idleBurst*idleSpacing + 2*gatherTime
+	const most = idleBurst*idleSpacing + 2*maxGatherTime
 	b.due = time.Now().Add(min(most, max(0, time.Until(b.due))+time.Duration(b.window.Len())*idleSpacing))
 	applier := d.s.o.Batches.Ledger().Applier()
 	applier.DiskBound = d.limitWorkers()

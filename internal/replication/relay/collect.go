@@ -179,7 +179,7 @@ func (s *stream) advance(n int) error {
 			return err
 		}
 		if first, ok := queryevent.First(binlog.AfterGTID(s.bl.Open())); ok {
-			s.group.noteWriter(queryevent.Connection(first))
+			s.group.writers.note(queryevent.Connection(first))
 		}
 		s.bl.EndTxn(s.txn)
 		s.end = end
@@ -205,5 +205,6 @@ func (s *stream) proposeGroup() error {
 	size := s.bl.Len()
 	data := s.bl.Finish()
 	s.group.propose(time.Now(), len(s.bl.Txns()))
+	s.t.writers.Store(int32(s.group.writers.estimate()))
 	return s.t.propose(data, s.bl.Txns(), s.end, size)
 }

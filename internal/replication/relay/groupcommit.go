@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"math/bits"
 	"runtime"
 	"time"
 )
@@ -10,10 +9,16 @@ const (
 	// groupSpacing limits the group commit delay. A group stops waiting when the time since the
 	// previous group reaches groupSpacing divided by the number of CPUs.
 	groupSpacing = 64 * time.Millisecond
+	// Above manyWriters writing sessions, that limit grows in proportion to their number. On
+	// saturated CPUs, the latency of a transaction grows in the same proportion anyway.
+	manyWriters = 128
+	// maxWriters is the largest number of writing sessions that can be counted.
+	maxWriters = 1024
 	// groupRecheck is how often a waiting group checks whether the CPUs are still saturated.
 	groupRecheck = time.Millisecond
-	// groupSample is the period over which the writing sessions are counted.
-	groupSample = 100 * time.Millisecond
+	// groupSample is the period over which the writing sessions are counted. A session is counted
+	// only if it commits within the period, so the period must exceed the latency under load.
+	groupSample = 400 * time.Millisecond
 	// writersPerWaiter limits how many sessions wait for a group to fill: at most the number of
 	// writing sessions divided by writersPerWaiter.
 	writersPerWaiter = 3
@@ -38,9 +43,7 @@ type groupCommit struct {
 	saturated func() bool // nil disables waiting
 	spacing   time.Duration
 
-	sampled  time.Time
-	writers  [4]uint64 // bitmap of the connection IDs, modulo 256, seen in the current sampling period
-	target   int       // a group with at least this many transactions does not wait
+	writers  writerCount
 	proposed time.Time // when the previous group was proposed
 	waiting  int       // the size of the group when it began to wait; 0 if it is not waiting
 	misses   int
@@ -51,14 +54,10 @@ func newGroupCommit(saturated func() bool) groupCommit {
 	return groupCommit{saturated: saturated, spacing: groupSpacing / time.Duration(runtime.NumCPU())}
 }
 
-func (g *groupCommit) noteWriter(connection uint32) {
-	g.writers[connection/64%4] |= 1 << (connection % 64)
-}
-
 // waits reports whether a group of the given size should wait for another transaction. The caller
 // must call it again when a transaction has arrived, or after groupRecheck.
 func (g *groupCommit) waits(now time.Time, size int) bool {
-	if size >= g.target || g.skip > 0 || g.timedOut(now) || g.saturated == nil || !g.saturated() {
+	if size >= g.writers.estimate()/writersPerWaiter || g.skip > 0 || g.timedOut(now) || g.saturated == nil || !g.saturated() {
 		return false
 	}
 	if g.waiting == 0 {
@@ -67,7 +66,9 @@ func (g *groupCommit) waits(now time.Time, size int) bool {
 	return true
 }
 
-func (g *groupCommit) timedOut(now time.Time) bool { return now.Sub(g.proposed) >= g.spacing }
+func (g *groupCommit) timedOut(now time.Time) bool {
+	return now.Sub(g.proposed) >= g.spacing*time.Duration(max(g.writers.estimate(), manyWriters))/manyWriters
+}
 
 // propose records that a group of the given size is proposed.
 func (g *groupCommit) propose(now time.Time, size int) {
@@ -82,14 +83,32 @@ func (g *groupCommit) propose(now time.Time, size int) {
 		}
 	}
 	g.proposed, g.waiting = now, 0
-	if age := now.Sub(g.sampled); age >= groupSample {
-		writers := 0
-		for _, word := range g.writers {
-			writers += bits.OnesCount64(word)
-		}
-		if g.target = writers / writersPerWaiter; age > 4*groupSample {
-			g.target = 0
-		}
-		g.sampled, g.writers = now, [4]uint64{}
+	g.writers.advance(now)
+}
+
+// writerCount estimates how many sessions are writing.
+type writerCount struct {
+	began             time.Time               // the start of the current sampling period
+	seen              [maxWriters / 64]uint64 // bitmap of the connection IDs, modulo maxWriters, seen in this period
+	current, previous int                     // the numbers of sessions seen in this period and in the previous one
+}
+
+func (c *writerCount) note(connection uint32) {
+	word, bit := &c.seen[connection%maxWriters/64], uint64(1)<<(connection%64)
+	if *word&bit == 0 {
+		*word |= bit
+		c.current++
+	}
+}
+
+func (c *writerCount) estimate() int { return max(c.current, c.previous) }
+
+// advance begins a new sampling period if the current one is over.
+func (c *writerCount) advance(now time.Time) {
+	switch age := now.Sub(c.began); {
+	case age > 2*groupSample: // writes have paused, so the count is outdated
+		*c = writerCount{began: now}
+	case age >= groupSample:
+		*c = writerCount{began: now, previous: c.current}
 	}
 }

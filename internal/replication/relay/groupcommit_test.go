@@ -24,7 +24,7 @@ func (l groupLoad) simulate() (size float64, wait, idle time.Duration) {
 	now, groups := time.Unix(1, 0), 0
 	for i := range commits {
 		now = now.Add(work)
-		g.noteWriter(uint32(i % l.writers))
+		g.writers.note(uint32(i % l.writers))
 		group = append(group, now)
 		if len(group) < l.working && g.waits(now, len(group)) {
 			continue
@@ -51,6 +51,8 @@ func TestGroupCommitWaitsOnlyToSaveCPUTime(t *testing.T) {
 		maxWait, maxIdle time.Duration
 	}{
 		"64 writers":                          {groupLoad{64, 64, bySessions}, 20, 6 * time.Millisecond, 0},
+		"500 writers":                         {groupLoad{500, 500, bySessions}, 150, 45 * time.Millisecond, 0},
+		"500 writers and idle CPUs":           {groupLoad{500, 500, never}, 1, 0, 0},
 		"16 writers":                          {groupLoad{16, 16, bySessions}, 4, 2 * time.Millisecond, 0},
 		"most writers in the commit queue":    {groupLoad{64, 8, bySessions}, 5, 2 * time.Millisecond, 0},
 		"idle CPUs":                           {groupLoad{64, 64, never}, 1, 0, 0},

@@ -58,6 +58,9 @@ type SourceOptions struct {
 	// Merging is active only while BatchedApply returns true.
 	Batches      Batches
 	BatchedApply func() bool
+	// Saturated, if set, reports whether threads are queued for the CPUs. While it returns true,
+	// the source forms larger batches.
+	Saturated func() bool
 
 	// CaughtUp returns the instance that the journal must reach before a replica can be declared
 	// diverged. The second result is false if that instance is not known yet.

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
@@ -82,6 +83,9 @@ type TailOptions struct {
 	// Saturated, if set, reports whether threads are queued for the CPUs. While it returns true,
 	// commits wait briefly for each other; see groupCommit.
 	Saturated func() bool
+	// UseBatchPolicy, if set together with Saturated, changes the server's scheduling policy until
+	// the returned function is called; see Tail.adaptPolicy.
+	UseBatchPolicy func() (restore func() error, err error)
 
 	Logger *slog.Logger
 }
@@ -118,7 +122,8 @@ type Tail struct {
 	rowless  rowlessXA
 	payloads rowevent.Payloads
 
-	pid       int32 // process ID of the server
+	pid       int32        // process ID of the server
+	writers   atomic.Int32 // the number of writing sessions at the latest proposal; adaptPolicy resets it
 	doneFn    func(paxos.Instance, error)
 	ackable   notify.Wakeup // signaled when an acknowledgement may be due
 	emptyAcks notify.Wakeup // signaled to request an empty acknowledgement
@@ -158,9 +163,14 @@ func NewTail(p Proposer, ledger Ledger, o TailOptions) *Tail {
 // server exits. It always returns an error. Use errors.Is with this package's errors, such as
 // ErrServerGone, to identify the reason.
 func (t *Tail) Run(ctx context.Context) error {
+	var background sync.WaitGroup
+	defer background.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	t.cancel = cancel
+	if t.o.Saturated != nil && t.o.UseBatchPolicy != nil {
+		background.Go(func() { t.adaptPolicy(ctx) })
+	}
 	defer t.rowless.reader.Close()
 	defer t.payloads.Close()
 	t.before = t.ledger.Executed()

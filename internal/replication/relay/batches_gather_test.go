@@ -1,0 +1,42 @@
+package relay
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/batch"
+)
+
+type ledgerOnly struct {
+	Batches
+	ledger batch.Ledger
+}
+
+func (b *ledgerOnly) Ledger() *batch.Ledger { return &b.ledger }
+
+func TestSourceGathersLongerOnSaturatedCPUsUnlessACallerWaits(t *testing.T) {
+	const never = time.Hour
+	for name, c := range map[string]struct {
+		busy                         bool
+		saturatedFor, waiterAt, want time.Duration
+	}{
+		"few transactions":        {false, never, never, 0},
+		"idle CPUs":               {true, 0, never, gatherTime},
+		"saturated CPUs":          {true, never, never, maxGatherTime},
+		"the saturation ends":     {true, gatherTime * 3 / 2, never, 2 * gatherTime},
+		"a caller begins to wait": {true, never, gatherTime * 3 / 2, gatherTime * 3 / 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began, batches := time.Now(), &ledgerOnly{}
+			d := &dump{ctx: t.Context(), s: &Source{o: SourceOptions{Batches: batches, Saturated: func() bool { return time.Since(began) < c.saturatedFor }}}}
+			if c.busy {
+				d.batcher.due = began.Add(time.Second)
+			}
+			defer time.AfterFunc(c.waiterAt, func() { batches.ledger.Hurry() }).Stop()
+			if d.gatherMore(); time.Since(began) != c.want {
+				t.Errorf("%s: gathered for %v, want %v", name, time.Since(began), c.want)
+			}
+		})
+	}
+}

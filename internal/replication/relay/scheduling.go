@@ -1,0 +1,49 @@
+package relay
+
+import (
+	"context"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+)
+
+const (
+	// policyEvery is the interval at which the server's scheduling policy is reconsidered.
+	policyEvery = 250 * time.Millisecond
+	// The server gets the batch policy when at least batchWriters sessions write while the CPUs are
+	// saturated. It keeps that policy until fewer than normalWriters sessions write.
+	batchWriters, normalWriters = 32, 24
+)
+
+// adaptPolicy gives the server the scheduling policy SCHED_BATCH under heavy write load, until ctx
+// is done.
+//
+// With the default policy, a server thread that the proxy wakes often preempts the proxy, which has
+// the statements of other sessions to forward. SCHED_BATCH avoids these context switches. It is not
+// used all the time, because short statements would then wait longer for a CPU while long queries run.
+func (t *Tail) adaptPolicy(ctx context.Context) {
+	var restore func() error // nil while the server has its own policy
+	useOwnPolicy := func() {
+		if restore == nil {
+			return
+		}
+		if err := restore(); err != nil {
+			t.logger.Warn("cannot restore the scheduling policy of mysqld", telemetry.KeyError, err)
+		}
+		restore = nil
+	}
+	defer useOwnPolicy()
+	for range retry.Every(ctx, policyEvery) {
+		switch writers := t.writers.Swap(0); {
+		case writers < normalWriters:
+			useOwnPolicy()
+		case writers >= batchWriters && restore == nil && t.o.Saturated():
+			var err error
+			if restore, err = t.o.UseBatchPolicy(); err != nil {
+				t.logger.Debug("cannot change the scheduling policy of mysqld", telemetry.KeyError, err)
+				return
+			}
+		}
+	}
+}
