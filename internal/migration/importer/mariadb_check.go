@@ -117,12 +117,14 @@ var changeFindings = []Finding{
 		Do: "to choose another collation, convert the objects on the source server; the copy fails if a unique key would have duplicates"},
 	mariadb.Versioning: {Name: "system_versioning", What: "system-versioned tables: only the current rows are copied, and the cluster keeps no history",
 		Do: "to keep the history, first copy it to an ordinary table with SELECT ... FOR SYSTEM_TIME ALL"},
-	mariadb.Attribute: {Name: "table_attributes", What: "attributes that are not copied; values are stored without this compression or encryption",
+	mariadb.Attribute: {Name: "table_attributes", What: "attributes that are not copied; values are stored without this compression",
 		Do: "if you need them, use MySQL's own table options after the copy"},
 	mariadb.Expression: {Name: "expressions", What: "expressions, views and stored programs are copied as text, and MySQL evaluates them by its own rules",
 		Do: "test them with a trial copy"},
 	mariadb.Feature: {Name: "mariadb_features", What: "views and stored programs that fail or give other results in MySQL",
 		Do: "rewrite them, on the source server or after the copy; one that needs an SQL mode of MariaDB is left out"},
+	mariadb.Encryption: {Name: "encryption", What: "tables that the source server encrypts are stored without encryption",
+		Do: "encrypt the members' file systems; or give every member a keyring, and run ALTER TABLE ... ENCRYPTION = 'Y' after the copy"},
 }
 
 // mariaDBDefinitions reports what the translation changes. It reads the definitions again, because
@@ -144,6 +146,11 @@ func (c *checker) mariaDBDefinitions(ctx context.Context) error {
 		_, changes := c.source.fromMariaDB(o)
 		for _, change := range changes {
 			affected[change.Kind] = append(affected[change.Kind], strings.TrimSuffix(o.String()+": "+change.Detail, ": "))
+		}
+	}
+	for _, name := range []string{"aria_encrypt_tables", "innodb_encrypt_tables"} {
+		if value, ok := c.source.variables[name]; ok && value != "OFF" {
+			affected[mariadb.Encryption] = append(affected[mariadb.Encryption], "the tables covered by "+name+" = "+value)
 		}
 	}
 	for kind, f := range changeFindings {
@@ -200,9 +207,9 @@ func (c *checker) mariaDBAccounts(ctx context.Context) error {
 // neutralSettings lists MariaDB variables that affect sessions or stored data, and that MySQL
 // lacks. It maps each variable to the values with which MariaDB behaves like MySQL.
 var neutralSettings = map[string][]string{
-	"aria_encrypt_tables": {"OFF"}, "check_constraint_checks": {"ON"}, "default_regex_flags": {""}, "default_storage_engine": {"InnoDB"},
+	"check_constraint_checks": {"ON"}, "default_regex_flags": {""}, "default_storage_engine": {"InnoDB"},
 	"idle_readonly_transaction_timeout": {"0"}, "idle_transaction_timeout": {"0"}, "idle_write_transaction_timeout": {"0"},
-	"innodb_encrypt_tables": {"OFF"}, "innodb_snapshot_isolation": {"OFF"}, "max_password_errors": {"4294967295"},
+	"innodb_snapshot_isolation": {"OFF"}, "max_password_errors": {"4294967295"},
 	"max_recursive_iterations": {"1000"}, "max_statement_time": {"0.000000"}, "old": {"OFF"}, "old_mode": {"", "UTF8_IS_UTF8MB3"},
 	"secure_timestamp": {"NO"}, "sql_if_exists": {"OFF"}, "standard_compliant_cte": {"ON"}, "system_versioning_asof": {"DEFAULT"},
 	"character_set_collations": {""},

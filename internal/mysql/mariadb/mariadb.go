@@ -18,6 +18,7 @@ const (
 	Attribute              // an attribute that does not affect query results is lost
 	Expression             // MySQL evaluates an expression or a program by its own rules
 	Feature                // a program uses something that MySQL lacks or is known to evaluate differently
+	Encryption             // a table is not encrypted
 )
 
 // Change is one difference between an object in MariaDB and its translation.

@@ -51,8 +51,8 @@ func TestTableElementsAreTranslated(t *testing.T) {
 }
 
 func TestTableOptionsAreTranslated(t *testing.T) {
-	got, changes := Table("CREATE TABLE `t` (`a` int) COLLATE=utf8mb4_uca1400_as_cs `ENCRYPTED`='YES' WITH SYSTEM VERSIONING")
-	if got != "CREATE TABLE `t` (`a` int) COLLATE=utf8mb4_0900_as_cs" || !slices.Equal(kinds(changes), []Kind{Collation, Versioning, Attribute}) {
+	got, changes := Table("CREATE TABLE `t` (`a` int) COLLATE=utf8mb4_uca1400_as_cs `ENCRYPTED`='YES' `PAGE_COMPRESSED`=1 WITH SYSTEM VERSIONING")
+	if got != "CREATE TABLE `t` (`a` int) COLLATE=utf8mb4_0900_as_cs" || !slices.Equal(kinds(changes), []Kind{Collation, Versioning, Encryption, Attribute}) {
 		t.Errorf("got %s, %v", got, changes)
 	}
 }

@@ -3,6 +3,7 @@ package mariadb
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -148,9 +149,18 @@ func (t *tableTranslator) options(s sqltext.Tokens) {
 	for i, name := range s {
 		if name.Kind == sqltext.Quoted && s.Is(i+1, "=") && i+2 < len(s) {
 			t.Remove(s[i : i+3])
-			t.add(Attribute, strings.ToUpper(name.Value())+"="+s[i+2].Value())
+			if name.Lower() == "encrypted" && Encrypts(s[i+2]) {
+				t.add(Encryption, "")
+			} else {
+				t.add(Attribute, strings.ToUpper(name.Value())+"="+s[i+2].Value())
+			}
 		}
 	}
+}
+
+// Encrypts reports whether a value of the table option ENCRYPTED requests encryption. An unknown value does.
+func Encrypts(value sqltext.Token) bool {
+	return !slices.Contains([]string{"default", "no", "off", "false", "0"}, value.Lower())
 }
 
 // versioning removes WITH SYSTEM VERSIONING and WITHOUT SYSTEM VERSIONING.

@@ -145,6 +145,7 @@ func TestDumpsFromOlderServersAreRewritten(t *testing.T) {
 			"CREATE TABLE `a` (`id` int, KEY (`id`)) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 ROW_FORMAT=DYNAMIC COMMENT='ENGINE=Aria'"},
 		{"CREATE TABLE `b` (`n` text COLLATE utf8mb4_uca1400_ai_ci) DEFAULT COLLATE=utf8mb4_uca1400_ai_ci",
 			"CREATE TABLE `b` (`n` text COLLATE utf8mb4_0900_ai_ci) DEFAULT COLLATE=utf8mb4_0900_ai_ci"},
+		{"ALTER TABLE `b` `ENCRYPTED`=NO", "ALTER TABLE `b` ENCRYPTION='N'"},
 		{"/*M!100616 SET @X=1 */", "="},
 		{"/*!50003 SET collation_connection  = utf8mb4_uca1400_as_cs */", "/*!50003 SET collation_connection  = utf8mb4_0900_as_cs */"},
 		{"/*!100401 SET sql_log_bin=0 */", "="},

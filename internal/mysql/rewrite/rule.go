@@ -7,6 +7,7 @@ const (
 	ruleEngine rule = iota
 	ruleRowFormat
 	ruleTableOption
+	ruleEncryption
 	ruleNumbering
 	ruleSQLMode
 	ruleFixedVariable
@@ -34,6 +35,7 @@ var messages = [numRules]string{
 	ruleEngine:               "storage engine replaced with InnoDB",
 	ruleRowFormat:            "row format replaced with DYNAMIC",
 	ruleTableOption:          "MariaDB table option ignored",
+	ruleEncryption:           "MariaDB table option ENCRYPTED replaced with ENCRYPTION",
 	ruleNumbering:            "the table is copied, so that all members number its rows identically",
 	ruleSQLMode:              "obsolete SQL mode ignored",
 	ruleFixedVariable:        "restricted variable keeps its configured value",

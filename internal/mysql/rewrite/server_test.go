@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // grammar describes random SQL scripts. {name} expands to a random alternative of that rule, and
@@ -140,5 +141,25 @@ func TestRewrittenStatementsHaveSameEffectAsOriginals(t *testing.T) {
 	native := rewrite.Dumped("CREATE USER u IDENTIFIED WITH 'mysql_native_password' ACCOUNT UNLOCK PASSWORD HISTORY DEFAULT ATTRIBUTE '{}'", sqltext.Mode{})
 	if got, want := effect("DROP USER u;"+native), effect("DROP USER u; CREATE USER u ACCOUNT LOCK"); got != want {
 		t.Errorf("%s gives %s, want %s", native, got, want)
+	}
+}
+
+// A table that is declared encrypted is never created without encryption. The server has no keyring.
+func TestMariaDBEncryptionIsNotDropped(t *testing.T) {
+	const noMasterKey = 3185 // ER_CANNOT_FIND_KEY_IN_KEYRING
+	server := stockServer(t)
+	for text, encrypted := range map[string]bool{
+		"CREATE TABLE d.a (i INT) ENCRYPTED=YES":                                         true,
+		"CREATE TABLE d.b (i INT) ENGINE=InnoDB `ENCRYPTED`='YES' `ENCRYPTION_KEY_ID`=2": true,
+		"CREATE TABLE d.c PAGE_COMPRESSED=1, encrypted = 'on' SELECT 1 i":                true,
+		"ALTER TABLE d.t ADD i INT, ENCRYPTED=yes":                                       true,
+		"CREATE TEMPORARY TABLE d.e (i INT) ENCRYPTED=NO":                                false,
+		"CREATE TABLE d.f (i INT) `ENCRYPTED`=DEFAULT":                                   false,
+		"ALTER TABLE d.t ENCRYPTED=NO":                                                   false,
+	} {
+		rewritten, _ := new(rewrite.Session).Rewrite(text, rewrite.Context{})
+		if _, err := server.DB.ExecContext(t.Context(), rewritten); encrypted && !wire.HasCode(err, noMasterKey) || !encrypted && err != nil {
+			t.Errorf("%s becomes %s: %v", text, rewritten, err)
+		}
 	}
 }

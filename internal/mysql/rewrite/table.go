@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/mariadb"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -44,12 +45,12 @@ func (r *rewriter) definition(s sqltext.Tokens) {
 // table rewrites the options of a CREATE TABLE or ALTER TABLE, given the tokens after the table
 // name.
 func (r *rewriter) table(s sqltext.Tokens, alter bool) {
-	i := r.tableOptions(s, s.SkipParentheses(0))
+	i := r.tableOptions(s, s.SkipParentheses(0), alter)
 	for alter {
 		if i = s.Find(i, ","); i < 0 {
 			break
 		}
-		i = max(r.tableOptions(s, i), i+1)
+		i = max(r.tableOptions(s, i, alter), i+1)
 	}
 	for i := s.Find(0, "("); i >= 0; i = s.Find(s.SkipParentheses(i), "(") {
 		if s.Is(i+1, "partition") && !s.Is(i+2, "by") {
@@ -59,8 +60,8 @@ func (r *rewriter) table(s sqltext.Tokens, alter bool) {
 }
 
 // tableOptions rewrites consecutive table options from i on, and returns the index after them.
-func (r *rewriter) tableOptions(s sqltext.Tokens, i int) int {
-	for {
+func (r *rewriter) tableOptions(s sqltext.Tokens, i int, alter bool) int {
+	for first := i; ; {
 		key := s.Skip(s.Skip(i, ","), "default")
 		value := s.Skip(max(s.Skip(key+1, "set"), s.Skip(key+1, "directory")), "=")
 		if value >= len(s) {
@@ -71,7 +72,15 @@ func (r *rewriter) tableOptions(s sqltext.Tokens, i int) int {
 			r.engine(s[value])
 		case s.Is(key, "row_format") && s.Is(value, otherFormats...):
 			r.replace(s[value:value+1], "DYNAMIC", ruleRowFormat)
+		case s.Is(key+1, "=") && s[key].Lower() == "encrypted" && mariadb.Encrypts(s[value]):
+			r.replace(s[key:value+1], "ENCRYPTION='Y'", ruleEncryption) // without a keyring, the server refuses the statement
+		case s.Is(key+1, "=") && s[key].Lower() == "encrypted" && alter && s[value].Lower() != "default":
+			r.replace(s[key:value+1], "ENCRYPTION='N'", ruleEncryption)
 		case s.Is(key+1, "=") && slices.Contains(mariaDBOptions, s[key].Lower()):
+			if i == first && !s.Is(i, ",") { // the list must not begin with a comma
+				first = s.Skip(value+1, ",")
+				value = first - 1
+			}
 			r.replace(s[i:value+1], "", ruleTableOption)
 		case !s.Is(key, mysqlOptions...):
 			return i
