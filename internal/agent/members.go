@@ -35,7 +35,7 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 
 // systemTimeZone returns the SYSTEM time zone that the server uses.
 func (a *Agent) systemTimeZone() string {
-	if zone := a.db.Options.Zone(); zoneinfo.OnMachine(zone) {
+	if zone := a.db.Options.Zone(); zoneinfo.Available(zone) {
 		return zone
 	}
 	return "UTC"

@@ -183,10 +183,10 @@ func (sh *Shared) Problems(master bool) []api.Problem {
 	if common == nil {
 		return ps
 	}
-	if zone := common[config.ZoneOption]; !zoneinfo.OnMachine(zone) {
+	if zone := common[config.ZoneOption]; !zoneinfo.Available(zone) {
 		ps = append(ps, api.Problem{
-			Name: "time_zone_missing", Reason: "this machine lacks the cluster's time zone, " + zone + ": NOW() returns UTC on this node",
-			Hint: "install the tzdata package, then run 'phxsql rolling-restart'",
+			Name: "time_zone_missing", Reason: "neither this machine nor PhxSQL knows the cluster's time zone, " + zone + ": NOW() returns UTC on this node",
+			Hint: "update the tzdata package, then run 'phxsql rolling-restart'; if the name is wrong, set engine.time_zone",
 		})
 	}
 	own := sh.o.Own()

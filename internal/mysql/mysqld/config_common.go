@@ -13,6 +13,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 )
 
 // commonOptions are the options that must be the same on all members of a cluster. They determine
@@ -260,16 +261,19 @@ func (o *Options) Zone() string {
 	return o.applied.zone
 }
 
+// zoneName is the file in the server's directory that describes its time zone, if the machine lacks it.
+const zoneName = "zone.tzif"
+
 // environment adds the result of Zone to env as TZ.
-func (o *Options) environment(env []string) []string {
-	zone := o.Zone()
+func (o *Options) environment(env []string) ([]string, error) {
+	zone, err := zoneinfo.Supply(o.Zone(), o.cfg.path(zoneName))
 	if zone == "" {
-		return env
+		return env, err
 	}
 	if env == nil {
 		env = os.Environ()
 	}
-	return append(slices.Clone(env), "TZ="+zone)
+	return append(slices.Clone(env), "TZ="+zone), nil
 }
 
 // PasswordPolicyOption is the name under which Apply reports a rejected password policy.

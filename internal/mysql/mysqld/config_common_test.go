@@ -102,3 +102,22 @@ func TestConfigureKeepsNodeSpecificOptions(t *testing.T) {
 		t.Errorf("it starts with %q, want %q", got, want)
 	}
 }
+
+func TestServerUsesTimeZoneThatMachineLacks(t *testing.T) {
+	t.Setenv("TZDIR", t.TempDir())
+	s := openServer(t, testConfig(t))
+	s.Options.Configure(nil, "America/New_York")
+	sqltest.Start(t, s)
+	for expression, want := range map[string]string{
+		"FROM_UNIXTIME(1)":                      "1969-12-31 19:00:01",
+		"FROM_UNIXTIME(1772953199)":             "2026-03-08 01:59:59",
+		"FROM_UNIXTIME(1772953200)":             "2026-03-08 03:00:00",
+		"UNIX_TIMESTAMP('2026-03-08 03:00:00')": "1772953200",
+		"FROM_UNIXTIME(32519318400)":            "3000-06-30 20:00:00",
+		"@@system_time_zone IN ('EST', 'EDT')":  "1",
+	} {
+		if got := sqltest.Scan[string](t, s, "SELECT CONCAT("+expression+")"); got != want {
+			t.Errorf("%s = %s, want %s", expression, got, want)
+		}
+	}
+}

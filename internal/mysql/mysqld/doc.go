@@ -26,6 +26,7 @@
 //	DIR/my.cnf         option file of the running server, written at every start
 //	DIR/accounts.sql   creates the agent's account at every start, mode 0600
 //	DIR/error.log      the server's error log; error.log.1 is the previous one
+//	DIR/zone.tzif      the server's time zone, written at a start if the machine lacks its file
 //	DIR/mysqld.pid     written by the server
 //	DIR/mysqld.sock    the server's Unix socket
 //	DIR/plugins        the server's plugin_dir: a link to the engine's, or to DIR/plugins.runtime

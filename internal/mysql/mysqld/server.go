@@ -205,8 +205,10 @@ func (s *Server) launch(ctx context.Context, args ...string) (p *process, offset
 	defer log.Close() //nolint:errcheck // the child has its own descriptor
 	cmd := s.cfg.Install.Command(context.Background(), "mysqld", args...)
 	cmd.Args = append(cmd.Args, plugins) // comes last, to override the directory of a private tree
-	cmd.Dir, cmd.Env = s.cfg.Dir, s.Options.environment(cmd.Env)
-	cmd.Stdout, cmd.Stderr = log, log
+	if cmd.Env, err = s.Options.environment(cmd.Env); err != nil {
+		return nil, 0, err
+	}
+	cmd.Dir, cmd.Stdout, cmd.Stderr = s.cfg.Dir, log, log
 	if s.cfg.Wrap != nil {
 		defer s.cfg.Wrap(cmd)()
 	}

@@ -52,16 +52,6 @@ func local(tz, etc, zones string) (string, bool) {
 	return search(zones, data)
 }
 
-// OnMachine reports whether the time zone is available to programs on this machine, such as mysqld.
-// Programs silently use UTC in place of an unavailable zone.
-func OnMachine(name string) bool {
-	if name == "UTC" || name == "" {
-		return true
-	}
-	_, err := os.Stat(filepath.Join(systemDir, name))
-	return err == nil || !Known(name) // an unknown name may be a POSIX TZ rule, which needs no zone file
-}
-
 // InTables reports whether MySQL's time zone tables will contain this name. Names in those tables
 // are case-insensitive.
 func InTables(name string) bool {

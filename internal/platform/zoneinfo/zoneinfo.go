@@ -178,7 +178,7 @@ type builder struct {
 func newBuilder() *builder { return &builder{own: map[string]int{}} }
 
 func (b *builder) add(name string, loc *time.Location) {
-	z := convert(loc)
+	z := convert(loc, horizon, maxTransitions)
 	key := fmt.Sprint(z)
 	i, known := b.own[key]
 	if !known {
@@ -189,7 +189,8 @@ func (b *builder) add(name string, loc *time.Location) {
 	b.db.Zones[i].Names = append(b.db.Zones[i].Names, name)
 }
 
-func convert(loc *time.Location) Zone {
+// convert lists the transitions of a location that precede a year, up to a limit.
+func convert(loc *time.Location, year, limit int) Zone {
 	var z Zone
 	for t := time.Unix(0, 0).In(loc); ; {
 		start, end := t.ZoneBounds()
@@ -207,7 +208,7 @@ func convert(loc *time.Location) Zone {
 		if n := len(z.Transitions); n == 0 || z.Transitions[n-1].Type != i {
 			z.Transitions = append(z.Transitions, Transition{at, i})
 		}
-		if end.IsZero() || end.Year() >= horizon || len(z.Transitions) == maxTransitions {
+		if end.IsZero() || end.Year() >= year || len(z.Transitions) == limit {
 			return z
 		}
 		// Work around a quirk of time.Time.ZoneBounds, which also ends a period at the end of some

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"sync"
 
@@ -138,8 +139,9 @@ func (h *optionHistory) use(i paxos.Instance) config.Common {
 func (h *optionHistory) start(ctx context.Context, server *mysqld.Server, initial map[string]string, i paxos.Instance) error {
 	options := h.use(i)
 	zone := options[config.ZoneOption]
-	if !zoneinfo.OnMachine(zone) {
-		return hint.Add(fmt.Errorf("this machine lacks the cluster's time zone, %s", zone), "install the tzdata package")
+	if !zoneinfo.Available(zone) && os.Getenv("TZ") != zone {
+		return hint.Add(fmt.Errorf("this machine lacks the cluster's time zone, %s", zone),
+			"update the tzdata package; if no such zone exists, the cluster used UTC: confirm that by setting TZ="+zone)
 	}
 	delete(options, config.ZoneOption)
 	for name, value := range initial {

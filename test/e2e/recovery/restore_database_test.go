@@ -10,7 +10,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/lab/drill"
-	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -18,11 +17,7 @@ import (
 // restore it. The restored database must appear on all members.
 func TestRestoreDroppedDatabase(t *testing.T) {
 	fixture.Parallel(t)
-	extra := fixture.LongLease
-	if zone := "America/New_York"; zoneinfo.OnMachine(zone) {
-		extra = "time_zone = \"" + zone + "\"\n" + extra
-	}
-	c := fixture.Start(t, drill.Options{Extra: extra})
+	c := fixture.Start(t, drill.Options{Extra: "time_zone = \"America/New_York\"\n" + fixture.LongLease})
 	ctx := fixture.Timeout(t, 5*time.Minute)
 	fixture.MustRun(t, ctx, c, "config", "set", "mysqld.lc_time_names", "de_DE")
 	s := fixture.EnableBackups(t, c, t.TempDir())
