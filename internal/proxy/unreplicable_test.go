@@ -59,12 +59,29 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 		{"DO 0", "CREATE TABLE g (f FLOAT DEFAULT 0.00314159, d DOUBLE DEFAULT 3.1415927, e ENUM('?') COMMENT '\U0001F600') SELECT id FROM t", false},
 		{"CREATE TEMPORARY TABLE x LIKE faces", "CREATE TABLE h LIKE x", true},
 		{"DO 0", "CREATE TABLE h LIKE faces", false},
+		{"CREATE TEMPORARY TABLE x LIKE faces", "CREATE TABLE a SELECT * FROM x", true},
+		{"CREATE TEMPORARY TABLE x LIKE faces", "CREATE TABLE a (TABLE review.x)", true},
+		{"CREATE TEMPORARY TABLE x (S SET('?', 'b', '\U0001F600') CHARSET utf16 NOT NULL)", "CREATE TABLE a SELECT id, `s` FROM t, (x)", true},
+		{"CREATE TEMPORARY TABLE x LIKE faces; SET sql_mode = ANSI, sql_select_limit = 0", "CREATE TABLE a SELECT x.* FROM t JOIN x", true},
+		{"CREATE TEMPORARY TABLE x (n INT, e ENUM('\U0001F600'))", "CREATE TABLE i SELECT n, n * 2 m, COUNT(*) c FROM x GROUP BY n", false},
+		{"CREATE TEMPORARY TABLE x (e ENUM('a', '?'), s SET('?', 'b?'))", "CREATE TABLE j SELECT * FROM x", false},
+		{"CREATE TEMPORARY TABLE x (e ENUM('a', '?'))", "CREATE TABLE k LIKE x", false},
+		{"CREATE TEMPORARY TABLE x (e ENUM('\U0001F600'))", "CREATE TABLE a SELECT e FROM x", true},
+		{"DO 0", "CREATE TEMPORARY TABLE t SELECT * FROM t; CREATE TABLE m SELECT * FROM t", false},
+		{"SET NAMES gb18030", "CREATE TABLE a (e ENUM('\x94\x39\xfc\x36')) SELECT 1", true},
+		{"DO 0", "CREATE TABLE a (e ENUM(0xF09F9880)) SELECT 1", true},
+		{"DO 0", "CREATE TABLE a (e SET(X'61F09F9880')) SELECT 1", true},
+		{"DO 0", "CREATE TABLE a (f FLOAT DEFAULT +3.1415927) SELECT 1", true},
+		{"DO 0", "CREATE TABLE a (f FLOAT DEFAULT 0x123457) SELECT 1", true},
+		{"SET sql_mode = REAL_AS_FLOAT", "CREATE TABLE a (f REAL DEFAULT 3.1415927) SELECT 1", true},
+		{"DO 0", "CREATE TABLE l (e ENUM(0x61), f FLOAT DEFAULT +3.14159, r REAL DEFAULT 3.1415927, h FLOAT DEFAULT 0xF423F) SELECT 1", false},
 		{"DO 0", "CREATE EVENT e ON SCHEDULE AT SYSDATE() + INTERVAL 1 DAY DO DO 1", true},
 		{"DO 0", "CREATE EVENT e ON SCHEDULE AT NOW() + INTERVAL 1 DAY DO DO SYSDATE()", false},
 		{"DO 0", "ALTER EVENT e ON SCHEDULE EVERY CONNECTION_ID() DAY", true},
 		{"SET NAMES latin1; CREATE TEMPORARY TABLE x (\xe9 INT)", "CREATE TABLE e LIKE x", true},
 		{"SET sql_mode = NO_BACKSLASH_ESCAPES; CREATE TEMPORARY TABLE x (a ENUM('\\'))", "CREATE TABLE e (LIKE review.x)", true},
 		{"SET NAMES latin1; CREATE TEMPORARY TABLE x (a INT)", "CREATE TABLE e LIKE x", false},
+		{"SET sql_mode = ANSI; CREATE TEMPORARY TABLE x (a INT) COMMENT 'c'", "CREATE TABLE a LIKE x", true},
 		{"SET sql_mode = ANSI", "CREATE TABLE f LIKE t", false},
 		{"SET ROLE routines", "CREATE PROCEDURE p () DO 1", true},
 		{"SET ROLE ALL", "CREATE FUNCTION review.f () RETURNS INT BEGIN RETURN 1; END", true},
@@ -75,7 +92,7 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 	} {
 		forms := []string{"text"}
 		// Also send the setup and the statement as one command, unless the setup must run as a separate, earlier command.
-		if c.refused && !strings.Contains(c.before, "TEMPORARY") && !strings.Contains(c.before, "BACKSLASH") {
+		if c.refused && !strings.Contains(c.before, "SET NAMES") && !strings.Contains(c.before, "BACKSLASH") {
 			forms = append(forms, "together")
 		}
 		if c.refused && !strings.HasPrefix(c.before, "SET ROLE") && !strings.HasPrefix(c.before, "XA") && !strings.HasPrefix(c.statement, "PREPARE") &&
@@ -152,6 +169,29 @@ func TestPreparedDDLIsRefusedAfterSessionVariablesChange(t *testing.T) {
 			prepared.Close()
 			conn.Close()
 			s.exec(t, "DROP TABLE t.dated")
+		}
+	}
+}
+
+// The server logs a FLOAT default with six digits. A copied column is exact nevertheless, because the
+// server also rounds the default that it stores. The proxy therefore need not refuse such a copy.
+func TestCopiedFloatDefaultEqualsLoggedDefault(t *testing.T) {
+	s := realMysqld(t)
+	conn, err := s.DB.Conn(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	defer s.exec(t, "DROP DATABASE copies")
+	if _, err := conn.ExecContext(t.Context(), `CREATE DATABASE copies; CREATE TABLE copies.a (f FLOAT DEFAULT 1234567);
+		CREATE TEMPORARY TABLE copies.x (f FLOAT DEFAULT 1234567)`); err != nil {
+		t.Fatal(err)
+	}
+	for _, source := range []string{"SELECT * FROM copies.a", "SELECT * FROM (TABLE copies.a LIMIT 1) d", "TABLE copies.x", "LIKE copies.x"} {
+		var stored float64
+		_, err := conn.ExecContext(t.Context(), "DROP TABLE IF EXISTS copies.b; CREATE TABLE copies.b "+source+"; INSERT INTO copies.b VALUES ()")
+		if err := errors.Join(err, conn.QueryRowContext(t.Context(), "SELECT f + 0 FROM copies.b").Scan(&stored)); err != nil || stored != 1234570 {
+			t.Errorf("%s: the default is %v, %v", source, stored, err)
 		}
 	}
 }

@@ -1,14 +1,15 @@
 package state
 
 import (
-	"bytes"
+	"fmt"
+	"math/big"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
-	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
 const createThenInsert = "use CREATE TABLE, then INSERT ... SELECT"
@@ -50,57 +51,82 @@ func (r *review) tableOfQuery(t sqltext.Tokens, d ddl.Statement) error {
 }
 
 // checkColumns refuses a CREATE TABLE ... SELECT whose columns would not replicate exactly. It
-// checks both the explicit column definitions and the tables that the query names.
+// checks both the explicit column definitions and the tables that the query names. A copied FLOAT
+// default needs no check, because the server rounds it to the digits that it logs.
 func (r *review) checkColumns(columns, query sqltext.Tokens) error {
 	refuse := func(what string) error {
 		return unreplicable("CREATE TABLE ... SELECT does not replicate "+what, createThenInsert)
 	}
 	for _, c := range columnsOf(columns) {
-		if what := inexactPart(c, r.c.session.Mode()); what != "" {
+		what := inexactPart(c, r.c.session.Mode())
+		if what == inexactFloat && c.Is(1, "real") {
+			if values, err := r.values("@@sql_mode"); err != nil {
+				return err
+			} else if values != nil && !r.realIsFloat(values[0]) {
+				continue
+			}
+		}
+		if what != "" {
 			return refuse(what)
 		}
 	}
-	var names []string
-	for _, t := range query {
-		if t.IsName() {
-			names = append(names, r.c.session.Mode().Text(t.Value()))
-		}
+	column, err := r.wideSource(query)
+	if column == "" {
+		return err
 	}
-	slices.Sort(names)
-	// Find ENUM and SET columns that may contain 4-byte characters. The query searches for question
-	// marks, because information_schema shows each 4-byte character as a question mark.
-	rows, err := r.query(selectClause + `CAST(CONCAT(table_name, '.', column_name) AS BINARY) FROM information_schema.columns
-		WHERE table_name IN (` + strings.Join(slices.Compact(names), ", ") + `) AND data_type IN ('enum', 'set') AND column_type LIKE '%?%'
-		AND character_set_name IN ('utf8mb4', 'utf16', 'utf16le', 'utf32', 'gb18030') LIMIT 1`)
-	if err != nil || len(rows) == 0 {
-		return unlessRefused(err)
+	return refuse(wideMembers + ", which " + column + " may have")
+}
+
+// realIsFloat reports whether REAL may mean FLOAT, given the sql_mode before the command.
+func (r *review) realIsFloat(sqlMode string) bool {
+	if slices.Contains(r.assigned, "sql_mode") {
+		sqlMode += r.c.Text
 	}
-	return refuse("ENUM and SET members with 4-byte characters, which " + rows[0][0] + " may have")
+	return r.ansi || strings.Contains(strings.ToLower(sqlMode), "real_as_float")
 }
 
 func columnsOf(t sqltext.Tokens) []sqltext.Tokens { return t.From(t.Find(0, "(") + 1).Split(",") }
 
-// floatDigits is the number of significant digits with which the server shows a FLOAT.
-const floatDigits = 6
+const (
+	inexactFloat = "a FLOAT default with more than six digits"
+	wideMembers  = "ENUM and SET members with 4-byte characters"
+)
 
 // inexactPart describes the part of a column definition that SHOW CREATE TABLE would print
-// inexactly. It returns "" if the whole definition is printed exactly.
+// inexactly. It returns "" if the whole definition is printed exactly. It takes REAL for FLOAT.
 func inexactPart(c sqltext.Tokens, mode sqltext.Mode) string {
-	for i, t := range c {
-		switch {
-		case t.Kind == sqltext.String && c.Is(1, "enum", "set") && i < c.SkipParentheses(2) &&
-			strings.ContainsFunc(t.Text, func(r rune) bool { return r > 0xffff }):
-			return "ENUM and SET members with 4-byte characters"
-		case t.Kind == sqltext.String && mode.NoBackslashEscapes && strings.Contains(t.Text, `\`) && hasExpression(c):
-			return "an expression with a backslash in the SQL mode NO_BACKSLASH_ESCAPES"
-		case t.Is("default") && c.Is(1, "float", "float4") && !c.Is(4, ","):
-			digits, _, _ := strings.Cut(strings.ToLower(c.At(c.Skip(i+1, "-")).Value()), "e")
-			if len(strings.Trim(strings.ReplaceAll(digits, ".", ""), "-0")) > floatDigits {
-				return "a FLOAT default with more than six digits"
-			}
+	if definesWideMember(c, mode) {
+		return wideMembers
+	}
+	if mode.NoBackslashEscapes && hasExpression(c) &&
+		slices.ContainsFunc(c, func(t sqltext.Token) bool { return t.Kind == sqltext.String && strings.Contains(t.Text, `\`) }) {
+		return "an expression with a backslash in the SQL mode NO_BACKSLASH_ESCAPES"
+	}
+	if i := c.Find(2, "default"); i >= 0 && c.Is(1, "float", "float4", "real") && !c.Is(4, ",") {
+		i = c.Skip(c.Skip(i+1, "-"), "+")
+		text := strings.TrimSpace(c.At(i).Value())
+		if n := radixLiteral(c, i); n != nil {
+			text = n.String()
+		}
+		stored, _ := strconv.ParseFloat(text, 32) // 0 for NULL or an expression
+		if shown, _ := strconv.ParseFloat(fmt.Sprintf("%.6g", stored), 32); shown != stored {
+			return inexactFloat
 		}
 	}
 	return ""
+}
+
+// radixLiteral returns the value of the hexadecimal or bit literal at token i, or nil if there is none.
+func radixLiteral(t sqltext.Tokens, i int) *big.Int {
+	text := t.At(i).Text
+	if t.Is(i, "x", "b") && t.At(i+1).Kind == sqltext.String {
+		text = "0" + t[i].Lower() + t[i+1].Value()
+	}
+	if !strings.HasPrefix(text, "0x") && !strings.HasPrefix(text, "0b") {
+		return nil
+	}
+	n, _ := new(big.Int).SetString(text, 0)
+	return n
 }
 
 func hasExpression(column sqltext.Tokens) bool {
@@ -122,26 +148,23 @@ func (r *review) tableLike(source sqltext.Tokens) error {
 	}
 	ansi, utf8 := r.ansi || hasANSI(values[0]), strings.HasPrefix(values[1], "utf8") || values[1] == "binary"
 	literal := r.c.session.Mode().NoBackslashEscapes
-	_, _, end := source.QualifiedName(0)
-	var name strings.Builder
-	for _, t := range source[:end] {
-		name.WriteString(t.Text)
+	definition, err := r.temporaryDefinition(source)
+	if err != nil {
+		return err
 	}
-	result, err := r.server.query("SHOW CREATE TABLE " + name.String())
-	if err != nil || len(result.Rows) != 1 {
-		return unlessRefused(err)
+	column, err := r.wideTemporary(source, definition, func(sqltext.Token) bool { return true })
+	if column != "" {
+		return unreplicable("CREATE TABLE ... LIKE of a temporary table does not replicate "+wideMembers+", which "+column+" may have",
+			"specify the definition explicitly")
 	}
-	fields := protocol.Fields(result.Rows[0])
-	if len(fields) != 2 || !bytes.HasPrefix(fields[1], []byte("CREATE TEMPORARY")) {
-		return nil
+	_, table, _ := source.QualifiedName(0)
+	for _, t := range r.temporaries[table] { // the table does not exist yet
+		definition += t.Text
 	}
-	for _, c := range columnsOf(sqltext.Tokenize(string(fields[1]), sqltext.Mode{ANSIQuotes: true})) {
-		if c.Is(1, "enum", "set") && slices.ContainsFunc(c[:c.SkipParentheses(2)], func(t sqltext.Token) bool { return strings.Contains(t.Text, "?") }) {
-			return unreplicable("CREATE TABLE ... LIKE of a temporary table does not replicate ENUM and SET members with 4-byte characters, which "+
-				c[0].Value()+" may have", "specify the definition explicitly")
-		}
+	if err != nil || definition == "" {
+		return err
 	}
-	if ansi || !utf8 && !charset.IsASCII(fields[1]) || literal && bytes.Contains(fields[1], []byte(`\`)) {
+	if ansi || !utf8 && !charset.IsASCII(definition) || literal && strings.Contains(definition, `\`) {
 		return unreplicable("CREATE TABLE ... LIKE of this temporary table is not replicated exactly in this SQL mode and character set",
 			"use utf8mb4 without ANSI and NO_BACKSLASH_ESCAPES, or specify the definition explicitly")
 	}

@@ -30,6 +30,9 @@ type review struct {
 
 	assigned  []string // system variables that earlier statements of the command assign
 	redefined []string // prepared statements that earlier statements of the command redefine
+	// temporaries maps the temporary tables that earlier statements of the command create to the tokens
+	// after their names.
+	temporaries map[string]sqltext.Tokens
 }
 
 // refuseUnreplicable returns a *wire.Error if the command contains a statement that cannot be
@@ -126,7 +129,12 @@ func (r *review) statement(t sqltext.Tokens) error {
 		return unreplicable("tablespace files cannot be replicated", "load the table from a dump, or with LOAD DATA LOCAL INFILE")
 	case d.Is(ddl.Alter, ddl.Table):
 		return checkAddedColumns(d.Clauses)
-	case d.Is(ddl.Create, ddl.Table) && !d.Temporary:
+	case d.Is(ddl.Create, ddl.Table) && d.Temporary:
+		if r.temporaries == nil {
+			r.temporaries = map[string]sqltext.Tokens{}
+		}
+		r.temporaries[d.Object().Name] = t.From(d.Next)
+	case d.Is(ddl.Create, ddl.Table):
 		if at := t.Skip(d.Next, "("); t.Is(at, "like") {
 			return r.tableLike(t.From(at + 1))
 		}

@@ -1,0 +1,170 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/charset"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+)
+
+// SHOW CREATE TABLE and information_schema show each 4-byte ("wide") character in a member of an ENUM or
+// SET as a question mark. The functions in this file find the columns that have such members.
+
+func hasWideCharacter(text string) bool {
+	return strings.ContainsFunc(text, func(r rune) bool { return r > 0xffff })
+}
+
+// members returns the members of an ENUM or SET column definition, and nil for any other definition.
+func members(column sqltext.Tokens) []sqltext.Tokens {
+	if end := column.SkipParentheses(2); column.Is(1, "enum", "set") && end > 3 {
+		return column[3 : end-1].Split(",")
+	}
+	return nil
+}
+
+// definesWideMember reports whether a client's column definition has a wide member.
+func definesWideMember(column sqltext.Tokens, mode sqltext.Mode) bool {
+	return slices.ContainsFunc(members(column), func(m sqltext.Tokens) bool {
+		text := m.At(0).Text
+		if n := radixLiteral(m, 0); n != nil {
+			return hasWideCharacter(string(n.Bytes()))
+		}
+		if mode.Encoding == sqltext.GBK {
+			text, _ = charset.ReadText([]byte(text), gb18030)
+		}
+		return hasWideCharacter(text)
+	})
+}
+
+const gb18030 = 248 // the ID of gb18030_chinese_ci
+
+// wideSource returns a column with a wide member that a query may copy, or "".
+func (r *review) wideSource(query sqltext.Tokens) (column string, err error) {
+	var names []string
+	for _, t := range query {
+		if t.IsName() {
+			names = append(names, r.c.session.Mode().Text(t.Value()))
+		}
+	}
+	slices.Sort(names)
+	rows, err := r.query(selectClause + `CAST(CONCAT(table_name, '.', column_name) AS BINARY) FROM information_schema.columns
+		WHERE table_name IN (` + strings.Join(slices.Compact(names), ", ") + `) AND data_type IN ('enum', 'set') AND column_type LIKE '%?%'
+		AND character_set_name IN ('utf8mb4', 'utf16', 'utf16le', 'utf32', 'gb18030') LIMIT 1`)
+	if len(rows) > 0 {
+		return rows[0][0], nil
+	}
+	if err := unlessRefused(err); err != nil {
+		return "", err
+	}
+	for _, source := range tableNames(query) { // information_schema omits temporary tables
+		definition, err := r.temporaryDefinition(source)
+		if err == nil {
+			column, err = r.wideTemporary(source, definition, func(column sqltext.Token) bool { return mayCopy(query, column) })
+		}
+		if column != "" || err != nil {
+			return column, err
+		}
+	}
+	return "", nil
+}
+
+// tableNames returns the distinct names of a query that may refer to tables.
+func tableNames(query sqltext.Tokens) (names []sqltext.Tokens) {
+	seen, begun := map[string]bool{}, false
+	for i := range query {
+		begun = begun || query.Is(i, "from", "table", "like")
+		if !begun || !query.Is(i, "from", "table", "like", "join", "straight_join", "oj", ",", "(") || !query.At(i+1).IsName() {
+			continue
+		}
+		if name := nameText(query[i+1:]); !seen[name] {
+			seen[name], names = true, append(names, query[i+1:])
+		}
+	}
+	return names
+}
+
+// nameText returns the qualified name at the start of the tokens, as the client wrote it.
+func nameText(t sqltext.Tokens) string {
+	_, _, end := t.QualifiedName(0)
+	var name strings.Builder
+	for _, part := range t[:end] {
+		name.WriteString(part.Text)
+	}
+	return name.String()
+}
+
+// mayCopy reports whether a query may select a column: it names the column, or selects all columns.
+func mayCopy(query sqltext.Tokens, column sqltext.Token) bool {
+	for i, t := range query {
+		all := t.Is("table") || t.Is("*") && query.Is(i+1, "from", ",") || t.Is("like") && i <= 1
+		// The spellings of a non-ASCII name can differ in case and character set.
+		if all || t.IsName() && statement.NameOf(t.Value()) == statement.NameOf(column.Value()) {
+			return true
+		}
+	}
+	return false
+}
+
+// temporaryDefinition returns the output of SHOW CREATE TABLE for the name at the start of the tokens, or
+// "" if that is not an existing temporary table.
+func (r *review) temporaryDefinition(source sqltext.Tokens) (string, error) {
+	rows, err := r.query("SHOW CREATE TABLE " + nameText(source))
+	if len(rows) != 1 || len(rows[0]) != 2 || !strings.HasPrefix(rows[0][1], "CREATE TEMPORARY") {
+		return "", unlessRefused(err)
+	}
+	return rows[0][1], nil
+}
+
+// wideTemporary returns a copied column of a temporary table that has a wide member, or "". The table either
+// has the given definition, or is created by an earlier statement of the command.
+func (r *review) wideTemporary(source sqltext.Tokens, definition string, copied func(column sqltext.Token) bool) (string, error) {
+	_, table, _ := source.QualifiedName(0)
+	if planned, ok := r.temporaries[table]; ok {
+		for _, c := range columnsOf(planned) {
+			if definesWideMember(c, r.c.session.Mode()) && copied(c[0]) {
+				return c[0].Value(), nil
+			}
+		}
+		delete(r.temporaries, table) // its query can name a table of the same name
+		defer func() { r.temporaries[table] = planned }()
+		return r.wideSource(planned)
+	}
+	for _, c := range columnsOf(sqltext.Tokenize(definition, sqltext.Mode{ANSIQuotes: true})) {
+		numbers := doubtfulMembers(c)
+		if len(numbers) == 0 || !copied(c[0]) {
+			continue
+		}
+		// A recursive query converts its rows to the types of its first row. Numbers thus become members,
+		// even if the table is empty.
+		rows, err := r.query(fmt.Sprintf(`WITH RECURSIVE phxsql_members (seed, v) AS (
+			SELECT 1, t.%s FROM (SELECT 1) d LEFT JOIN %s t ON FALSE
+			UNION ALL SELECT 0, n FROM phxsql_members, (VALUES %s) j (n) WHERE seed)
+			%s CAST(CONVERT(v USING utf8mb4) AS BINARY) FROM phxsql_members WHERE NOT seed LIMIT 65535`,
+			sqltext.Name(c[0].Value()), nameText(source), strings.Join(numbers, ", "), selectClause))
+		if err := unlessRefused(err); err != nil {
+			return "", err
+		}
+		if len(rows) != len(numbers) || slices.ContainsFunc(rows, func(row []string) bool { return hasWideCharacter(row[0]) }) {
+			return c[0].Value(), nil
+		}
+	}
+	return "", nil
+}
+
+// doubtfulMembers returns the numeric values of the members that the server shows with a question mark, as
+// rows of a VALUES statement.
+func doubtfulMembers(column sqltext.Tokens) (rows []string) {
+	for i, m := range members(column) {
+		n := uint64(i + 1)
+		if column.Is(1, "set") {
+			n = 1 << i
+		}
+		if strings.Contains(m.At(0).Text, "?") {
+			rows = append(rows, fmt.Sprintf("ROW(%d)", n))
+		}
+	}
+	return rows
+}
