@@ -64,7 +64,9 @@ var systemVariables = []string{
 	"SET {group_concat_max_len = $n|foreign_key_checks = 0|sql_select_limit = {0|2|DEFAULT}|" +
 		"lc_time_names = 'de_de'|sql_notes = 0|innodb_lock_wait_timeout = 77}{|, $v = $n}",
 	"SET {timestamp = {1000000000.5|DEFAULT}|last_insert_id = $n|sql_safe_updates = 1|long_query_time = 99.5|optimizer_switch = 'mrr=off'}",
-	"SET resultset_metadata = {NONE|NONE|FULL}", "SELECT /*+set_var(group_concat_max_len=7)*/ @@group_concat_max_len AS n",
+	"SET {resultset_metadata = NONE|resultset_metadata = NONE|resultset_metadata = NONE|max_error_count = 64|" +
+		"resultset_metadata = FULL|resultset_metadata = FULL}",
+	"SELECT /*+set_var(group_concat_max_len=7)*/ @@group_concat_max_len AS n",
 }
 
 var schemasAndRoles = []string{

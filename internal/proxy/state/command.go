@@ -39,6 +39,8 @@ type Command struct {
 	// rolledBack is set after a silent rollback: the server has rolled back the transaction during
 	// a statement, but has reported no error.
 	rolledBack bool
+	// replacement is the error that the client got instead of the server's; see Failed.
+	replacement *wire.Error
 }
 
 var noStatements = &statement.Analysis{}
@@ -200,6 +202,9 @@ func (c *Command) Admit(conn Conn, programs Programs) error {
 	s, server := c.session, server{conn, c.session.caps}
 	if s.tx.rejects(c) {
 		return &RolledBack
+	}
+	if err := s.last.raiseReplacement(server); err != nil {
+		return err
 	}
 	if s.tracked && s.trackers.pending && c.assignsTracker() { // assigning a tracker variable makes the server discard its pending state reports
 		if err := s.flush(server); err != nil {

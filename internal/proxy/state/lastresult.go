@@ -38,6 +38,9 @@ type lastResult struct {
 	// flag repeat is true, and the proxy puts the recorded count into those responses.
 	warnings uint16
 	repeat   bool
+	// replacement is the error that the client got for the last statement, as long as the server's
+	// diagnostics area holds another one.
+	replacement *wire.Error
 }
 
 // maxFoundRows is the largest value of FOUND_ROWS() that the proxy restores. The limit exists
@@ -63,6 +66,7 @@ func (l *lastResult) setRowCount(n int64) {
 // additional warnings.
 func (l *lastResult) setDiagnostics(count uint16, notices []string) {
 	l.overwritten(statement.ReadsDiagnostics)
+	l.replacement = nil
 	l.conditions, l.captured, l.warnings, l.repeat = nil, false, count+uint16(len(notices)), len(notices) > 0
 	if l.unknown &^= statement.ReadsDiagnostics; count > 0 {
 		l.unknown |= statement.ReadsDiagnostics
@@ -71,6 +75,16 @@ func (l *lastResult) setDiagnostics(count uint16, notices []string) {
 		const code = "1642" // ER_SIGNAL_WARN
 		l.conditions = append(l.conditions, wire.AppendString(wire.AppendString(wire.AppendString(nil, "Warning"), code), text))
 	}
+}
+
+// raiseReplacement makes the server's diagnostics area agree with the error that the client got.
+func (l *lastResult) raiseReplacement(server server) error {
+	if l.replacement == nil {
+		return nil
+	}
+	text := signalText(l.replacement)
+	l.replacement = nil
+	return unlessRefused(server.exec(text))
 }
 
 // apply records how an executed statement affects LAST_INSERT_ID() and FOUND_ROWS().
@@ -100,6 +114,9 @@ func (l *lastResult) apply(s *statement.Statement, result outcome) {
 // capture asks the server for the values, such as FOUND_ROWS(), that the proxy does not know. The
 // queries overwrite those values in the server. Use lastResult.reinstate to set them again.
 func (l *lastResult) capture(server server) error {
+	if err := l.raiseReplacement(server); err != nil {
+		return err
+	}
 	if l.unknown&statement.ReadsDiagnostics != 0 {
 		r, err := server.query("SHOW WARNINGS LIMIT 65535")
 		if err != nil {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
@@ -81,6 +82,28 @@ func (c *Command) Prepared(id uint32, parameters int, warnings uint16) uint32 {
 	return s.prepared.open(p)
 }
 
+const (
+	codeNeedsPrivilege = 1227 // ER_SPECIFIC_ACCESS_DENIED_ERROR
+	codeRoutineDenied  = 1370 // ER_PROCACCESS_DENIED_ERROR
+)
+
+// Failed implements protocol.ErrorEditor. If the proxy has made the transaction read-only, the
+// client gets the error of a follower. If the account may not call the procedure that has replaced its
+// statement, the client gets the error of the original statement.
+func (c *Command) Failed(e *wire.Error) *wire.Error {
+	switch {
+	case e.Code == codeReadOnlyTransaction && c.session.forcedReadOnly:
+		return errWrite
+	case e.Code == codeRoutineDenied && len(c.notices) > 0:
+		if privilege := rewrite.MissingPrivilege(e.Message); privilege != "" {
+			c.notices, c.replacement = nil, &wire.Error{Code: codeNeedsPrivilege, State: "42000",
+				Message: "Access denied; you need (at least one of) the " + privilege + " privilege(s) for this operation"}
+			return c.replacement
+		}
+	}
+	return e
+}
+
 // Done implements protocol.Observer.
 func (c *Command) Done(code uint16) {
 	s := c.session
@@ -90,6 +113,9 @@ func (c *Command) Done(code uint16) {
 		s.tx.failed(c, code)
 	}
 	c.recordDiagnostics(code)
+	if c.replacement != nil {
+		s.last.replacement = c.replacement
+	}
 	if len(c.Analysis.Statements) > 0 {
 		c.recordStatements(code)
 	}

@@ -141,12 +141,3 @@ func (c *Command) EndForcedReadOnly(conn Conn) error {
 	s.forcedReadOnly = false
 	return server{conn, s.caps}.exec("SET SESSION transaction_read_only = OFF")
 }
-
-// Failed implements protocol.ErrorEditor. If the proxy has made the transaction read-only, the
-// client gets the error of a follower.
-func (c *Command) Failed(e *wire.Error) *wire.Error {
-	if e.Code == codeReadOnlyTransaction && c.session.forcedReadOnly {
-		return errWrite
-	}
-	return e
-}
