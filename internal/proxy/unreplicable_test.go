@@ -195,3 +195,28 @@ func TestCopiedFloatDefaultEqualsLoggedDefault(t *testing.T) {
 		}
 	}
 }
+
+func TestDefinerThatClientCharacterSetLacksIsRefused(t *testing.T) {
+	n, s := masterNode(t, func(opt *Options) { realMysqld(t).withTracking(t, opt) })
+	s.Exec(t, "CREATE DATABASE definers; CREATE USER 张@localhost IDENTIFIED BY '张'; GRANT ALL ON definers.* TO 张@localhost")
+	defer s.Exec(t, "DROP DATABASE definers; DROP USER 张@localhost")
+	conn, err := openDB(t, n.rw, "张", func(c *mysql.Config) { c.DBName = "definers" }).Conn(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if err := table.Exec(t.Context(), conn, "CREATE TABLE t (a INT)"); err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range []string{
+		"CREATE SQL SECURITY DEFINER VIEW v AS SELECT 1", "ALTER VIEW v AS SELECT 2", "CREATE DEFINER = CURRENT_USER() PROCEDURE p() DO 1",
+		"CREATE EVENT e ON SCHEDULE EVERY 1 DAY DISABLE DO DO 1", "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW DO 1",
+	} {
+		if err := table.Exec(t.Context(), conn, "SET NAMES latin1", text); !wire.HasCode(err, 1235) {
+			t.Errorf("%s in latin1: %v", text, err)
+		}
+		if err := table.Exec(t.Context(), conn, "SET NAMES gbk", text); err != nil {
+			t.Errorf("%s in gbk: %v", text, err)
+		}
+	}
+}

@@ -117,7 +117,11 @@ func (r *review) statements(a *statement.Analysis) error {
 }
 
 func (r *review) statement(t sqltext.Tokens) error {
-	switch d := ddl.Parse(t); {
+	d := ddl.Parse(t)
+	if err := r.checkDefiner(t, d); err != nil {
+		return err
+	}
+	switch {
 	case t.Match(0, "xa", "prepare"):
 		return checkFormatID(t[2:])
 	case t.Is(0, "grant", "revoke"):
@@ -147,6 +151,39 @@ func (r *review) statement(t sqltext.Tokens) error {
 		return r.creatorGrants(cmp.Or(d.Object().Schema, r.c.Schema))
 	}
 	return nil
+}
+
+// checkDefiner refuses a view or a stored program whose implicit definer cannot be logged. The server logs
+// the definer in UTF-8 within the client's text, and the node converts it to the client's character set in
+// place; see queryevent.RepairCharset.
+func (r *review) checkDefiner(t sqltext.Tokens, d ddl.Statement) error {
+	mode, altersView := r.c.session.Mode(), d.Is(ddl.Alter, ddl.View)
+	if mode.Encoding == sqltext.UTF8 || slices.Contains(r.assigned, "character_set_client") ||
+		!altersView && !d.Is(ddl.Create, ddl.View, ddl.Procedure, ddl.Function, ddl.Trigger, ddl.Event) {
+		return nil
+	}
+	definer := "CURRENT_USER()"
+	if i := t.Find(0, "definer"); i >= 0 && i < d.Keyword && t.Is(i+1, "=") {
+		if !t.Is(i+2, "current_user") {
+			return nil
+		}
+	} else if view := d.Object(); altersView { // the view keeps its definer
+		schema := "DATABASE()"
+		if view.Schema != "" {
+			schema = mode.Text(view.Schema)
+		}
+		definer = "(SELECT definer FROM information_schema.views WHERE table_schema = " + schema + " AND table_name = " + mode.Text(view.Name) + ")"
+	}
+	values, err := r.values(definer, "@@character_set_client")
+	if values == nil || charset.IsASCII(values[0]) {
+		return err
+	}
+	converted := "CONVERT(" + definer + " USING " + values[1] + ")"
+	fits, err := r.values("IF(LENGTH(" + converted + ") <= " + strconv.Itoa(len(values[0])) + ", " + converted + ", '')")
+	if fits == nil || fits[0] == values[0] {
+		return err
+	}
+	return unreplicable("the definer's name cannot be replicated in the character set "+values[1], "use SET NAMES utf8mb4")
 }
 
 // checkAddedColumns refuses a new column whose default describes the session. Each server, and each
