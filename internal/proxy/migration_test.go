@@ -411,6 +411,7 @@ func TestMigrationWithoutPerformanceSchema(t *testing.T) {
 		{prepareAndLose("SELECT FOUND_ROWS()"), `EXECUTE p; DO "a"`, "[lost_value]"},
 		{prepareAndLose("SELECT FOUND_ROWS()"), `SET sql_mode = ''; SET @a = "a"; EXECUTE p`, "[lost_value]"},
 		{"DO hidden()", "SELECT 1", "[unknown_state]"},
+		{"DO hïddén()", "SELECT 1", "[unknown_state]"},
 	} {
 		db := openDB(t, n.all[0].rw, "sha2", func(c *mysql.Config) { c.MultiStatements = true })
 		conn, err := db.Conn(t.Context())
@@ -429,7 +430,7 @@ func TestMigrationWithoutPerformanceSchema(t *testing.T) {
 		conn.Close()
 		db.Close()
 	}
-	if counts := n.all[0].Stats().RW.NotMigrated; counts[slices.Index(state.Reasons[:], state.UnknownState)] != 1 {
+	if counts := n.all[0].Stats().RW.NotMigrated; counts[slices.Index(state.Reasons[:], state.UnknownState)] != 2 {
 		t.Errorf("sessions not migrated: %v", counts)
 	}
 }

@@ -63,6 +63,7 @@ func TestStatementsThatFollowersCannotApplyAreRefused(t *testing.T) {
 		{true, []string{keyless, onDelete + "REPLACE parent VALUES (OLD.p, 0)"}},
 		{true, []string{keyless + "; " + onDelete + prune}},
 		{true, []string{plain, onDelete + prune, "SET sql_select_limit = 0, NAMES latin1, sql_mode = ANSI", "ALTER TABLE child ADD " + cascades}},
+		{true, []string{keyless, onDelete + "CALL Prüne(OLD.p)", "CREATE PROCEDURE pruné(i INT) DELETE FROM parent WHERE id = i"}},
 		{true, []string{keyless, onDelete + "CALL Prune(OLD.p)", "CREATE PROCEDURE prune(i INT) DELETE FROM parent WHERE id = i"}},
 		{true, []string{keyless, "CREATE FUNCTION f() RETURNS INT DETERMINISTIC BEGIN DELETE FROM parent; RETURN 1; END", onDelete + "DO f()"}},
 		{true, []string{keyless, onDelete + "INSERT INTO other VALUES (1)", "CREATE TRIGGER h AFTER INSERT ON other FOR EACH ROW DELETE FROM parent"}},

@@ -24,7 +24,7 @@ type change struct {
 // body summarizes the possible effects of a stored program's statements.
 type body struct {
 	changes  []change
-	calls    []name   // called routines in lowercase, including built-in functions
+	calls    []name   // called routines (see name.ofRoutine), including built-in functions
 	assigned []string // the columns of NEW that a trigger assigns
 	tables   []reference
 }
@@ -44,7 +44,7 @@ func readBody(s sqltext.Tokens, schema string) *body {
 		case s.Is(i-1, ".", "@", "@@"):
 		case t.Is("call"):
 			n, _ := nameAt(s, i+1, schema)
-			b.calls = append(b.calls, n.lower())
+			b.calls = append(b.calls, n.ofRoutine())
 		case t.Is("delete"):
 			b.delete(arguments(s, i), schema)
 		case t.Is("update") && !s.Is(i-1, "for", "key"):
@@ -54,7 +54,7 @@ func readBody(s sqltext.Tokens, schema string) *body {
 		case t.IsName():
 			n, next := nameAt(s, i, schema)
 			if s.Is(next, "(") {
-				b.calls = append(b.calls, n.lower())
+				b.calls = append(b.calls, n.ofRoutine())
 			} else if t.Lower() == "new" && s.Is(i-1, "set", ",") && s.Is(next, "=", ":=") {
 				b.assigned = append(b.assigned, strings.ToLower(n.name))
 			}
@@ -64,6 +64,11 @@ func readBody(s sqltext.Tokens, schema string) *body {
 }
 
 func (n name) lower() name { return name{strings.ToLower(n.schema), strings.ToLower(n.name)} }
+
+// ofRoutine returns the form in which the names of routines are compared.
+func (n name) ofRoutine() name {
+	return name{strings.ToLower(n.schema), sqltext.FoldRoutineName(n.name)}
+}
 
 // arguments returns the tokens of a statement after its verb, which is at index i. It skips
 // modifiers such as IGNORE.

@@ -30,7 +30,7 @@ type trigger struct {
 }
 
 type routine struct {
-	name name // in lowercase
+	name name // see name.ofRoutine
 	kind string
 }
 
@@ -87,7 +87,7 @@ func (c *catalog) load() {
 	c.routines, c.primaryKeys = map[routine]*body{}, map[name][]string{}
 	for _, r := range c.list("FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA <> 'sys'",
 		"ROUTINE_SCHEMA", "ROUTINE_NAME", "ROUTINE_TYPE", "ROUTINE_DEFINITION", "SQL_MODE") {
-		c.routines[routine{name{r[0], r[1]}.lower(), strings.ToLower(r[2])}] = storedBody(r[3], r[4], r[0])
+		c.routines[routine{name{r[0], r[1]}.ofRoutine(), strings.ToLower(r[2])}] = storedBody(r[3], r[4], r[0])
 	}
 	byName := map[name]*foreignKey{}
 	for _, r := range c.list(

@@ -45,7 +45,7 @@ func (c *catalog) apply(s sqltext.Tokens) {
 			c.triggers = append(c.triggers, trigger{n, table, s.Is(d.Next, "before"), s.At(d.Next + 1).Lower(), readBody(rewrite.Body(s), n.schema)})
 		}
 	case d.Kind == ddl.Procedure, d.Kind == ddl.Function:
-		if r := (routine{n.lower(), string(d.Kind)}); d.Verb == ddl.Drop {
+		if r := (routine{n.ofRoutine(), string(d.Kind)}); d.Verb == ddl.Drop {
 			delete(c.routines, r)
 		} else if d.Verb == ddl.Create && c.routines[r] == nil {
 			c.routines[r] = readBody(rewrite.Body(s), n.schema)

@@ -1,5 +1,5 @@
 // Package sqltext splits MySQL statements into tokens, quotes identifiers and string literals, and
-// normalizes the names of options.
+// normalizes the names of options and routines.
 //
 // The lexer follows the server's rules for comments, quoting, multibyte character sets and sql_mode
 // ("Language Structure" in the MySQL manual). It is not a parser: it accepts any input, including

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+	"unicode"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
@@ -113,5 +114,40 @@ func checkCollations(t *testing.T, db *sql.DB) {
 	}
 	if err := rows.Err(); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// Letters that the server treats as equal in routine names are folded to the same letter. Among the
+// common Latin, Cyrillic and East Asian letters, no others are.
+func TestFoldRoutineNameMatchesServer(t *testing.T) {
+	s := mysqltest.Start(t, mysqltest.Options{})
+	var collation string
+	if err := s.DB.QueryRowContext(t.Context(), "SELECT COLLATION(routine_name) FROM information_schema.routines LIMIT 1").Scan(&collation); err != nil {
+		t.Fatal(err)
+	}
+	var letters []rune
+	for r := range rune(0x10000) {
+		if unicode.IsLetter(r) {
+			letters = append(letters, r)
+		}
+	}
+	var weights []byte
+	query := "SELECT WEIGHT_STRING(CONVERT(? USING utf8mb3) COLLATE " + collation + ")"
+	if err := s.DB.QueryRowContext(t.Context(), query, string(letters)).Scan(&weights); err != nil || len(weights) != 2*len(letters) {
+		t.Fatalf("%d bytes for %d letters: %v", len(weights), len(letters), err)
+	}
+	byWeight, byFolded := map[string]string{}, map[string]string{}
+	for i, r := range letters {
+		weight, folded := string(weights[2*i:][:2]), sqltext.FoldRoutineName(string(r))
+		if other, ok := byWeight[weight]; ok && other != folded {
+			t.Errorf("%c becomes %s, but equals %s", r, folded, other)
+		}
+		if other, ok := byFolded[folded]; ok && other != weight && (r < 0x200 || r >= 0x400 && r < 0x460 || r >= 0x3040 && r < 0xa000) {
+			t.Errorf("%c becomes %s, but differs from it", r, folded)
+		}
+		byWeight[weight] = folded
+		if _, ok := byFolded[folded]; !ok {
+			byFolded[folded] = weight
+		}
 	}
 }
