@@ -29,6 +29,7 @@ type dispatcher struct {
 	busy         bool   // a goroutine has acquired the dispatcher
 	waiting      bool   // the client has sent a command that has not yet been forwarded or answered
 	intercepting bool   // an Interceptor is responding
+	interrupting bool   // the proxy's own KILL QUERY is under way; the next command must wait for its end
 	streaming    bool   // the Interceptor's response is an unbounded stream
 	peerOpaque   bool   // the session is forwarded by a member with an earlier release, and that member has stopped parsing the session
 	last         byte   // the code of the last command; 0 after the login
@@ -66,7 +67,7 @@ func (d *dispatcher) loggedIn() {
 // ready reports whether the dispatcher can be acquired. The caller holds mu.
 func (d *dispatcher) ready() bool {
 	s := d.s
-	return !d.busy && !d.rules.interrupting && s.migration.stage == attached && s.handshake.Phase >= protocol.PhaseCommand && s.conversation.Idle()
+	return !d.busy && !d.interrupting && s.migration.stage == attached && s.handshake.Phase >= protocol.PhaseCommand && s.conversation.Idle()
 }
 
 // acquire takes the dispatcher. The caller holds mu.

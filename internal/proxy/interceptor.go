@@ -126,7 +126,7 @@ func (x *Exchange) Capabilities() uint32 { return x.s.handshake.Caps }
 func (x *Exchange) Status() uint16 {
 	x.s.mu.Lock()
 	defer x.s.mu.Unlock()
-	return x.s.conversation.Status() &^ (wire.StatusStateChanged | wire.StatusMoreResults | wire.StatusCursor)
+	return x.s.conversation.SessionStatus()
 }
 
 // Port returns the TCP port that the client connected to, even if another member forwards the

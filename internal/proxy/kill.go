@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strconv"
 	"time"
@@ -259,4 +260,33 @@ func resolveKillTarget(caller killCaller, k Kill, known, sessions []Client) (tar
 		return sessions[i], true, true
 	}
 	return target, false, true
+}
+
+// startKill begins to end the command that the session's server is running, or the whole connection. It does
+// nothing if no response is pending, or if an earlier KILL is still under way. The caller holds mu.
+func (s *session) startKill(queryOnly bool) {
+	if d := &s.dispatcher; s.conversation.Pending() && !d.interrupting && s.port.proxy.opt.Members != nil {
+		d.interrupting = true
+		go s.deliverKill(s.server, s.target, Kill{ID: s.handshake.Greeting.Connection, Query: queryOnly})
+	}
+}
+
+// deliverKill executes a KILL on a session's server. It repeats a KILL QUERY until the server has confirmed
+// it, because a delayed KILL could end the session's next statement.
+func (s *session) deliverKill(server net.Conn, target Route, k Kill) {
+	opt, member := &s.port.proxy.opt, s.port.proxy.opt.Node
+	if target.Kind == RouteRemote {
+		member = opt.Members.At(target.Addr)
+	}
+	for again := true; again; {
+		ctx, cancel := context.WithTimeout(context.Background(), inspectTimeout)
+		err := opt.Members.Kill(ctx, member, k)
+		cancel()
+		again = err != nil && await(nil, s.done, maxRetryDelay)
+		s.mu.Lock()
+		again = again && s.server == server
+		s.dispatcher.interrupting = again
+		s.changed.Broadcast()
+		s.mu.Unlock()
+	}
 }

@@ -6,11 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
@@ -25,16 +24,16 @@ const codeOversized = 1197
 // Transactions finds and ends transactions of the local server; see sqladmin.Sessions.
 type Transactions interface {
 	Oversized(ctx context.Context, rows int) ([]uint32, error)
-	Interrupt(ctx context.Context, id uint32) error
 	End(ctx context.Context, id uint64) error
 }
 
 // sizeState is what a session remembers about the limit on the size of its transaction.
 type sizeState struct {
 	// began is the value of Proxy.sizeChecks when the current transaction began. The session's mu guards it.
-	began        uint64
-	refusal      atomic.Pointer[wire.Error] // set while the transaction must not commit
-	interrupting sync.Mutex                 // held during a KILL QUERY, which must not hit the next command
+	began uint64
+	// rollingBack is set during the ROLLBACK of a refused transaction. The session's mu guards it.
+	rollingBack bool
+	refusal     atomic.Pointer[wire.Error] // set while the transaction must not commit
 }
 
 // RefuseOversized refuses the clients' transactions that have changed more than the given number of rows.
@@ -46,7 +45,7 @@ func (p *Proxy) RefuseOversized(ctx context.Context, server Transactions, rows i
 		s := p.rw.ids.find(id)
 		switch {
 		case s != nil && s.parses(id):
-			err = errors.Join(err, s.refuseTransaction(ctx, server, check, rows))
+			s.refuseTransaction(check, rows)
 		case slices.ContainsFunc(p.ro.all(), func(s *session) bool { return s.parses(id) }): // it can fill only temporary tables
 		default: // a scheduled event, or a session with TLS passthrough
 			p.log.Warn("session terminated: its transaction exceeds flow.max_transaction_rows", "connection", id)
@@ -63,42 +62,31 @@ func (s *session) parses(id uint32) bool {
 	return s.server != nil && s.target.Kind == RouteLocal && s.handshake.Greeting.Connection == id && s.handshake.Phase != protocol.PhaseOpaque
 }
 
-// refuseTransaction refuses the session's transaction, unless it began after the given check had started.
-func (s *session) refuseTransaction(ctx context.Context, server Transactions, check uint64, rows int) error {
-	size := &s.dispatcher.size
-	size.interrupting.Lock()
-	defer size.interrupting.Unlock()
+// refuseTransaction refuses the session's transaction, unless it began after the given check had started
+// or is being rolled back.
+func (s *session) refuseTransaction(check uint64, rows int) {
+	d := &s.dispatcher
 	refusal := failure(codeOversized, stateGeneral,
 		fmt.Sprintf("the transaction is refused, because it changes more than %d rows (flow.max_transaction_rows)", rows))
 	s.mu.Lock()
-	id, same := s.handshake.Greeting.Connection, size.began < check
-	running := same && s.conversation.ClientBusy()
-	first := same && size.refusal.Swap(&refusal) == nil
-	if running {
+	id, same := s.handshake.Greeting.Connection, d.size.began < check && !d.size.rollingBack
+	first := same && d.size.refusal.Swap(&refusal) == nil
+	if same && s.conversation.ClientBusy() {
 		s.conversation.Interrupted(&refusal, false)
+		s.startKill(true)
 	}
 	user := s.handshake.Login.User
 	s.mu.Unlock()
 	if first {
 		s.port.proxy.log.Warn("transaction exceeds flow.max_transaction_rows", "client", s.addr(), "user", user, "connection", id)
 	}
-	if !running {
-		return nil
-	}
-	return server.Interrupt(ctx, id)
 }
 
 // admitToTransaction is called before a client's command is sent to the server. It ends the session and
 // returns errDetached if the command could commit a refused transaction.
 func (d *dispatcher) admitToTransaction(payload []byte) error {
 	s, refusal := d.s, d.size.refusal.Load()
-	if refusal == nil || len(payload) == 0 {
-		return nil
-	}
-	socket.Leave(s.socket)
-	d.size.interrupting.Lock()
-	defer d.size.interrupting.Unlock()
-	if payload[0] != wire.ComQuery && payload[0] != wire.ComStmtExecute {
+	if refusal == nil || len(payload) == 0 || payload[0] != wire.ComQuery && payload[0] != wire.ComStmtExecute {
 		return nil
 	}
 	s.mu.Lock()
@@ -114,15 +102,32 @@ func (d *dispatcher) admitToTransaction(payload []byte) error {
 	if !d.connected() {
 		return errDetached
 	}
-	if s.target.Kind != RouteLocal || s.conversation.Status()&wire.StatusInTransaction == 0 || isRollback(payload, s.handshake.Caps) {
-		d.size.refusal.Store(nil)
-		d.size.began = s.port.proxy.sizeChecks.Load()
+	if s.target.Kind != RouteLocal || s.conversation.Status()&wire.StatusInTransaction == 0 {
+		d.clearRefusal()
+		return nil
+	}
+	if d.size.rollingBack = isRollback(payload, s.handshake.Caps); d.size.rollingBack {
 		return nil
 	}
 	closed := *refusal
 	closed.Message += "; it is rolled back, and the session is closed"
 	s.stop(ending{kind: endClosed, failure: closed, always: true})
 	return errDetached
+}
+
+// clearRefusal is called when a refused transaction has ended. The caller holds the session's mu.
+func (d *dispatcher) clearRefusal() {
+	d.size.refusal.Store(nil)
+	d.size.began = d.s.port.proxy.sizeChecks.Load()
+}
+
+// settleRollback is called at the end of each command. The status flags cannot tell whether a ROLLBACK has
+// ended the refused transaction, because AND CHAIN begins another. The caller holds the session's mu.
+func (d *dispatcher) settleRollback() {
+	if d.size.rollingBack && !d.s.conversation.Failed() {
+		d.clearRefusal()
+	}
+	d.size.rollingBack = false
 }
 
 // noteTransaction is called when a command is sent to the server. The caller holds the session's mu.
@@ -132,8 +137,23 @@ func (d *dispatcher) noteTransaction() {
 	}
 }
 
-// isRollback reports whether a command is a plain ROLLBACK, as drivers send it.
+// isRollback reports whether a command is a single statement that rolls back the whole transaction if it
+// succeeds. Executable comments are not accepted, because their meaning depends on the server's version.
 func isRollback(payload []byte, caps uint32) bool {
 	at, ok := protocol.ArgumentOffset(payload, caps)
-	return ok && payload[0] == wire.ComQuery && bytes.EqualFold(bytes.Trim(payload[at:], "; \t\r\n"), []byte("rollback"))
+	if !ok || payload[0] != wire.ComQuery || bytes.Contains(payload[at:], []byte("/*!")) {
+		return false
+	}
+	lexer := sqltext.NewLexer(string(payload[at:]), sqltext.Mode{})
+	if !lexer.Next().Is("rollback") {
+		return false
+	}
+	t := lexer.Next()
+	for t.Is("work", "and", "no", "chain", "release") {
+		t = lexer.Next()
+	}
+	for t.Is(";") {
+		t = lexer.Next()
+	}
+	return t.Kind == sqltext.End
 }

@@ -148,7 +148,7 @@ func (d *dispatcher) lendPermits(payload []byte) error {
 	s, lent := d.s, &d.rules.permits.lent
 	s.mu.Lock()
 	release(lent)
-	result := protocol.Result{Status: s.conversation.Status() &^ (wire.StatusStateChanged | wire.StatusMoreResults | wire.StatusCursor)}
+	result := protocol.Result{Status: s.conversation.SessionStatus()}
 	s.mu.Unlock()
 	var rules []*limit.Active
 	for name := range strings.SplitSeq(string(payload[2:]), "\x00") {

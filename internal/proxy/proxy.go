@@ -25,6 +25,7 @@ type Proxy struct {
 	done        chan struct{}  // closed by Close
 	limits      atomic.Pointer[limits]
 	rules       limit.Current
+	swept       sweepState // used only by EnforceRules
 	inspections inspections
 	credentials credentials
 	balancer    balancer

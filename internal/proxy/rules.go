@@ -30,14 +30,12 @@ const minRefusalInterval, maxRefusalInterval = 50 * time.Millisecond, time.Secon
 // ruleState is what a session remembers about rules. The session's mu guards it.
 type ruleState struct {
 	limitedCommand
-	permits permits
-	// interrupting is set while a KILL QUERY is under way. The next command must wait for its end.
-	interrupting bool
-	refusedAt    time.Time
-	backoff      time.Duration // the time from refusedAt to the next refusal; 0 after an admitted statement
-	killedAt     time.Time     // when the master has last executed a client's KILL QUERY for this session
-	idle         idleWatch
-	commands     uint64 // counts the commands other than COM_PING while there are rules
+	permits   permits
+	refusedAt time.Time
+	backoff   time.Duration // the time from refusedAt to the next refusal; 0 after an admitted statement
+	killedAt  time.Time     // when the master has last executed a client's KILL QUERY for this session
+	idle      idleWatch
+	commands  uint64 // counts the commands other than COM_PING while there are rules
 }
 
 // limitedCommand describes the current command. It is zero if the command began without rules.
@@ -131,6 +129,7 @@ func (d *dispatcher) delayRefusal() {
 // commandEnded is called when the current command has been answered, or will not be answered by the
 // current server. The caller holds the session's mu.
 func (d *dispatcher) commandEnded() {
+	d.settleRollback()
 	if r := &d.rules; r.set != nil || r.permits.held != nil || r.permits.upstream.Load() {
 		r.limitedCommand = limitedCommand{}
 		d.releasePermits()

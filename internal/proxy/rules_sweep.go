@@ -1,10 +1,8 @@
 package proxy
 
 import (
-	"context"
 	"fmt"
 	"math"
-	"net"
 	"slices"
 	"strings"
 	"time"
@@ -36,23 +34,32 @@ type idleWatch struct {
 	refreshed bool
 }
 
+// sweepState is what EnforceRules remembers between its calls.
+type sweepState struct {
+	set *limit.Set
+	// unsettled holds the sessions whose command may have begun under other rules than set, or is being
+	// interrupted. Unless a rule has a time limit, no other session needs to be checked.
+	unsettled []*session
+}
+
 // EnforceRules ends the statements and the idle transactions that have exceeded a rule's time. It also
 // ends the queries that were running when a rule arrived, if the rule would not have admitted them.
+// It must not be called concurrently.
 func (p *Proxy) EnforceRules() {
-	set := p.rules.Load()
+	set, sessions := p.rules.Load(), p.swept.unsettled
 	if set == nil {
+		p.swept = sweepState{}
 		return
 	}
+	if set != p.swept.set || set.HasTimeLimits() {
+		sessions = slices.Concat(p.rw.all(), p.ro.all())
+	}
 	w := sweep{set: set, now: time.Now(), spared: map[*limit.Active]int{}}
-	for _, s := range slices.Concat(p.rw.all(), p.ro.all()) {
+	p.swept = sweepState{set: set}
+	for _, s := range sessions {
 		s.mu.Lock()
-		d := &s.dispatcher
-		switch {
-		case s.ending != nil, s.handshake.Phase != protocol.PhaseCommand, s.hop.Version >= header.Notices, s.relaysReads():
-		case s.split.running, s.conversation.ClientBusy() && (d.last == wire.ComQuery || d.last == wire.ComStmtExecute):
-			w.running(s)
-		case d.ready() && !d.waiting:
-			w.idle(s)
+		if !w.check(s) {
+			p.swept.unsettled = append(p.swept.unsettled, s)
 		}
 		s.mu.Unlock()
 	}
@@ -63,6 +70,21 @@ type sweep struct {
 	set    *limit.Set
 	now    time.Time
 	spared map[*limit.Active]int // the number of running queries that each new rule has not ended
+}
+
+// check applies the rules to a session. It reports whether only a time limit can require another check.
+func (w *sweep) check(s *session) (settled bool) {
+	d := &s.dispatcher
+	switch {
+	case s.ending != nil, s.handshake.Phase != protocol.PhaseCommand, s.hop.Version >= header.Notices, s.relaysReads():
+		return true
+	case s.split.running, s.conversation.ClientBusy() && (d.last == wire.ComQuery || d.last == wire.ComStmtExecute):
+		w.running(s)
+	case d.ready() && !d.waiting:
+		w.idle(s)
+		return true
+	}
+	return d.rules.set == w.set && d.rules.interruption == nil
 }
 
 func (w *sweep) running(s *session) {
@@ -79,7 +101,7 @@ func (w *sweep) running(s *session) {
 			c.interruption = ruleError(codeTimeout, stateGeneral, r, fmt.Sprintf("has ended the statement after %v", r.Timeout))
 		}
 	}
-	if c.interruption != nil && !s.dispatcher.rules.interrupting && w.now.Sub(c.interruptedAt) >= interruptAgain {
+	if c.interruption != nil && !s.dispatcher.interrupting && w.now.Sub(c.interruptedAt) >= interruptAgain {
 		c.interruptedAt = w.now
 		s.interruptCommand(c.interruption)
 	}
@@ -125,45 +147,21 @@ func allowance(r *limit.Active) int {
 // interruptCommand ends the running command, so that its client gets the error e. A write that has
 // reached its commit cannot be interrupted, and succeeds. The caller holds mu.
 func (s *session) interruptCommand(e *wire.Error) {
-	d, programs := &s.dispatcher, s.port.proxy.opt.Programs
-	kill, pending := Kill{ID: s.handshake.Greeting.Connection, Query: true}, s.conversation.Pending()
+	d, programs, queryOnly := &s.dispatcher, s.port.proxy.opt.Programs, true
 	switch d.rules.attempts++; {
 	case s.split.running:
 		s.split.killed = true
 		s.split.dropLink()
 	case d.command.HidesInterruption(programs):
-		kill.Query = false
+		queryOnly = false
 		s.stop(ending{kind: endClosed, failure: outcomeUnknown(strings.TrimPrefix(e.Message, "phxsql: "))})
 	case d.rules.attempts > maxAttempts && (s.conversation.AwaitsFile() || d.command.OnlyReads(programs)): // the client has stalled
-		kill.Query = false
+		queryOnly = false
 		s.stop(ending{kind: endClosed, failure: *e})
 	default:
 		s.conversation.Interrupted(e, d.command.OnlyReads(programs))
 	}
-	if pending && s.port.proxy.opt.Members != nil {
-		d.rules.interrupting = true
-		go s.deliverKill(s.server, s.target, kill)
-	}
-}
-
-// deliverKill executes a KILL on a session's server. It repeats a KILL QUERY until the server has confirmed
-// it, because a delayed KILL could end the session's next statement.
-func (s *session) deliverKill(server net.Conn, target Route, k Kill) {
-	opt, member := &s.port.proxy.opt, s.port.proxy.opt.Node
-	if target.Kind == RouteRemote {
-		member = opt.Members.At(target.Addr)
-	}
-	for again := true; again; {
-		ctx, cancel := context.WithTimeout(context.Background(), inspectTimeout)
-		err := opt.Members.Kill(ctx, member, k)
-		cancel()
-		again = err != nil && await(nil, s.done, maxRetryDelay)
-		s.mu.Lock()
-		again = again && s.server == server
-		s.dispatcher.rules.interrupting = again
-		s.changed.Broadcast()
-		s.mu.Unlock()
-	}
+	s.startKill(queryOnly)
 }
 
 func (w *sweep) idle(s *session) {

@@ -107,6 +107,11 @@ func (s *Set) All() []*Active {
 	return s.rules
 }
 
+// HasTimeLimits reports whether any rule has a Timeout or an IdleTransaction limit.
+func (s *Set) HasTimeLimits() bool {
+	return slices.ContainsFunc(s.All(), func(a *Active) bool { return a.Timeout > 0 || a.IdleTransaction > 0 })
+}
+
 // Find returns the rule with the given name, or nil.
 func (s *Set) Find(name string) *Active {
 	if i, found := slices.BinarySearchFunc(s.All(), name, func(a *Active, name string) int { return strings.Compare(a.Name, name) }); found {

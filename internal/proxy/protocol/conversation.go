@@ -233,6 +233,12 @@ func (c *Conversation) Failed() bool { return c.parser.failed }
 // Status returns the status flags of the last result.
 func (c *Conversation) Status() uint16 { return c.parser.result.Status }
 
+// SessionStatus is like Status, but omits the flags that describe only the last result. It is the status
+// for a response that the proxy makes itself.
+func (c *Conversation) SessionStatus() uint16 {
+	return c.Status() &^ (wire.StatusStateChanged | wire.StatusMoreResults | wire.StatusCursor)
+}
+
 // ErrorSeq returns the sequence number for an ERR packet that replaces the pending response. If no
 // command is in progress, it returns the number with which the response to the next command begins.
 // It returns false in the middle of a result, where no ERR packet can be sent.

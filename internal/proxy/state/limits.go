@@ -52,8 +52,7 @@ func (c *Command) HidesInterruption(programs Programs) bool {
 		c.Analysis.Has(statement.Insert, statement.Update) {
 		return false
 	}
-	names := []statement.Name{statement.NameOf("sleep"), statement.NameOf("benchmark"), statement.NameOf("get_lock")}
-	return slices.ContainsFunc(c.Analysis.Names, func(n statement.Name) bool { return slices.Contains(names, n) })
+	return slices.Contains(c.Analysis.Names, statement.InterruptibleCall)
 }
 
 // OnlyReads reports whether the command is one query that changes neither data nor the session.

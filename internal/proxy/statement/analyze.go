@@ -89,6 +89,9 @@ func assumeAll(text string, names []Name) (Effects, []Name) {
 		default:
 			effects |= variableReads(word)
 		}
+		if slices.Contains(interruptibleFunctions, word) {
+			names = appendName(names, InterruptibleCall)
+		}
 	}
 	if !charset.IsASCII(text) {
 		names = append(names, nonASCII)
@@ -267,6 +270,9 @@ func (s *scanner) inspect() {
 
 func (s *scanner) function() {
 	name, ahead := sqltext.Token{Kind: sqltext.Word, Text: s.previous.Value()}, s.lexer
+	if name.Is(interruptibleFunctions...) {
+		s.names = appendName(s.names, InterruptibleCall)
+	}
 	switch e := &s.current.Effects; {
 	case name.Is("last_insert_id"):
 		if ahead.Next().Is(")") {

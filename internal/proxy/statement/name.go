@@ -20,7 +20,13 @@ const (
 	nonASCIIFunctionCall
 	asciiProcedureCall
 	nonASCIIProcedureCall
+
+	// InterruptibleCall is recorded for a call of one of interruptibleFunctions.
+	InterruptibleCall
 )
+
+// interruptibleFunctions return early at KILL QUERY, instead of failing.
+var interruptibleFunctions = []string{"sleep", "benchmark", "get_lock"}
 
 // callClass returns the Name that stands for all calls of one class: procedure or function, with an
 // ASCII or a non-ASCII name.

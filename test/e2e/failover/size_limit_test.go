@@ -51,6 +51,13 @@ func transactionRowLimit(t *testing.T, c *drill.Cluster) {
 	fixture.NoError(t, table.Exec(ctx, forwarded, "ROLLBACK"))
 	requireValue(t, ctx, forwarded, count, "0")
 
+	// AND CHAIN begins a new transaction, which is not refused.
+	for _, rollback := range []string{"/* pool */ ROLLBACK WORK", "ROLLBACK AND CHAIN"} {
+		requireRefused(t, table.Exec(ctx, forwarded, "BEGIN", small, held))
+		fixture.NoError(t, table.Exec(ctx, forwarded, rollback, "DO 1", "COMMIT"))
+		requireValue(t, ctx, forwarded, count, "0")
+	}
+
 	// A client that ignores the error cannot commit the rest.
 	requireRefused(t, table.Exec(ctx, direct, "BEGIN", small, held))
 	requireRefused(t, table.Exec(ctx, direct, "COMMIT"))

@@ -1,0 +1,73 @@
+package proxy
+
+import (
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/limit"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/state"
+)
+
+func TestIsRollback(t *testing.T) {
+	for text, want := range map[string]bool{
+		"ROLLBACK":                         true,
+		"rollback work;":                   true,
+		"/* pool */ ROLLBACK -- reset":     true,
+		"ROLLBACK AND CHAIN":               true,
+		"ROLLBACK AND NO CHAIN NO RELEASE": true,
+		"":                                 false,
+		"COMMIT":                           false,
+		"ROLLBACK WORK TO chain":           false,
+		"ROLLBACK; COMMIT":                 false,
+		"/*!99999 ROLLBACK */":             false,
+		"ROLLBACK /*!260000 TO s */":       false,
+	} {
+		if got := isRollback(append([]byte{wire.ComQuery}, text...), 0); got != want {
+			t.Errorf("%q: got %v, want %v", text, got, want)
+		}
+	}
+}
+
+func TestOnlyCallsHideInterruption(t *testing.T) {
+	for text, want := range map[string]bool{
+		"UPDATE t SET a = SLEEP (1)":                   true,
+		"UPDATE t SET a = `get_lock`/**/('a', 1)":      true,
+		"DO BENCHMARK(9, 1)":                           true,
+		`SET sql_mode = ''; DO "a", SLEEP(1)`:          true, // the second statement cannot be tokenized with certainty
+		"PREPARE p FROM 'DO SLEEP(1)'; EXECUTE p":      true,
+		"UPDATE t SET sleep = 1":                       false,
+		"UPDATE benchmark SET a = ABS(get_lock) + (1)": false,
+	} {
+		var session state.Session
+		var c state.Command
+		session.LoggedIn(&protocol.Handshake{Caps: wire.CapMultiStatements}, state.TrackerSettings{})
+		session.Describe(&c, append([]byte{wire.ComQuery}, text+"; COMMIT"...))
+		if got := c.HidesInterruption(nil); got != want {
+			t.Errorf("%s: got %v, want %v", text, got, want)
+		}
+	}
+}
+
+// Without time limits, EnforceRules must not compete for the locks of sessions that it has already checked.
+func TestEnforceRulesSkipsCheckedSessions(t *testing.T) {
+	p := &Proxy{ro: &port{}}
+	s := &session{}
+	p.rw = &port{proxy: p, sessions: map[*session]struct{}{s: {}}}
+	p.SetRules([]limit.Rule{{Name: "r", Concurrency: 1}})
+	p.EnforceRules()
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	done := make(chan struct{})
+	go func() {
+		p.EnforceRules()
+		close(done)
+	}()
+	select {
+	case <-done:
+	case <-time.After(10 * time.Second):
+		t.Fatal("EnforceRules waits for the session's lock")
+	}
+}
