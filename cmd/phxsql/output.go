@@ -126,3 +126,10 @@ func tableCell(text string) string {
 	}
 	return text
 }
+
+// renderIncomplete writes one line for each reason why a report lacks data.
+func renderIncomplete(w io.Writer, reasons []string) {
+	for _, why := range reasons {
+		fmt.Fprintln(w, "incomplete: "+singleLine(why))
+	}
+}

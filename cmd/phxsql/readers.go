@@ -95,9 +95,7 @@ func renderReaders(w io.Writer, list api.ReaderList) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	for _, why := range list.Incomplete {
-		fmt.Fprintf(w, "incomplete: %s\n", why)
-	}
+	renderIncomplete(w, list.Incomplete)
 	for _, note := range list.Notes {
 		fmt.Fprintf(w, "note: %s\n", singleLine(note))
 	}

@@ -43,7 +43,8 @@ last change. For a rule that only counts, the numbers tell what it would have do
 				return api.RemoveRule.Call(ctx, c, api.RuleTarget{Name: args[0], By: c.By})
 			}, func(w io.Writer, r api.RuleResult) error {
 				fmt.Fprintf(w, "rule %s is removed\n", r.Rule.Name)
-				return renderIncomplete(w, r.Incomplete)
+				renderIncomplete(w, r.Incomplete)
+				return nil
 			}))
 	return cmd
 }
@@ -120,7 +121,8 @@ func renderRule(w io.Writer, r api.RuleResult) error {
 	if strings.HasSuffix(r.Rule.Statement, "...") {
 		fmt.Fprintln(w, "note: it matches every statement that begins in this way")
 	}
-	return renderIncomplete(w, r.Incomplete)
+	renderIncomplete(w, r.Incomplete)
+	return nil
 }
 
 func renderRules(w io.Writer, list api.RuleList) error {
@@ -140,14 +142,6 @@ func renderRules(w io.Writer, list api.RuleList) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	return renderIncomplete(w, list.Incomplete)
-}
-
-func renderIncomplete(w io.Writer, reasons []string) error {
-	for _, why := range reasons {
-		if _, err := fmt.Fprintf(w, "incomplete: %s\n", why); err != nil {
-			return err
-		}
-	}
+	renderIncomplete(w, list.Incomplete)
 	return nil
 }

@@ -76,8 +76,6 @@ func renderSessions(w io.Writer, list api.SessionList) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	for _, why := range list.Incomplete {
-		fmt.Fprintf(w, "incomplete: %s\n", why)
-	}
+	renderIncomplete(w, list.Incomplete)
 	return nil
 }

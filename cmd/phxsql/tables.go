@@ -70,9 +70,7 @@ func renderTables(w io.Writer, r api.TableReport) error {
 	for _, c := range r.AutoIncrement {
 		fmt.Fprintf(t, "%.0f%%\t%s\t%s\t%s\t%s\t%s\n", math.Floor(100*c.Used), c.Next, c.Max, c.Type, qualified(c.TableName), nameCell(c.Column))
 	}
-	for _, why := range r.Incomplete {
-		fmt.Fprintln(t, "incomplete: "+singleLine(why))
-	}
+	renderIncomplete(t, r.Incomplete)
 	return t.Flush()
 }
 

@@ -97,9 +97,7 @@ func showTop(ctx context.Context, c *api.Client, o topOptions, w io.Writer) (err
 	renderTopSQL(t, res.Top.Statements, total)
 	fmt.Fprintf(t, "\nSessions: %d connected, %d running, %d waiting for a lock\n", res.Sessions.Total, res.Sessions.Running, res.Sessions.Waiting)
 	renderActiveSessions(t, res.Sessions.Sessions)
-	for _, why := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(res.Top.Incomplete, res.Sessions.Incomplete)))) {
-		fmt.Fprintln(t, "incomplete: "+singleLine(why))
-	}
+	renderIncomplete(t, slices.Compact(slices.Sorted(slices.Values(slices.Concat(res.Top.Incomplete, res.Sessions.Incomplete)))))
 	return t.Flush()
 }
 

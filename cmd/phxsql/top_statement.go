@@ -32,9 +32,7 @@ func showStatement(ctx context.Context, c *api.Client, o topOptions, digest stri
 	t := newTable(w)
 	renderStatement(t, res.Statement)
 	renderPlan(t, res.Plan)
-	for _, why := range res.Statement.Incomplete {
-		fmt.Fprintln(t, "incomplete: "+singleLine(why))
-	}
+	renderIncomplete(t, res.Statement.Incomplete)
 	return t.Flush()
 }
 

@@ -80,11 +80,8 @@ func (b *binlogReaders) localReaders() []api.Reader {
 
 // Readers lists the readers on all reachable members.
 func (b *binlogReaders) Readers(ctx context.Context) (api.ReaderList, error) {
-	lists, failed := peers.AskOthers[[]api.Reader](ctx, b.peers, callReaders, peers.Nothing{})
-	list := api.ReaderList{Readers: slices.Concat(append(lists, b.localReaders())...), Kept: b.kept.List()}
-	for _, err := range failed {
-		list.Incomplete = append(list.Incomplete, api.OneLine(err.Error()))
-	}
+	lists, incomplete := peers.AskAll[[]api.Reader](ctx, b.peers, callReaders, peers.Nothing{})
+	list := api.ReaderList{Readers: slices.Concat(lists...), Kept: b.kept.List(), Incomplete: incomplete}
 	slices.SortFunc(list.Readers, func(a, b api.Reader) int {
 		return cmp.Or(cmp.Compare(a.Server, b.Server), cmp.Compare(a.ID, b.ID))
 	})

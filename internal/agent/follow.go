@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"fmt"
 	"strings"
 	"time"
 
@@ -75,13 +74,9 @@ func (n upstreamNode) unfit() string {
 // members need that support, because any member could become the master during the import. A member
 // that is down counts as lacking support, because it may run an older release.
 func (n upstreamNode) checkMembersSupportImport(filtered bool) error {
-	for _, m := range n.group.Leader().Members.List {
-		if an, up := n.peers.Alive(m.ID); m.ID != n.self && (!up || !an.Follows || filtered && !an.Filters) {
-			return api.Refused("old_release", fmt.Sprintf("member %d is down, or runs a release that does not support this import", m.ID),
-				"start and upgrade all members first")
-		}
-	}
-	return nil
+	return n.peers.Require(peers.Capability{
+		Name: "this import", Has: func(an peers.Announcement) bool { return an.Follows && (!filtered || an.Filters) }, IfDown: peers.AssumeLacking,
+	})
 }
 
 func (n upstreamNode) leads() (uint64, bool) { return upstreamEpoch(n.loop.Last()) }

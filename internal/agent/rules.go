@@ -2,13 +2,11 @@ package agent
 
 import (
 	"github.com/phxsql/phxsql/internal/cluster/rules"
-	"github.com/phxsql/phxsql/paxos"
 )
 
 func newRules(a *Agent) *rules.Rules {
 	return rules.New(rules.Options{
 		Self: a.cfg.Node.ID, Journal: a.journal.Journal, Change: a.settings.Change, Peers: a.peers, Proxy: a.proxy,
-		Members:   func() []paxos.Member { return a.group.Leader().Members.List },
 		PassesTLS: a.frontend.ports == nil, Statement: a.activity.FindStatement,
 	})
 }

@@ -3,11 +3,11 @@ package accounts
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -59,10 +59,7 @@ func (c *converter) step(ctx context.Context, a *Keeper, through paxos.Instance)
 // upgraded reports whether all members are known to support the conversion of grants. A member that
 // is down could be running an earlier release.
 func (a *Keeper) upgraded() bool {
-	return !slices.ContainsFunc(a.o.Members(), func(m paxos.Member) bool {
-		said, alive := a.o.Peers.Alive(m.ID)
-		return m.ID != a.o.Self && (!alive || !said.ConvertsGrants)
-	})
+	return a.o.Peers.Require(peers.Capability{Has: func(an peers.Announcement) bool { return an.ConvertsGrants }, IfDown: peers.AssumeLacking}) == nil
 }
 
 func (a *Keeper) convert(ctx context.Context, upgraded bool) (done bool, err error) {

@@ -262,23 +262,23 @@ func (r *Recorder) TopSQL(ctx context.Context, span api.TimeRange) api.TopSQL {
 // rank adds up the answers of all members to a query. It also describes what is missing.
 func (r *Recorder) rank(ctx context.Context, q topQuery) (all ranking, incomplete []string) {
 	all = ranking{}
-	replies, err := askEach[topAnswer](ctx, r.o, callTop, q)
+	replies, err := askServers[topAnswer](ctx, r.o, callTop, q)
 	if err != nil {
 		return all, []string{err.Error()}
 	}
 	for _, reply := range replies {
-		if reply.err != nil {
+		if reply.Err != nil {
 			r.mu.Lock()
-			reply.answer = r.masters.read(q, reply.id, reply.err)
+			reply.Value = r.masters.read(q, reply.Node, reply.Err)
 			r.mu.Unlock()
 		}
-		incomplete = append(incomplete, reply.answer.Incomplete...)
-		for _, s := range reply.answer.Statements {
+		incomplete = append(incomplete, reply.Value.Incomplete...)
+		for _, s := range reply.Value.Statements {
 			if s.Truncated = truncated(s.Text); !strings.HasPrefix(s.Digest, q.Digest) {
 				continue
 			}
 			if all.add(s.Statement, s); q.Digest != "" && s.Counts == nil {
-				incomplete = append(incomplete, fmt.Sprintf("member %d runs an earlier release, which does not report executions over time", reply.id))
+				incomplete = append(incomplete, fmt.Sprintf("member %d runs an earlier release, which does not report executions over time", reply.Node))
 			}
 		}
 	}
@@ -287,7 +287,11 @@ func (r *Recorder) rank(ctx context.Context, q topQuery) (all ranking, incomplet
 
 // ActiveSessions serves api.ListActiveSessions.
 func (r *Recorder) ActiveSessions(ctx context.Context, q api.SessionQuery) api.ActiveSessions {
-	answers, failed := askServers[api.ActiveSessions](ctx, r.o, callSessions, q)
+	replies, err := askServers[api.ActiveSessions](ctx, r.o, callSessions, q)
+	answers, failed := peers.Split(replies)
+	if err != nil {
+		failed = []string{err.Error()}
+	}
 	res := api.ActiveSessions{Sessions: []api.ActiveSession{}, Incomplete: failed}
 	for _, a := range answers {
 		res.Sessions, res.Incomplete = append(res.Sessions, a.Sessions...), append(res.Incomplete, a.Incomplete...)
@@ -298,45 +302,22 @@ func (r *Recorder) ActiveSessions(ctx context.Context, q api.SessionQuery) api.A
 	return res
 }
 
-// askServers returns the answers of askEach, and describes its failures.
-func askServers[Res any](ctx context.Context, o Options, method string, req any) (got []Res, failed []string) {
-	replies, err := askEach[Res](ctx, o, method, req)
-	if err != nil {
-		return nil, []string{err.Error()}
-	}
-	for _, r := range replies {
-		if r.err != nil {
-			failed = append(failed, fmt.Sprintf("member %d: %v", r.id, r.err))
-		} else {
-			got = append(got, r.answer)
-		}
-	}
-	return got, failed
-}
-
-// reply is one member's answer to a request, or the reason why there is none.
-type reply[Res any] struct {
-	id     paxos.NodeID
-	answer Res
-	err    error
-}
-
-// askEach sends a request to every member that runs a mysqld, including this member. It does not
+// askServers sends a request to every member that runs a mysqld, including this member. It does not
 // wait for members that are known to be unreachable.
-func askEach[Res any](ctx context.Context, o Options, method string, req any) ([]reply[Res], error) {
+func askServers[Res any](ctx context.Context, o Options, method string, req any) ([]peers.Reply[Res], error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	members, err := servers(ctx, o)
-	replies := make([]reply[Res], len(members))
-	var wg sync.WaitGroup
-	for i, m := range members {
-		r := &replies[i]
-		if r.id, r.err = m.ID, errUnreachable; m.Alive {
-			wg.Go(func() { r.err = o.Peers.Call(ctx, m.ID, method, req, &r.answer) })
+	var alive []paxos.NodeID
+	var unreachable []peers.Reply[Res]
+	for _, m := range members {
+		if m.Alive {
+			alive = append(alive, m.ID)
+		} else {
+			unreachable = append(unreachable, peers.Reply[Res]{Node: m.ID, Err: errUnreachable})
 		}
 	}
-	wg.Wait()
-	return replies, err
+	return append(peers.CallEach[Res](ctx, o.Peers, alive, method, req), unreachable...), err
 }
 
 var errUnreachable = errors.New("it is unreachable")

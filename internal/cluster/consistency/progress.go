@@ -63,12 +63,11 @@ func (f *checkpointFile) load(context.Context, paxos.NodeID, peers.Nothing) (c c
 func (a *Auditor) exchange(ctx context.Context, method string, req any) (newest checkpoint) {
 	ctx, cancel := context.WithTimeout(ctx, prepareLimit)
 	defer cancel()
-	answers, errs := callEach[checkpoint](ctx, a, append(a.reachable(), a.o.Self), method, req)
-	for i, c := range answers {
-		if errs[i] != nil {
-			a.o.Logger.Debug("audit checkpoint not exchanged", telemetry.KeyError, errs[i])
-		} else if c.At.After(newest.At) {
-			newest = c
+	for _, r := range peers.CallEach[checkpoint](ctx, a.o.Peers, append(a.reachable(), a.o.Self), method, req) {
+		if r.Err != nil {
+			a.o.Logger.Debug("audit checkpoint not exchanged", telemetry.KeyError, r.Err)
+		} else if r.Value.At.After(newest.At) {
+			newest = r.Value
 		}
 	}
 	return newest

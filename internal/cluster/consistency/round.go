@@ -7,9 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -59,13 +59,14 @@ func (p *pass) round(ctx context.Context, r Round) ([]Result, error) {
 // collect waits for the members' results of a round. This node must be last in the given list of
 // members.
 func (a *Auditor) collect(ctx context.Context, r Round, members []paxos.NodeID) ([]Result, error) {
-	results, errs := callEach[Result](ctx, a, members, callResult, request{ID: r.ID})
 	var known, failed []Result
-	for i, err := range errs {
-		if err == nil && len(results[i].Sums) == len(r.Chunks) {
-			known = append(known, results[i])
+	var errs []error
+	for _, reply := range peers.CallEach[Result](ctx, a.o.Peers, members, callResult, request{ID: r.ID}) {
+		errs = append(errs, reply.Err)
+		if reply.Err == nil && len(reply.Value.Sums) == len(r.Chunks) {
+			known = append(known, reply.Value)
 		} else if !r.Repair {
-			failed = append(failed, noResult(members[i], len(r.Chunks), err))
+			failed = append(failed, noResult(reply.Node, len(r.Chunks), reply.Err))
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
@@ -75,17 +76,6 @@ func (a *Auditor) collect(ctx context.Context, r Round, members []paxos.NodeID) 
 		return nil, fmt.Errorf("compare rows: fewer than two members returned checksums: %w", errors.Join(errs...))
 	}
 	return append(known, failed...), nil
-}
-
-// callEach calls members concurrently, and returns the answer and the error of each.
-func callEach[Answer any](ctx context.Context, a *Auditor, members []paxos.NodeID, method string, req any) ([]Answer, []error) {
-	answers, errs := make([]Answer, len(members)), make([]error, len(members))
-	var wg sync.WaitGroup
-	for i, id := range members {
-		wg.Go(func() { errs[i] = a.o.Peers.Call(ctx, id, method, req, &answers[i]) })
-	}
-	wg.Wait()
-	return answers, errs
 }
 
 // reachable returns the other live members that store data.
@@ -141,16 +131,15 @@ func (a *Auditor) prepareRound(ctx context.Context, req request, only paxos.Node
 	ctx, cancel := context.WithTimeout(ctx, prepareLimit)
 	defer cancel()
 	members := slices.DeleteFunc(a.reachable(), func(id paxos.NodeID) bool { return only != 0 && id != only })
-	answers, errs := callEach[ready](ctx, a, members, callPrepare, req)
-	for i, m := range members {
-		if errs[i] == nil && answers[i].Able {
-			able.ready[m] = answers[i]
+	for _, r := range peers.CallEach[ready](ctx, a.o.Peers, members, callPrepare, req) {
+		if r.Err == nil && r.Value.Able {
+			able.ready[r.Node] = r.Value
 			continue
 		}
-		if able.why = fmt.Sprintf("node %d: %s", m, answers[i].Reason); errs[i] != nil {
-			able.why = errs[i].Error()
+		if able.why = fmt.Sprintf("node %d: %s", r.Node, r.Value.Reason); r.Err != nil {
+			able.why = r.Err.Error()
 		}
-		a.o.Logger.Debug("member does not take part in the audit", telemetry.KeyMember, uint64(m), telemetry.KeyReason, able.why)
+		a.o.Logger.Debug("member does not take part in the audit", telemetry.KeyMember, uint64(r.Node), telemetry.KeyReason, able.why)
 	}
 	return able
 }

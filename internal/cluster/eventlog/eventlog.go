@@ -256,18 +256,7 @@ func (l *Log) Readable() bool {
 	l.mu.Lock()
 	known := l.book.LastInstance() != 0
 	l.mu.Unlock()
-	if known {
-		return true
-	}
-	for _, m := range l.o.Group.Leader().Members.List {
-		if m.ID == l.o.Self {
-			continue
-		}
-		if an, _, ok := l.o.Peers.Get(m.ID, time.Now()); !ok || !an.Notices {
-			return false
-		}
-	}
-	return true
+	return known || l.o.Peers.Require(peers.Capability{Has: func(an peers.Announcement) bool { return an.Notices }, IfDown: peers.UseLastKnown}) == nil
 }
 
 // publish proposes the events that are not in the log yet, in order. If a proposal fails or has an

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -72,53 +73,101 @@ func Handle[Req, Res any](p *Peers, method string, f func(ctx context.Context, f
 	p.o.Transport.Handle(method, h)
 }
 
-// AskLimit is how long AskOthers waits for a response.
+// Reply is one node's response to a call, or the reason why there is none.
+type Reply[Res any] struct {
+	Node  paxos.NodeID
+	Value Res
+	Err   error
+}
+
+// CallEach calls a method on the given nodes concurrently, and returns their replies in the same order.
+func CallEach[Res any](ctx context.Context, p *Peers, nodes []paxos.NodeID, method string, req any) []Reply[Res] {
+	return gather(nodes, func(id paxos.NodeID, res *Res) error { return p.Call(ctx, id, method, req, res) })
+}
+
+func gather[Res any](nodes []paxos.NodeID, call func(paxos.NodeID, *Res) error) []Reply[Res] {
+	replies := make([]Reply[Res], len(nodes))
+	var wg sync.WaitGroup
+	for i, id := range nodes {
+		r := &replies[i]
+		wg.Go(func() { r.Node, r.Err = id, call(id, &r.Value) })
+	}
+	wg.Wait()
+	return replies
+}
+
+// Split returns the values of the successful replies, and describes each of the others in one line.
+func Split[Res any](replies []Reply[Res]) (got []Res, incomplete []string) {
+	for _, r := range replies {
+		if r.Err != nil {
+			incomplete = append(incomplete, api.OneLine(fmt.Sprintf("member %d: %v", r.Node, r.Err)))
+		} else {
+			got = append(got, r.Value)
+		}
+	}
+	return got, incomplete
+}
+
+// AskLimit is how long AskAll and AskOthers wait for a response.
 const AskLimit = 5 * time.Second
 
-// disconnectedTimeout is how long AskOthers waits for a node that is not connected. A dead node
-// would otherwise delay operator commands for the whole AskLimit.
+// disconnectedTimeout is how long they wait for a node that is not connected. A dead node would
+// otherwise delay operator commands for the whole AskLimit.
 const disconnectedTimeout = time.Second
+
+// AskAll calls a method on all nodes concurrently, including this node. It returns the responses that
+// arrived in time, and describes the missing ones.
+func AskAll[Res any](ctx context.Context, p *Peers, method string, req any) (got []Res, incomplete []string) {
+	return Split(ask[Res](ctx, p, append(p.others(), p.o.Self), method, req))
+}
 
 // AskOthers calls a method on all other nodes concurrently. It returns the responses that arrived
 // in time, and the errors of the other calls.
 func AskOthers[Res any](ctx context.Context, p *Peers, method string, req any) (got []Res, failed []error) {
-	ctx, cancel := context.WithTimeout(ctx, AskLimit)
-	defer cancel()
-	var wg sync.WaitGroup
-	var mu sync.Mutex
-	for _, m := range p.o.Known() {
-		if m.ID == p.o.Self {
-			continue
+	for _, r := range ask[Res](ctx, p, p.others(), method, req) {
+		if r.Err != nil {
+			failed = append(failed, r.Err)
+		} else {
+			got = append(got, r.Value)
 		}
-		wg.Go(func() {
-			ctx := ctx
-			if !p.Reaches(m.ID) {
-				var cancel context.CancelFunc
-				ctx, cancel = context.WithTimeout(ctx, disconnectedTimeout)
-				defer cancel()
-			}
-			var res Res
-			err := p.Call(ctx, m.ID, method, req, &res)
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				failed = append(failed, err)
-				return
-			}
-			got = append(got, res)
-		})
 	}
-	wg.Wait()
 	return got, failed
+}
+
+// ask is like CallEach, but limits the duration of each call.
+func ask[Res any](ctx context.Context, p *Peers, nodes []paxos.NodeID, method string, req any) []Reply[Res] {
+	return gather(nodes, func(id paxos.NodeID, res *Res) error {
+		limit := AskLimit
+		if !p.Reaches(id) {
+			limit = disconnectedTimeout
+		}
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		return p.Call(ctx, id, method, req, res)
+	})
+}
+
+// others returns the known nodes except this node.
+func (p *Peers) others() []paxos.NodeID {
+	return slices.DeleteFunc(IDs(p.o.Known()), func(id paxos.NodeID) bool { return id == p.o.Self })
+}
+
+// IDs returns the IDs of the given members.
+func IDs(members []paxos.Member) []paxos.NodeID {
+	ids := make([]paxos.NodeID, len(members))
+	for i, m := range members {
+		ids[i] = m.ID
+	}
+	return ids
 }
 
 // EachAlive calls f concurrently for each other node that is connected and alive, and waits for the
 // calls to return.
 func (p *Peers) EachAlive(f func(paxos.NodeID)) {
 	var wg sync.WaitGroup
-	for _, m := range p.o.Known() {
-		if _, alive := p.Alive(m.ID); alive && m.ID != p.o.Self && p.Reaches(m.ID) {
-			wg.Go(func() { f(m.ID) })
+	for _, id := range p.others() {
+		if _, alive := p.Alive(id); alive && p.Reaches(id) {
+			wg.Go(func() { f(id) })
 		}
 	}
 	wg.Wait()

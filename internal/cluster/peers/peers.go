@@ -3,7 +3,6 @@ package peers
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -142,19 +141,11 @@ func (p *Peers) Ping(ctx context.Context, id paxos.NodeID) error {
 func (p *Peers) Answering(ctx context.Context, list []paxos.Member) []paxos.Member {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
-	var mu sync.Mutex
-	var wg sync.WaitGroup
 	var up []paxos.Member
-	for _, m := range list {
-		wg.Go(func() {
-			if p.Ping(ctx, m.ID) != nil {
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			up = append(up, m)
-		})
+	for i, r := range CallEach[Nothing](ctx, p, IDs(list), callPing, Nothing{}) {
+		if r.Err == nil {
+			up = append(up, list[i])
+		}
 	}
-	wg.Wait()
 	return up
 }

@@ -266,7 +266,7 @@ func (k *Kept) onKeep(ctx context.Context, _ paxos.NodeID, req api.ReaderRequest
 			return entry.Change{}, api.Refused("too_many_readers",
 				fmt.Sprintf("the log is already retained for %d readers", maxKept), "remove one with 'phxsql readers forget NAME'")
 		}
-		if err := k.checkOthers(); err != nil {
+		if err := k.o.Peers.Require(retainsLog); err != nil {
 			return entry.Change{}, err
 		}
 		return readerKeys.Key(req.Name).Change(req.By, "kept")
@@ -274,16 +274,8 @@ func (k *Kept) onKeep(ctx context.Context, _ paxos.NodeID, req api.ReaderRequest
 	return k.lookup(req.Name), err
 }
 
-// checkOthers returns an error if another member runs an older release that would ignore a reader's
-// registration.
-func (k *Kept) checkOthers() error {
-	for _, m := range k.o.Members() {
-		if an, alive := k.o.Peers.Alive(m.ID); alive && m.ID != k.o.Self && !an.KeepsReaders {
-			return api.Refused("old_release", fmt.Sprintf("member %d runs a release that does not retain the log for readers", m.ID), "upgrade it first")
-		}
-	}
-	return nil
-}
+// retainsLog is the capability without which a member would ignore a reader's registration.
+var retainsLog = peers.Capability{Name: "retaining the log for readers", Has: func(an peers.Announcement) bool { return an.KeepsReaders }}
 
 func (k *Kept) onForget(ctx context.Context, _ paxos.NodeID, req api.ReaderRequest) (api.KeptReader, error) {
 	was := k.lookup(req.Name)

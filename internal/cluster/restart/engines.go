@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
@@ -58,23 +57,15 @@ func (r *Restarter) onAllowSeries(_ context.Context, _ paxos.NodeID, req api.Ser
 func (r *Restarter) Engines(ctx context.Context) ([]api.MemberEngine, error) {
 	ctx, cancel := context.WithTimeout(ctx, peers.AskLimit)
 	defer cancel()
-	members := r.o.Group.Leader().Members.List
-	all := make([]api.MemberEngine, len(members))
-	var wg sync.WaitGroup
-	for i, m := range members {
-		wg.Go(func() {
-			if m.ID == r.o.Self {
-				all[i] = r.ownEngine(ctx)
-				return
-			}
-			if err := r.o.Peers.Call(ctx, m.ID, callNextEngine, peers.Nothing{}, &all[i]); err != nil {
-				all[i] = api.MemberEngine{Problem: err.Error()}
-			}
-			all[i].Problem = api.OneLine(all[i].Problem)
-			all[i].Member = m.ID
-		})
+	all := []api.MemberEngine{}
+	for _, reply := range peers.CallEach[api.MemberEngine](ctx, r.o.Peers, peers.IDs(r.o.Group.Leader().Members.List), callNextEngine, peers.Nothing{}) {
+		e := reply.Value
+		if reply.Err != nil {
+			e = api.MemberEngine{Problem: reply.Err.Error()}
+		}
+		e.Member, e.Problem = reply.Node, api.OneLine(e.Problem)
+		all = append(all, e)
 	}
-	wg.Wait()
 	slices.SortFunc(all, func(a, b api.MemberEngine) int { return cmp.Compare(a.Member, b.Member) })
 	return all, nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
 	"github.com/phxsql/phxsql/internal/proxy/limit"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -76,10 +77,8 @@ func (r *Rules) normalize(ctx context.Context, rule *api.Rule) (err error) {
 }
 
 func (r *Rules) onAdd(ctx context.Context, _ paxos.NodeID, req api.RuleRequest) (changed, error) {
-	for _, m := range r.o.Members() {
-		if an, alive := r.o.Peers.Alive(m.ID); alive && m.ID != r.o.Self && !an.Rules {
-			return changed{}, api.Refused("old_release", fmt.Sprintf("member %d runs a release without rules", m.ID), "upgrade it first")
-		}
+	if err := r.o.Peers.Require(peers.Capability{Name: "rules", Has: func(an peers.Announcement) bool { return an.Rules }}); err != nil {
+		return changed{}, err
 	}
 	return r.change(ctx, req.Name, req.By, func(all map[string]stored) (*api.Rule, error) {
 		switch _, exists := all[req.Name]; {

@@ -44,7 +44,6 @@ type Options struct {
 	Journal *journal.Journal
 	Change  journal.ChangeFunc
 	Peers   *peers.Peers
-	Members func() []paxos.Member
 	Proxy   *proxy.Proxy
 	// PassesTLS is set if this node's proxy cannot see the statements of clients that use TLS.
 	PassesTLS bool
@@ -75,8 +74,8 @@ func (r *Rules) Run(ctx context.Context) {
 		changed := r.apply()
 		for wait := true; wait; {
 			var tick <-chan time.Time
+			r.o.Proxy.EnforceRules()
 			if r.o.Proxy.Rules() != nil {
-				r.o.Proxy.EnforceRules()
 				tick = time.After(proxy.RuleInterval)
 			}
 			select {
@@ -142,17 +141,7 @@ func (r *Rules) onCounts(ctx context.Context, _ paxos.NodeID, through paxos.Inst
 
 // collect returns the reports of all members, once they have the settings through a log position.
 func (r *Rules) collect(ctx context.Context, through paxos.Instance) (reports []report, incomplete []string) {
-	reports, failed := peers.AskOthers[report](ctx, r.o.Peers, callCounts, through)
-	ctx, cancel := context.WithTimeout(ctx, peers.AskLimit)
-	defer cancel()
-	own, err := r.onCounts(ctx, r.o.Self, through)
-	if err != nil {
-		failed = append(failed, fmt.Errorf("member %d: %w", r.o.Self, err))
-	}
-	reports = append(reports, own)
-	for _, err := range failed {
-		incomplete = append(incomplete, api.OneLine(err.Error()))
-	}
+	reports, incomplete = peers.AskAll[report](ctx, r.o.Peers, callCounts, through)
 	for _, one := range reports {
 		incomplete = append(incomplete, one.Incomplete...)
 	}

@@ -81,15 +81,8 @@ func Describe(server paxos.NodeID, id uint32, x proxy.Client, p sqladmin.Process
 
 // Sessions lists the clients of all members that are up.
 func (c *Clients) Sessions(ctx context.Context) (api.SessionList, error) {
-	lists, failed := peers.AskOthers[[]api.Session](ctx, c.peers, callSessions, peers.Nothing{})
-	own, err := c.localSessions(ctx)
-	if err != nil {
-		failed = append(failed, fmt.Errorf("member %d: %w", c.self, err))
-	}
-	list := api.SessionList{Sessions: slices.Concat(append(lists, own)...)}
-	for _, err := range failed {
-		list.Incomplete = append(list.Incomplete, api.OneLine(err.Error()))
-	}
+	lists, incomplete := peers.AskAll[[]api.Session](ctx, c.peers, callSessions, peers.Nothing{})
+	list := api.SessionList{Sessions: slices.Concat(lists...), Incomplete: incomplete}
 	slices.SortFunc(list.Sessions, func(a, b api.Session) int {
 		return cmp.Or(cmp.Compare(a.Server, b.Server), cmp.Compare(a.ID, b.ID))
 	})

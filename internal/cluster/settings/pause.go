@@ -124,7 +124,7 @@ func (sh *Shared) onPause(ctx context.Context, _ paxos.NodeID, req api.PauseRequ
 			pauseKey.Unset(&c, now)
 			return c, nil
 		}
-		if err := sh.refuseOld("cannot pause", func(an peers.Announcement) bool { return an.Pauses }); err != nil {
+		if err := sh.o.Peers.Require(peers.Capability{Name: "pausing failover", Has: func(an peers.Announcement) bool { return an.Pauses }}); err != nil {
 			return entry.Change{}, err
 		}
 		res = api.PauseResult{Master: sh.o.Self, Until: time.Now().Add(length).UTC().Truncate(time.Second)}

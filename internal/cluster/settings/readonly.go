@@ -2,13 +2,11 @@ package settings
 
 import (
 	"context"
-	"fmt"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
-	"github.com/phxsql/phxsql/paxos"
 )
 
 // ReadOnlyKey is present in the settings while the cluster is in read-only mode. It is not a
@@ -66,7 +64,7 @@ func (sh *Shared) ChangeReadOnly(ctx context.Context, req api.ReadOnlyRequest) e
 			supersededKey.Unset(&c, now)
 			ReadOnlyKey.Unset(&c, now)
 		case !ReadOnlyKey.IsSet(now):
-			if err := sh.checkReadOnly(); err != nil {
+			if err := sh.o.Peers.Require(obeysReadOnly); err != nil {
 				return c, err
 			}
 			return ReadOnlyKey.Change(req.By, true)
@@ -76,20 +74,7 @@ func (sh *Shared) ChangeReadOnly(ctx context.Context, req api.ReadOnlyRequest) e
 	return err
 }
 
-// checkReadOnly returns an error unless every member that could become the master is known to
-// support read-only mode. For a member that is down, its last announcement is used.
-func (sh *Shared) checkReadOnly() error {
-	for _, m := range sh.o.Group.Leader().Members.List {
-		if m.ID == sh.o.Self || m.Role == paxos.Witness {
-			continue
-		}
-		switch an, _, heard := sh.o.Peers.Get(m.ID, time.Now()); {
-		case !heard:
-			return api.Refused("old_release",
-				fmt.Sprintf("member %d is down, and may run a release without read-only mode", m.ID), "start or remove it first")
-		case !an.ReadOnlyMode:
-			return api.Refused("old_release", fmt.Sprintf("member %d runs a release without read-only mode", m.ID), "upgrade it first")
-		}
-	}
-	return nil
+// obeysReadOnly is required of every member that could become the master.
+var obeysReadOnly = peers.Capability{
+	Name: "read-only mode", Has: func(an peers.Announcement) bool { return an.ReadOnlyMode }, DataOnly: true, IfDown: peers.UseLastKnown,
 }

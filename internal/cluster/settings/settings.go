@@ -10,7 +10,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -312,13 +311,10 @@ func (sh *Shared) requestChange(ctx context.Context, req api.SettingsRequest) (a
 // including the options that its server can change while it runs.
 func (sh *Shared) onSettings(ctx context.Context, _ paxos.NodeID, req api.SettingsRequest) (api.SettingsResult, error) {
 	_, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
-		if err := sh.checkLeases(req); err != nil {
+		if err := sh.checkBackupMember(req.Set["backup.member"]); err != nil {
 			return entry.Change{}, err
 		}
-		if err := sh.checkRetention(req); err != nil {
-			return entry.Change{}, err
-		}
-		if err := sh.checkOptions(req); err != nil {
+		if err := sh.checkSupport(req); err != nil {
 			return entry.Change{}, err
 		}
 		if err := sh.o.Check(ctx, req.Set); err != nil {
@@ -399,7 +395,7 @@ func (sh *Shared) Change(ctx context.Context, change func(now *journal.Settings)
 	if err := sh.o.Journal.WaitThrough(ctx, sh.o.Group.Chosen()); err != nil {
 		return nil, err
 	}
-	if err := sh.checkReaders(); err != nil {
+	if err := sh.o.Peers.Require(readsSettings); err != nil {
 		return nil, err
 	}
 	now, _ := sh.o.Journal.Settings()
@@ -454,114 +450,13 @@ func (sh *Shared) proposeChange(ctx context.Context, c entry.Change) (paxos.Inst
 	return o.at, nil
 }
 
-// checkReaders rejects a settings change if any member runs a release that cannot read settings
-// from the log. That member would be unable to read the log beyond the new entry.
-func (sh *Shared) checkReaders() error {
-	return sh.refuseOld("cannot read settings", func(an peers.Announcement) bool { return an.Member.SettingsAt != nil })
-}
-
-// checkLeases rejects a change of the lease duration if any member would ignore the change. Leases
-// would still be safe in that case, but would not have the configured duration.
-func (sh *Shared) checkLeases(req api.SettingsRequest) error {
-	if _, set := req.Set[leaseKey]; !set && !slices.Contains(req.Unset, leaseKey) {
-		return nil
-	}
-	return sh.refuseOld("cannot change leases at run time", func(an peers.Announcement) bool { return an.Leases })
-}
-
-// accessRestrictionKeys are the settings that restrict access. If a member's release does not know
-// these settings, the member would silently keep allowing access.
-var accessRestrictionKeys = []string{"admin.open_metrics", "engine.options.require_secure_transport"}
-
-// retentionKeys are settings that control how long backups and the log are kept. Earlier releases
-// ignore them, and would delete data that should be kept.
-var retentionKeys = []string{"backup.keep_daily", "backup.keep_weekly", "backup.keep_monthly", "backup.member", "backup.time", "log.keep_for"}
-
-// checkRetention rejects retention settings if a member's release does not support them. The check
-// covers the settings in retentionKeys, and a log.limit of 0, which means automatic. It also
-// rejects a backup.member value that names no member with data.
-func (sh *Shared) checkRetention(req api.SettingsRequest) error {
-	name := req.Set["backup.member"]
+// checkBackupMember rejects a value of backup.member that names no member with data.
+func (sh *Shared) checkBackupMember(name string) error {
 	if name != "" && !slices.ContainsFunc(sh.o.Group.Leader().Members.List, func(m paxos.Member) bool {
 		return m.Role != paxos.Witness && (name == m.Name || name == strconv.FormatUint(uint64(m.ID), 10))
 	}) {
 		return api.BadRequest("bad_setting",
 			fmt.Sprintf("backup.member: no member with data has the ID or name %q", name), "'phxsql status' lists the members")
-	}
-	for key, value := range req.Set {
-		var limit config.Size
-		if slices.Contains(retentionKeys, key) || key == "log.limit" && limit.UnmarshalText([]byte(value)) == nil && limit == 0 {
-			return sh.refuseOld("does not support this value of "+key, func(an peers.Announcement) bool { return an.RetentionPeriods })
-		}
-	}
-	return nil
-}
-
-// checkOptions rejects settings that a member would ignore.
-func (sh *Shared) checkOptions(req api.SettingsRequest) error {
-	if _, set := req.Set["proxy.reads"]; set {
-		if err := sh.refuseOld("does not follow proxy.reads", func(an peers.Announcement) bool { return an.TellsPlace }); err != nil {
-			return err
-		}
-	}
-	for _, key := range []string{config.VirtualIPKey, config.PreferZoneKey, config.ReturnAfterKey} {
-		if _, set := req.Set[key]; !set {
-			continue
-		}
-		if err := sh.refuseOld("does not follow "+key, func(an peers.Announcement) bool { return an.Placement }); err != nil {
-			return err
-		}
-	}
-	for _, key := range []string{config.ForwardKey, config.MaxStalenessKey} {
-		if _, set := req.Set[key]; !set {
-			continue
-		}
-		if err := sh.refuseOld("does not follow "+key, func(an peers.Announcement) bool { return an.ReadHops }); err != nil {
-			return err
-		}
-	}
-	if _, set := req.Set[config.MaxTransactionRowsKey]; set {
-		enforces := func(an peers.Announcement) bool { return an.RowLimit || an.Member.Role == "witness" }
-		if err := sh.refuseOld("does not follow "+config.MaxTransactionRowsKey, enforces); err != nil {
-			return err
-		}
-	}
-	for _, key := range accessRestrictionKeys {
-		if _, set := req.Set[key]; !set {
-			continue
-		}
-		if err := sh.refuseOld("does not follow "+key, func(an peers.Announcement) bool { return an.Closes }); err != nil {
-			return err
-		}
-	}
-	for key := range req.Set {
-		if key != config.MaxConnectionsKey && !strings.HasPrefix(key, config.ValidatePasswordPrefix) {
-			continue
-		}
-		if err := sh.refuseOld("does not follow "+key, func(an peers.Announcement) bool { return an.Globals || an.Member.Role == "witness" }); err != nil {
-			return err
-		}
-	}
-	for key := range req.Set {
-		if config.IsOption(key) && !config.IsCommon(key) {
-			return sh.refuseOld("cannot take "+key+" for all members",
-				func(an peers.Announcement) bool { return an.AnyOption || an.Member.Role == "witness" })
-		}
-	}
-	return nil
-}
-
-// refuseOld returns an error if a live member runs a release that lacks a capability.
-func (sh *Shared) refuseOld(what string, can func(peers.Announcement) bool) error {
-	var old []string
-	now := time.Now()
-	for _, m := range sh.o.Group.Leader().Members.List {
-		if an, age, ok := sh.o.Peers.Get(m.ID, now); ok && age < peers.AliveFor && !can(an) {
-			old = append(old, fmt.Sprint(m.ID))
-		}
-	}
-	if len(old) > 0 {
-		return api.Refused("old_release", "these members run a release that "+what+": "+strings.Join(old, ", "), "upgrade them first")
 	}
 	return nil
 }
