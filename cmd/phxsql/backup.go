@@ -326,9 +326,9 @@ func backupLine(st api.Status, b api.Backup) string {
 func trialText(t *api.BackupTrial, when func(time.Time) string) string {
 	switch {
 	case t == nil:
-		return "none has been restored on trial yet"
+		return "no trial restore has run yet"
 	case t.Defect == "" && t.Partial:
-		return "restored on trial " + when(t.At) + "; only a part of the rows was compared, and those were right"
+		return "restored on trial " + when(t.At) + "; only some rows were compared, and they matched"
 	case t.Defect == "":
 		return "restored on trial " + when(t.At) + ", and all rows were right"
 	case t.LastSuccess.IsZero():

@@ -63,9 +63,9 @@ func verifyAndWait(ctx context.Context, c *api.Client, std stdio, output format)
 		_, err = fmt.Fprintf(std.out, "the latest backup cannot be restored: %q\n", v.Defect)
 	case v.Partial:
 		_, err = fmt.Fprintf(std.out, "the latest backup was restored and served a write; the comparison reached its limit "+
-			"after %d rows, which were right, and the other rows were not compared\n", v.Rows)
+			"after %d matching rows, and the other rows were not compared\n", v.Rows)
 	default:
-		_, err = fmt.Fprintf(std.out, "the latest backup was restored and served a write; all rows were right (%d compared)\n", v.Rows)
+		_, err = fmt.Fprintf(std.out, "the latest backup was restored and served a write; all rows matched (%d compared)\n", v.Rows)
 	}
 	if err == nil && v.Defect != "" {
 		return &exitError{exitUnhealthy}

@@ -121,7 +121,7 @@ func renderRecover(w io.Writer, res recoverResult, path string) {
 	for i, o := range res.Others {
 		lost[i] = fmt.Sprintf("%d (%s)", o.ID, o.Addr)
 	}
-	fmt.Fprintf(w, "node %d of cluster %s has the log through instance %d, ballot %s\n", res.Self, res.Members.Cluster, res.Last, res.Ballot)
+	fmt.Fprintf(w, "node %d of cluster %s has the log through position %d, ballot %s\n", res.Self, res.Members.Cluster, res.Last, res.Ballot)
 	if res.GTID != "" {
 		fmt.Fprintf(w, "its last transaction is %s, committed at %s\n", res.GTID, res.At.Local().Format(time.DateTime))
 	}
@@ -157,7 +157,7 @@ If enough of them can be brought back with their data directories, do that inste
 still be serving clients behind a network partition: make sure that they are shut down.
 
 Run this command on all remaining machines: the node with the highest ballot, and then the highest
-instance, has the most data. To continue with this node alone and abandon the others permanently:
+log position, has the most data. To continue with this node alone and abandon the others permanently:
 
   phxsql recover%s --abandon-cluster %s --lost IDS
 

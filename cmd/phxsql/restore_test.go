@@ -186,7 +186,7 @@ func TestBackupSummaryLineInStatus(t *testing.T) {
 		"backups: the contents of /b are not known yet":                           {Unexamined: true},
 		"backups: the log is archived up to 2.0s ago in /b; a full backup is in progress, 1.0 GiB of 4.0 GiB": {At: now.Add(-2 * time.Second),
 			FullBackupProgress: &api.FullBackupProgress{Bytes: 1 << 30, Total: 4 << 30}},
-		"backups: the log is archived up to 2.0s ago in /b; the latest full backup is 3h00m old; none has been restored on trial yet": {
+		"backups: the log is archived up to 2.0s ago in /b; the latest full backup is 3h00m old; no trial restore has run yet": {
 			At:          now.Add(-2 * time.Second),
 			FullBackups: 1, LastFullBackup: now.Add(-3 * time.Hour),
 		},

@@ -42,7 +42,7 @@ rolled back, with evidence that none of them had been acknowledged.`,
 func printWhy(w io.Writer, res api.WhyResult, last int) {
 	if res.Partition != nil {
 		defer func() {
-			fmt.Fprintln(w, "\nNot well: the latest changes may be missing from this list")
+			fmt.Fprintln(w, "\nWarning: the latest changes may be missing from this list")
 			renderProblem(w, "cluster", res.Partition.Problem())
 		}()
 	}
