@@ -13,7 +13,7 @@ import (
 // master is still executing the same statement.
 func newAlterFollower(ctx context.Context, a *Agent) (*alter.Follower, error) {
 	return alter.NewFollower(ctx, alter.Options{
-		Dir: a.cfg.Node.DataDir, Server: a.db.Server, Executed: a.db.allExecuted, Logged: a.journal.Executed, ServerUUID: a.db.ServerUUID,
+		Dir: a.cfg.Node.DataDir, Server: a.db.Server, Executed: a.db.ExecutedSet, Logged: a.journal.Executed, ServerUUID: a.db.ServerUUID,
 		Source: relay.SourceOptions{
 			User: sourceUser, ServerID: sourceServerID, ServerUUID: deriveUUID(a.secret, "alter"), ServerVersion: a.install.Version.Release(),
 		},

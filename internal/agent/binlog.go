@@ -38,7 +38,7 @@ func newBinlogReaders(a *Agent) *binlogReaders {
 	b.Server = binlogserver.New(binlogserver.Options{
 		Journal: b.journal, ServerVersion: a.install.Version.Release(),
 		ServerID: sourceServerID, Agent: sqladmin.AgentUser, CaughtUp: b.caughtUp, Logger: b.log,
-		FormerSource: a.failback.FormerSource, SettleGTIDs: a.db.Batches.Settle, Executed: a.db.allExecuted,
+		FormerSource: a.failback.FormerSource, SettleGTIDs: a.db.Batches.Settle, Executed: a.db.ExecutedSet,
 		Supersede:  func(ctx context.Context) error { return a.readOnly.supersede(ctx, "standby") },
 		ServerUUID: func() gtid.UUID { return clusterUUID(a.roster.Cluster()) }, MaxConnections: a.db.Options.ClientLimit,
 		Retention: func() time.Duration { return a.settings.Now().Log.Period() },
@@ -57,9 +57,7 @@ func newBinlogReaders(a *Agent) *binlogReaders {
 // cluster's ID, because the secret can be rotated.
 func clusterUUID(cluster string) gtid.UUID {
 	sum := sha256.Sum256([]byte("phxsql server_uuid " + cluster))
-	u := gtid.UUID(sum[:16])
-	u[6], u[8] = u[6]&0x0f|0x80, u[8]&0x3f|0x80 // version 8, RFC 9562
-	return u
+	return gtid.DeriveUUID(sum[:])
 }
 
 // Answer serves a binary log command that the proxy has intercepted.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/freshness"
@@ -93,10 +93,9 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(m.Descriptions[name], kind, v, labels...)
 	}
 	for disk, dir := range m.disks {
-		var st unix.Statfs_t
-		if unix.Statfs(dir, &st) == nil {
-			send("phxsql_disk_free_bytes", prometheus.GaugeValue, float64(st.Bavail)*float64(st.Bsize), disk)
-			send("phxsql_disk_size_bytes", prometheus.GaugeValue, float64(st.Blocks)*float64(st.Bsize), disk)
+		if size, free := datadir.Volume(dir); size > 0 {
+			send("phxsql_disk_free_bytes", prometheus.GaugeValue, float64(free), disk)
+			send("phxsql_disk_size_bytes", prometheus.GaugeValue, float64(size), disk)
 		}
 	}
 	stats := m.clients()

@@ -79,7 +79,7 @@ func (e scanExpediter) Run(ctx context.Context) {
 		if s == nil || !s.View.Lead.Self || s.View.Outside != decide.OutsideNone || s.View.Engine.Lagging < expediteAfter {
 			return false
 		}
-		executed, err := e.db.allExecuted(ctx)
+		executed, err := e.db.ExecutedSet(ctx)
 		return err == nil && e.source.Settled(executed)
 	}
 	for range retry.Every(ctx, expediteAfter) {

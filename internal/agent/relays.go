@@ -146,10 +146,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 
 // deriveUUID returns a UUID that is the same on every node of the cluster.
 func deriveUUID(secret *identity.Secret, use string) gtid.UUID {
-	var u gtid.UUID
-	copy(u[:], secret.Derive("uuid of "+use))
-	u[6], u[8] = u[6]&0x0f|0x80, u[8]&0x3f|0x80 // version 8, RFC 9562
-	return u
+	return gtid.DeriveUUID(secret.Derive("uuid of " + use))
 }
 
 // caughtUp returns the log position at which this node counts as caught up. The position covers all

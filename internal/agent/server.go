@@ -111,7 +111,7 @@ func (d *localServer) Start(ctx context.Context, exited func(reason string)) err
 // prepareAsReplica prepares a newly started server, which has no in-doubt transactions, to run as a
 // replica.
 func (d *localServer) prepareAsReplica(ctx context.Context) error {
-	set, err := d.allExecuted(ctx)
+	set, err := d.ExecutedSet(ctx)
 	if err != nil {
 		return err
 	}
@@ -321,24 +321,11 @@ func (d *localServer) renewSource(ctx context.Context, password string) error {
 
 // executed returns the server's GTID set, excluding those errant transactions that changed no data.
 func (d *localServer) executed(ctx context.Context) (*gtid.Set, error) {
-	set, err := d.allExecuted(ctx)
+	set, err := d.ExecutedSet(ctx)
 	if err == nil && d.errant != nil {
 		d.errant.Without(ctx, set)
 	}
 	return set, err
-}
-
-// allExecuted returns the server's complete GTID set.
-func (d *localServer) allExecuted(ctx context.Context) (*gtid.Set, error) {
-	text, err := d.GTIDExecuted(ctx)
-	if err != nil {
-		return nil, err
-	}
-	set, err := gtid.ParseSet(text)
-	if err != nil {
-		return nil, fmt.Errorf("read gtid_executed: %w", err)
-	}
-	return set, nil
 }
 
 // Observe queries the server's GTID set, read-only mode and replication status.

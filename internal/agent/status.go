@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/activity"
 	"github.com/phxsql/phxsql/internal/cluster/backlog"
@@ -17,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/cluster/placement"
 	"github.com/phxsql/phxsql/internal/migration/upstream"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -127,10 +126,7 @@ func (a *Agent) member() api.MemberStatus {
 	m.Log.Limit, m.Log.Since = a.retention.Extent()
 	m.Log.RetainedFor, m.Log.RetainedForReaders = a.retention.HeldBy(), a.retention.HeldByReaders()
 	m.Problems = append(m.Problems, a.readers.kept.Problems()...)
-	var disk unix.Statfs_t
-	if unix.Statfs(a.cfg.Node.DataDir, &disk) == nil {
-		m.DiskFree = int64(disk.Bavail) * disk.Bsize
-	}
+	_, m.DiskFree = datadir.Volume(a.cfg.Node.DataDir)
 	m.CertificateExpires = a.creds.Expires().UTC()
 	at := a.settings.At()
 	m.SettingsAt, m.AccountsAt = &at, a.accounts.Rotated()

@@ -55,8 +55,7 @@ func openMarkers(dir string) (*markers, error) {
 func (m *markers) allocate(server gtid.UUID, used *gtid.Set) (gtid.GTID, error) {
 	sum := sha256.Sum256(append([]byte("concurrent ALTER TABLE "), server[:]...))
 	marker := gtid.GTID{GNO: 1}
-	copy(marker.UUID[:], sum[:])
-	marker.UUID[6], marker.UUID[8] = marker.UUID[6]&0x0f|0x80, marker.UUID[8]&0x3f|0x80 // version 8, RFC 9562
+	marker.UUID = gtid.DeriveUUID(sum[:])
 	for used.Contains(marker) {
 		marker.GNO++
 	}

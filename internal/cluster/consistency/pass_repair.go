@@ -212,10 +212,8 @@ func (a *Auditor) repair(ctx context.Context, r *Round, set *gtid.Set) (res Resu
 	}
 	until := time.Now().Add(repairBudget)
 	err = a.o.Server.Repair(ctx, func(s *sql.Conn, promise func([]string) error) error {
-		for _, q := range []string{markAsOwn, Settings, RepairSettings} {
-			if _, err := s.ExecContext(ctx, q); err != nil {
-				return fmt.Errorf("prepare repair: %w", err)
-			}
+		if err := table.Exec(ctx, s, markAsOwn, Settings, RepairSettings); err != nil {
+			return fmt.Errorf("prepare repair: %w", err)
 		}
 		begin := func(t Table) error {
 			return a.Eligibility.withdraw(ctx, finding{Table: t, Reason: "its repair has begun"})

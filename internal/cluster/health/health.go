@@ -17,6 +17,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/vfs"
 )
@@ -189,11 +190,7 @@ func (c *Canaries) checkFreeSpace(dirs ...string) *decide.Problem {
 		need += need / 4
 	}
 	for _, dir := range dirs {
-		var st unix.Statfs_t
-		if err := unix.Statfs(dir, &st); err != nil || st.Blocks == 0 {
-			continue
-		}
-		if free := int64(st.Bavail) * st.Bsize; free < need {
+		if size, free := datadir.Volume(dir); size > 0 && free < need {
 			return &decide.Problem{
 				Name: "disk_low", Wary: true, Yield: true,
 				Reason: fmt.Sprintf("the disk of %s has only %v free", dir, config.Size(max(0, free>>20<<20))),

@@ -116,11 +116,7 @@ func (m *Master) refreshDependents(ctx context.Context) (*dependents, error) {
 	if current != nil {
 		return current, nil
 	}
-	text, err := m.o.Server.GTIDExecuted(ctx)
-	if err != nil {
-		return nil, err
-	}
-	executed, err := gtid.ParseSet(text)
+	executed, err := m.o.Server.ExecutedSet(ctx)
 	if err != nil {
 		return nil, err
 	}

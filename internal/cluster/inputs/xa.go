@@ -138,9 +138,7 @@ func readXA(text string) (changed []table.Name, prepares, alone bool) {
 			changed, prepares = append(changed, pending...), true
 		case t.Is(0, "update", "delete"):
 			at := 1
-			for t.Is(at, "low_priority", "quick", "ignore", "from") {
-				at++
-			}
+			at = t.SkipAny(at, "low_priority", "quick", "ignore", "from")
 			qualifier, name, _ := t.QualifiedName(at)
 			pending = append(pending, table.Name{Schema: cmp.Or(qualifier, schema), Name: name})
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/console"
 	"github.com/phxsql/phxsql/internal/lab/launch"
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
@@ -326,14 +327,12 @@ func (l Layout) writeClient(password string) error {
 	if err := os.WriteFile(l.ClientPath(), []byte(text), 0o600); err != nil {
 		return fmt.Errorf("write client option file: %w", err)
 	}
-	script := fmt.Sprintf("#!/bin/sh\nexec %s --defaults-file=%s \"$@\"\n", quote(l.path("mysql-client")), quote(l.ClientPath()))
+	script := fmt.Sprintf("#!/bin/sh\nexec %s --defaults-file=%s \"$@\"\n", display.ShellWord(l.path("mysql-client")), display.ShellWord(l.ClientPath()))
 	if err := os.WriteFile(l.MySQLPath(), []byte(script), 0o700); err != nil {
 		return fmt.Errorf("write client script: %w", err)
 	}
 	return nil
 }
-
-func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 
 // Exists reports whether dir contains a demo.
 func Exists(dir string) bool {

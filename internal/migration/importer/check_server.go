@@ -48,7 +48,7 @@ func (c *checker) options(context.Context) error {
 			tokens = append(tokens, name)
 		}
 		differ = append(differ, fmt.Sprintf("%s: %q on the source server, %q in the cluster", name, theirs, ours))
-		set = append(set, "mysqld."+name+" "+shellQuote(currentValue(name, theirs)))
+		set = append(set, "mysqld."+name+" "+display.ShellWord(currentValue(name, theirs)))
 	}
 	differ, set = slices.Compact(slices.Sorted(slices.Values(differ))), slices.Compact(slices.Sorted(slices.Values(set)))
 	if len(set) > 0 {
@@ -91,16 +91,6 @@ func currentValue(name, value string) string {
 
 func sameValue(name, a, b string) bool {
 	return strings.EqualFold(currentValue(name, a), currentValue(name, b))
-}
-
-// shellQuote quotes a word for a shell.
-func shellQuote(s string) string {
-	if s != "" && !strings.ContainsFunc(s, func(r rune) bool {
-		return !strings.ContainsRune("_-.,:/+", r) && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
-	}) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
 // maxAllowedPacket compares the source's and the cluster's max_allowed_packet, which limits the

@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // sessionOptions are the options that affect the sessions of applications, in addition to those
@@ -105,7 +106,7 @@ func (c *checker) timeZones(ctx context.Context) error {
 	}
 	switch zone := c.source.variables["time_zone"]; {
 	case theirs != ours && (zone != "SYSTEM" || theirSystem == ourSystem):
-		f.Do = "phxsql config set mysqld.default_time_zone=" + shellQuote(zone)
+		f.Do = "phxsql config set mysqld.default_time_zone=" + display.ShellWord(zone)
 	case theirs != ours:
 	case theirSystem != ourSystem && slices.ContainsFunc(c.objects, func(o Object) bool { return o.Kind == catalog.Event && o.TimeZone == "SYSTEM" }):
 		f.What = "the machines of the source server and of the cluster have different time zones, which shifts the schedules of events"

@@ -269,10 +269,8 @@ func (o *Source) StartSnapshot(ctx context.Context) (reader *Reader, at Position
 // StartReplicaSnapshot starts a snapshot on a server that replicates from the source server. Its applier must
 // be idle.
 func StartReplicaSnapshot(ctx context.Context, replica *sql.Conn) error {
-	for _, q := range []string{consistency.Settings, startSnapshot, setSavepoint} {
-		if _, err := replica.ExecContext(ctx, q); err != nil {
-			return fmt.Errorf("start a snapshot to compare rows: %w", err)
-		}
+	if err := table.Exec(ctx, replica, consistency.Settings, startSnapshot, setSavepoint); err != nil {
+		return fmt.Errorf("start a snapshot to compare rows: %w", err)
 	}
 	return nil
 }

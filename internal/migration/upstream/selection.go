@@ -115,9 +115,7 @@ func (c selection) list(e *sqltext.Editor, selects func(int) (bool, error)) (kee
 // excluded from replication.
 func (c selection) changesOnlyExcluded() bool {
 	s, i := c.s, 1
-	for s.Is(i, "low_priority", "high_priority", "delayed", "quick", "ignore") {
-		i++
-	}
+	i = s.SkipAny(i, "low_priority", "high_priority", "delayed", "quick", "ignore")
 	schema, name, next := s.QualifiedName(max(s.Skip(i, "into"), s.Skip(i, "from")))
 	selected := name == "" || c.table(ddl.Name{Schema: cmp.Or(c.ToUTF8(schema), c.Schema), Name: c.ToUTF8(name)})
 	switch {

@@ -55,6 +55,13 @@ func (u UUID) appendTo(b []byte) []byte {
 	return b
 }
 
+// DeriveUUID returns the UUID (version 8, RFC 9562) that is made from the first 16 bytes of a hash.
+func DeriveUUID(hash []byte) UUID {
+	u := UUID(hash)
+	u[6], u[8] = u[6]&0x0f|0x80, u[8]&0x3f|0x80
+	return u
+}
+
 // ParseUUID parses the hyphenated form, in upper or lower case.
 func ParseUUID(s string) (UUID, error) {
 	var u UUID

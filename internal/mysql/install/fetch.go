@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -147,7 +148,8 @@ func (t tree) populate(ctx context.Context, o Options, work, root string) (manif
 
 // moveIntoPlace moves a finished tree to its final path, replacing any broken tree there.
 func moveIntoPlace(root, final string) (string, error) {
-	if err := syncTree(root); err != nil {
+	// The files must be durable before the rename that marks the tree as complete.
+	if err := datadir.SyncFileSystem(root); err != nil {
 		return "", err
 	}
 	if err := os.RemoveAll(final); err != nil {
@@ -226,20 +228,6 @@ func (t tree) manifest(debs []string) manifest {
 	}
 	slices.Sort(m.Packages)
 	return m
-}
-
-// syncTree makes the tree's files durable, which must precede the rename that marks the tree as
-// complete.
-func syncTree(root string) error {
-	d, err := os.Open(root)
-	if err != nil {
-		return fmt.Errorf("sync tree: %w", err)
-	}
-	defer d.Close() //nolint:errcheck // opened for reading
-	if err := unix.Syncfs(int(d.Fd())); err != nil {
-		return fmt.Errorf("sync tree: %w", err)
-	}
-	return nil
 }
 
 // lock takes an exclusive lock on the file at path, and waits while another process holds it. The

@@ -12,6 +12,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // A private tree is a directory in the cache with a manifest. A conda environment or a tarball runs
@@ -134,15 +136,11 @@ func (in Install) WriteWrapper(script, name string) error {
 			line = append(line, `"$@"`)
 			continue
 		}
-		line = append(line, shellQuote(arg))
+		line = append(line, display.ShellWord(arg))
 	}
 	text := "#!/bin/sh\nexec " + strings.Join(line, " ") + "\n"
 	if err := os.WriteFile(script, []byte(text), 0o755); err != nil {
 		return fmt.Errorf("write wrapper of %s: %w", name, err)
 	}
 	return nil
-}
-
-func shellQuote(s string) string {
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }

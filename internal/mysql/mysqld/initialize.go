@@ -97,7 +97,7 @@ func (c Config) makeFresh(ctx context.Context, run func(context.Context) error, 
 // syncfs call, so on them syncTree also syncs each file. Syncing ten thousand files takes seconds,
 // even if no file has unwritten changes.
 func syncTree(dir string) error {
-	if err := syncFileSystem(dir); err != nil {
+	if err := datadir.SyncFileSystem(dir); err != nil {
 		return err
 	}
 	var st unix.Statfs_t
@@ -125,18 +125,6 @@ var reliableSyncfs = map[int64]bool{
 	unix.EXT4_SUPER_MAGIC:  true, // also ext2 and ext3
 	unix.XFS_SUPER_MAGIC:   true,
 	unix.BTRFS_SUPER_MAGIC: true,
-}
-
-func syncFileSystem(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return fmt.Errorf("sync %s: %w", dir, err)
-	}
-	defer d.Close() //nolint:errcheck // opened for reading
-	if err := unix.Syncfs(int(d.Fd())); err != nil {
-		return fmt.Errorf("sync %s: %w", dir, err)
-	}
-	return nil
 }
 
 // syncDirAndParent makes the entries of dir, and its entry in its parent, durable.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
-	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
 // When a replica's applier prepares an XA transaction, the replica does not write the transaction
@@ -80,11 +79,7 @@ func (s *Server) preparedFile(ctx context.Context, list []binlog.XAID) ([]byte, 
 	if !quiet || st.IO || st.SQL {
 		return nil, errNotQuiesced
 	}
-	text, err := s.GTIDExecuted(ctx)
-	if err != nil {
-		return nil, err
-	}
-	executed, err := gtid.ParseSet(text)
+	executed, err := s.ExecutedSet(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -81,7 +81,7 @@ func privilegeNames(list sqltext.Tokens) []string {
 		if len(words) == 0 || slices.ContainsFunc(words, func(t sqltext.Token) bool { return t.Kind != sqltext.Word }) {
 			return nil
 		}
-		names = append(names, strings.ToUpper(join(words, sqltext.Token.Value)))
+		names = append(names, strings.ToUpper(words.JoinFunc(sqltext.Token.Value)))
 	}
 	return names
 }

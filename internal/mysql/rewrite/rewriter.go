@@ -159,15 +159,3 @@ func (r *rewriter) skip(s stmt, why rule) {
 		r.editor.ReplaceRange(s.from, s.to, "SIGNAL SQLSTATE '01000' SET MESSAGE_TEXT = '"+why.warning()+"'")
 	}
 }
-
-// join returns the text of tokens without comments.
-func join(tokens sqltext.Tokens, text func(sqltext.Token) string) string {
-	var b strings.Builder
-	for i, t := range tokens {
-		if i > 0 && t.From > tokens[i-1].To() {
-			b.WriteByte(' ')
-		}
-		b.WriteString(text(t))
-	}
-	return b.String()
-}

@@ -89,7 +89,7 @@ func keepsDefault(item setItem) bool {
 func procedureArgument(value sqltext.Tokens, mode sqltext.Mode) string {
 	switch {
 	case len(value) > 1 || !value[0].IsName() || value.Is(0, "true", "false"):
-		return join(value, func(t sqltext.Token) string { return t.Text })
+		return value.Join()
 	case value.Is(0, "default"):
 		return "NULL"
 	}

@@ -143,10 +143,8 @@ func (b *Binlog) ExecuteEmpty(ctx context.Context, set *gtid.Set) error {
 	}
 	defer reconnect.Discard(conn)
 	for g := range set.All() {
-		for _, q := range []string{"SET gtid_next = '" + g.String() + "'", "BEGIN", "COMMIT"} {
-			if _, err := conn.ExecContext(ctx, q); err != nil {
-				return fmt.Errorf("execute empty transaction %v: %w", g, err)
-			}
+		if err := table.Exec(ctx, conn, "SET gtid_next = '"+g.String()+"'", "BEGIN", "COMMIT"); err != nil {
+			return fmt.Errorf("execute empty transaction %v: %w", g, err)
 		}
 	}
 	return nil

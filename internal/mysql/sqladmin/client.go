@@ -143,6 +143,12 @@ func (c *Client) GTIDExecuted(ctx context.Context) (string, error) {
 	return set.String(), nil
 }
 
+// ExecutedSet is like GTIDExecuted, but returns the parsed set. The caller may change it.
+func (c *Client) ExecutedSet(ctx context.Context) (*gtid.Set, error) {
+	set, _, err := c.executed(ctx)
+	return set, err
+}
+
 func (c *Client) executed(ctx context.Context) (all, missing *gtid.Set, err error) {
 	return c.batches.Executed(func() (*gtid.Set, error) {
 		var text string

@@ -73,16 +73,16 @@ func selectOf(x Sample) (query string, converted bool, err error) {
 	})
 	switch {
 	case tokens.Is(0, "delete"):
-		query = "SELECT * " + join(tokens.From(max(0, tokens.Find(0, "from"))))
+		query = "SELECT * " + tokens.From(max(0, tokens.Find(0, "from"))).Join()
 	case tokens.Is(0, "update"):
 		first := tokens.Skip(1, "ignore")
 		set := max(first, tokens.Find(first, "set"))
 		rest := tokens.Find(set, "where", "order", "limit")
-		if query = "SELECT * FROM " + join(tokens[first:set]); rest >= 0 {
-			query += " " + join(tokens[rest:])
+		if query = "SELECT * FROM " + tokens[first:set].Join(); rest >= 0 {
+			query += " " + tokens[rest:].Join()
 		}
 	default:
-		return join(tokens), false, nil
+		return tokens.Join(), false, nil
 	}
 	return query, true, nil
 }
@@ -154,16 +154,4 @@ func checkTokens(tokens sqltext.Tokens, normalized string) error {
 		return errMisread
 	}
 	return nil
-}
-
-// join writes tokens with a space in place of white space and comments.
-func join(tokens sqltext.Tokens) string {
-	var b strings.Builder
-	for i, t := range tokens {
-		if i > 0 && tokens[i-1].To() != t.From {
-			b.WriteByte(' ')
-		}
-		b.WriteString(t.Text)
-	}
-	return b.String()
 }

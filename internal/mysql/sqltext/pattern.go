@@ -1,8 +1,27 @@
 package sqltext
 
-import "strings"
+import (
+	"path"
+	"slices"
+	"strings"
+)
 
 var patternEscapes = strings.NewReplacer(`\`, `\\`, `_`, `\_`, `%`, `\%`)
 
 // Pattern returns the pattern of LIKE that matches only the given text.
 func Pattern(text string) string { return patternEscapes.Replace(text) }
+
+// likeToGlob converts a LIKE pattern to a pattern for path.Match that matches at least as much.
+var likeToGlob = strings.NewReplacer(`\`, "", "%", "*", "_", "?")
+
+// MayShowVariable reports whether the LIKE or WHERE clause of SHOW VARIABLES may match a lowercase
+// variable name. It returns false for the explicit lists of other names that drivers usually send.
+func MayShowVariable(filter Tokens, name string) bool {
+	return len(filter) == 0 || slices.ContainsFunc(filter, func(t Token) bool {
+		if t.Kind != String {
+			return !t.Is("like", "where", "variable_name", "=", "in", "or", "(", ",", ")")
+		}
+		matches, err := path.Match(likeToGlob.Replace(t.Lower()), name)
+		return matches || err != nil
+	})
+}

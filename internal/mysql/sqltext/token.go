@@ -143,6 +143,14 @@ func (s Tokens) Skip(i int, sequence ...string) int {
 	return i
 }
 
+// SkipAny returns the index of the first token from i on that is none of the given words.
+func (s Tokens) SkipAny(i int, words ...string) int {
+	for s.Is(i, words...) {
+		i++
+	}
+	return i
+}
+
 // SkipParentheses returns the index after the parenthesized list that begins at i, or else i.
 func (s Tokens) SkipParentheses(i int) int {
 	if !s.Is(i, "(") {
@@ -230,4 +238,19 @@ func (s Tokens) Object() int {
 func (s Tokens) DefinesProgram() bool {
 	return s.Is(0, "create") && s.Is(s.Object(), "procedure", "function", "trigger", "event") ||
 		s.Is(0, "alter") && s.Is(s.Object(), "event")
+}
+
+// Join returns the text of the tokens, with one space in place of white space and comments.
+func (s Tokens) Join() string { return s.JoinFunc(func(t Token) string { return t.Text }) }
+
+// JoinFunc is like Join, but calls a function for the text of each token.
+func (s Tokens) JoinFunc(text func(Token) string) string {
+	var b strings.Builder
+	for i, t := range s {
+		if i > 0 && t.From > s[i-1].To() {
+			b.WriteByte(' ')
+		}
+		b.WriteString(text(t))
+	}
+	return b.String()
 }

@@ -13,7 +13,6 @@ const (
 	CapTransactions     = 1 << 13
 	CapSecureConnection = 1 << 15
 	CapMultiStatements  = 1 << 16
-	CapMultiResults     = 1 << 17
 	CapPluginAuth       = 1 << 19
 	CapConnectAttrs     = 1 << 20
 	CapLenencAuth       = 1 << 21
@@ -47,7 +46,6 @@ const (
 	ComPing            = 0x0e
 	ComChangeUser      = 0x11
 	ComBinlogDump      = 0x12
-	ComTableDump       = 0x13
 	ComRegisterReplica = 0x15
 	ComStmtPrepare     = 0x16
 	ComStmtExecute     = 0x17

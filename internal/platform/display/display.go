@@ -65,3 +65,13 @@ func Size(n int64) string {
 	}
 	return strconv.FormatFloat(f, 'f', 0, 64) + " " + units[k]
 }
+
+// ShellWord returns a word as it must be typed in a shell, with quotes if it needs them.
+func ShellWord(s string) string {
+	if s != "" && !strings.ContainsFunc(s, func(r rune) bool {
+		return !strings.ContainsRune("_-.,:/+", r) && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
+	}) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}

@@ -3,7 +3,6 @@ package identity
 import (
 	"crypto/aes"
 	"crypto/cipher"
-	"crypto/rand"
 	"errors"
 	"fmt"
 )
@@ -14,11 +13,7 @@ func (s *Secret) Seal(label string, plain []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	nonce := make([]byte, a.NonceSize())
-	if _, err := rand.Read(nonce); err != nil {
-		return nil, fmt.Errorf("seal %s: %w", label, err)
-	}
-	return a.Seal(nonce, nonce, plain, nil), nil
+	return a.Seal(nil, nil, plain, nil), nil
 }
 
 // Open decrypts the output of Seal. It tries this secret and, during a rotation, the second secret.
@@ -44,10 +39,7 @@ func (s *Secret) open(label string, sealed []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(sealed) < a.NonceSize() {
-		return nil, fmt.Errorf("open %s: %d bytes is too short", label, len(sealed))
-	}
-	plain, err := a.Open(nil, sealed[:a.NonceSize()], sealed[a.NonceSize():], nil)
+	plain, err := a.Open(nil, nil, sealed, nil)
 	if err != nil {
 		return nil, errors.New("open " + label + ": damaged, or encrypted with another cluster's secret")
 	}
@@ -59,5 +51,5 @@ func (s *Secret) sealer(label string) (cipher.AEAD, error) {
 	if err != nil {
 		return nil, fmt.Errorf("seal %s: %w", label, err)
 	}
-	return cipher.NewGCM(block)
+	return cipher.NewGCMWithRandomNonce(block) // the nonce precedes the ciphertext
 }

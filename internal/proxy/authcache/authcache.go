@@ -7,10 +7,8 @@ import (
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/hmac"
-	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -176,7 +174,7 @@ func sealer(hash []byte) (cipher.AEAD, error) {
 	if err != nil {
 		return nil, err
 	}
-	return cipher.NewGCM(block)
+	return cipher.NewGCMWithRandomNonce(block) // the nonce precedes the ciphertext
 }
 
 func seal(user string, hash, password []byte) ([]byte, error) {
@@ -184,11 +182,7 @@ func seal(user string, hash, password []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	nonce := make([]byte, a.NonceSize())
-	if _, err := rand.Read(nonce); err != nil {
-		return nil, err
-	}
-	return a.Seal(nonce, nonce, password, []byte(user)), nil
+	return a.Seal(nil, nil, password, []byte(user)), nil
 }
 
 func unseal(user string, hash, sealed []byte) ([]byte, error) {
@@ -196,8 +190,5 @@ func unseal(user string, hash, sealed []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(sealed) < a.NonceSize() {
-		return nil, fmt.Errorf("open sealed password: %d bytes", len(sealed))
-	}
-	return a.Open(nil, sealed[:a.NonceSize()], sealed[a.NonceSize():], []byte(user))
+	return a.Open(nil, nil, sealed, []byte(user))
 }

@@ -95,9 +95,7 @@ func contains(t sqltext.Tokens, words ...string) bool {
 // because a trigger cannot modify its own table.
 func (s Statement) rowsResult(t sqltext.Tokens, d Done) (r protocol.Result, ok bool) {
 	rest := t.From(1)
-	for rest.Is(0, "low_priority", "high_priority", "quick", "into", "from") {
-		rest = rest[1:]
-	}
+	rest = rest.From(rest.SkipAny(0, "low_priority", "high_priority", "quick", "into", "from"))
 	schema, table, next := rest.QualifiedName(0)
 	if !d.Rows || rest.Is(0, "ignore", "delayed") || table != d.Table || cmp.Or(schema, s.Schema) != d.Schema ||
 		s.Analysis.Effects&statement.SetsInsertID != 0 {

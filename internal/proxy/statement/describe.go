@@ -1,7 +1,6 @@
 package statement
 
 import (
-	"path"
 	"slices"
 	"strings"
 
@@ -90,20 +89,9 @@ func (s *Statement) describeShow(t sqltext.Tokens) {
 	}
 }
 
-var likeToGlob = strings.NewReplacer(`\_`, "_", "%", "*", "_", "?")
-
-// mayListGTIDs reports whether the filter of SHOW VARIABLES may match a variable that holds a GTID
-// set. It returns false for the explicit lists of variable names that drivers usually send.
+// mayListGTIDs reports whether the filter of SHOW VARIABLES may match a variable that holds a GTID set.
 func mayListGTIDs(filter sqltext.Tokens) bool {
-	return len(filter) == 0 || slices.ContainsFunc(filter, func(t sqltext.Token) bool {
-		if t.Kind != sqltext.String {
-			return !t.Is("like", "where", "variable_name", "=", "in", "or", "(", ",", ")")
-		}
-		return slices.ContainsFunc([]string{"gtid_executed", "gtid_purged"}, func(name string) bool {
-			matches, err := path.Match(likeToGlob.Replace(t.Lower()), name)
-			return matches || err != nil
-		})
-	})
+	return sqltext.MayShowVariable(filter, "gtid_executed") || sqltext.MayShowVariable(filter, "gtid_purged")
 }
 
 func (s *Statement) describeDDL(t sqltext.Tokens) {

@@ -172,12 +172,5 @@ func expression(value sqltext.Tokens, mode sqltext.Mode) string {
 	if len(value) == 1 && value[0].IsName() && !value.Is(0, "true", "false", "null") {
 		return mode.Text(value[0].Value())
 	}
-	var b strings.Builder
-	for i, t := range value {
-		if i > 0 && t.From > value[i-1].To() {
-			b.WriteByte(' ')
-		}
-		b.WriteString(t.Text)
-	}
-	return b.String()
+	return value.Join()
 }

@@ -104,11 +104,11 @@ func (w *writeScanner) statement(s sqltext.Tokens) {
 	}
 	switch s = s[start:]; {
 	case s.Is(0, "insert", "replace"):
-		w.table(s, skipAny(s, 1, "low_priority", "high_priority", "delayed", "ignore", "into"))
+		w.table(s, s.SkipAny(1, "low_priority", "high_priority", "delayed", "ignore", "into"))
 	case s.Is(0, "update"):
-		w.update(s.From(skipAny(s, 1, "low_priority", "ignore")))
+		w.update(s.From(s.SkipAny(1, "low_priority", "ignore")))
 	case s.Is(0, "delete"):
-		w.delete(s.From(skipAny(s, 1, "low_priority", "quick", "ignore")))
+		w.delete(s.From(s.SkipAny(1, "low_priority", "quick", "ignore")))
 	case s.Is(0, "load") && !s.Is(1, "index"):
 		w.table(s, s.Find(1, "table")+1)
 	case s.Match(0, "drop", "prepare"), s.Match(0, "alter", "instance", "reload"):
@@ -123,13 +123,6 @@ func (w *writeScanner) statement(s sqltext.Tokens) {
 	case s.Is(0, "use"):
 		w.rebound, w.blocks[0] = true, nil
 	}
-}
-
-func skipAny(s sqltext.Tokens, i int, words ...string) int {
-	for s.Is(i, words...) {
-		i++
-	}
-	return i
 }
 
 // expressions records what can appear anywhere in a statement.

@@ -52,6 +52,7 @@ type Server interface {
 	Socket() string
 	Session(ctx context.Context) (session *sql.Conn, end func(), err error)
 	GTIDExecuted(ctx context.Context) (string, error)
+	ExecutedSet(ctx context.Context) (*gtid.Set, error)
 }
 
 // Options are the dependencies of a Backup.

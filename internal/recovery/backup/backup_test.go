@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
 
@@ -23,6 +24,7 @@ var errDown = errors.New("the server is down")
 func (d downServer) Socket() string                                     { return filepath.Join(d.dir, "mysqld.sock") }
 func (d downServer) Session(context.Context) (*sql.Conn, func(), error) { return nil, nil, errDown }
 func (d downServer) GTIDExecuted(context.Context) (string, error)       { return "", errDown }
+func (d downServer) ExecutedSet(context.Context) (*gtid.Set, error)     { return nil, errDown }
 func problemTexts(b *Backup) (list []string, hints string) {
 	for _, p := range b.Problems() {
 		list, hints = append(list, p.Reason), hints+p.Hint

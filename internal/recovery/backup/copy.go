@@ -12,7 +12,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/rebuild"
-	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -105,11 +104,7 @@ func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir str
 // locate returns the log position from which the log must be replayed onto the server's current
 // data. That position is also correct for a clone that is taken slightly later.
 func (s *session) locate(ctx context.Context) (base journal.Base, err error) {
-	text, err := s.b.o.Server.GTIDExecuted(ctx)
-	if err != nil {
-		return base, err
-	}
-	set, err := gtid.ParseSet(text)
+	set, err := s.b.o.Server.ExecutedSet(ctx)
 	if err != nil {
 		return base, err
 	}

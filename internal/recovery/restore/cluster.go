@@ -66,7 +66,7 @@ func persistGTIDs(ctx context.Context, s *mysqld.Server, decided, undecided *gti
 	if err := s.Start(ctx); err != nil {
 		return err
 	}
-	kept, err := comparedServer{s}.Executed(ctx)
+	kept, err := s.ExecutedSet(ctx)
 	if err != nil {
 		return err
 	}

@@ -208,11 +208,7 @@ func (r *restorer) awaitApplied(ctx context.Context, p *replay, end <-chan paxos
 		if want == nil || p.source.Stats().Through < last {
 			continue
 		}
-		text, err := p.server.GTIDExecuted(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if has, err := gtid.ParseSet(text); err != nil || has.ContainsSet(want) {
+		if has, err := p.server.ExecutedSet(ctx); err != nil || has.ContainsSet(want) {
 			return has, err
 		}
 	}

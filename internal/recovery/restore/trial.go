@@ -109,9 +109,5 @@ func lowestPriority(c *mysqld.Config) {
 type comparedServer struct{ *mysqld.Server }
 
 func (h comparedServer) Executed(ctx context.Context) (*gtid.Set, error) {
-	text, err := h.GTIDExecuted(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return gtid.ParseSet(text)
+	return h.ExecutedSet(ctx)
 }

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -12,7 +13,7 @@ import (
 // Server is the node's mysqld.
 type Server interface {
 	Session(ctx context.Context) (session *sql.Conn, end func(), err error)
-	GTIDExecuted(ctx context.Context) (string, error)
+	ExecutedSet(ctx context.Context) (*gtid.Set, error)
 }
 
 // ChangesOptions holds the dependencies of Changes.

@@ -120,11 +120,7 @@ func printable(text string) string {
 
 // confirm verifies that every transaction that the server has committed is in the replicated log.
 func (r *Changes) confirm(ctx context.Context) error {
-	text, err := r.o.Server.GTIDExecuted(ctx)
-	if err != nil {
-		return fmt.Errorf("%w: %w", errOutcome, err)
-	}
-	set, err := gtid.ParseSet(text)
+	set, err := r.o.Server.ExecutedSet(ctx)
 	if err == nil {
 		err = r.o.Journal.WaitThrough(ctx, r.o.Chosen())
 	}

@@ -2,7 +2,6 @@ package binlogserver
 
 import (
 	"bytes"
-	"path"
 	"slices"
 	"strings"
 
@@ -165,22 +164,10 @@ func cutShowVariables(s sqltext.Tokens) (head, filter sqltext.Tokens, ok bool) {
 	return head, filter, len(filter) == 0 || filter.Is(0, "like", "where")
 }
 
-// likeToGlob converts a LIKE pattern to a pattern for path.Match. The result matches every name
-// that the LIKE pattern matches, and possibly more.
-var likeToGlob = strings.NewReplacer(`\`, "", "%", "*", "_", "?")
-
 // listedBy returns the clusterVariables that the LIKE or WHERE clause of SHOW VARIABLES might
 // select.
 func listedBy(filter sqltext.Tokens) []string {
-	return slices.DeleteFunc(slices.Clone(clusterVariables), func(name string) bool {
-		return len(filter) > 0 && !slices.ContainsFunc(filter, func(t sqltext.Token) bool {
-			if t.Kind != sqltext.String {
-				return !t.Is("like", "where", "variable_name", "=", "in", "or", "(", ",", ")")
-			}
-			matches, err := path.Match(likeToGlob.Replace(t.Lower()), name)
-			return matches || err != nil
-		})
-	})
+	return slices.DeleteFunc(slices.Clone(clusterVariables), func(name string) bool { return !sqltext.MayShowVariable(filter, name) })
 }
 
 // editShow replaces SHOW VARIABLES with a query of the Performance Schema table from which mysqld
