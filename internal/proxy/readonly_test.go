@@ -21,6 +21,7 @@ var readOnlyScripts = []string{
 	"SET TRANSACTION READ WRITE|CALL wipe(1)|SET SESSION transaction_read_only = OFF|DELETE FROM w|" +
 		"START TRANSACTION READ WRITE|DELETE FROM w|CALL wipe(1)|COMMIT",
 	"CALL wipe(0)|SHOW WARNINGS|CALL wipe(1)|?CALL nested()|CALL insists()|SELECT adds()|?DO adds()|SET @a = adds()|SELECT * FROM adding|CALL shadows(0)",
+	"CALL wipé(1)|SELECT ädds()|CALL vider()|CALL VIDÉR()",
 	"CALL dynamic('SELECT 1')|CALL dynamic('DELETE FROM w')|CALL dynamic('DROP TABLE w')|" +
 		"CREATE TEMPORARY TABLE x (a INT)|SET TRANSACTION READ WRITE; CALL wipe(1)",
 	"PREPARE s FROM 'DELETE FROM w'|EXECUTE s|SET @s = 'SELECT 1'|PREPARE s FROM @s|EXECUTE s|DROP PREPARE s|PREPARE s FROM 'DELETE FROM w'; EXECUTE s",
@@ -46,6 +47,7 @@ func TestReadOnlyPortOfMasterRefusesWhatFollowerRefuses(t *testing.T) {
 		CREATE USER ro@localhost IDENTIFIED BY 'ro'; GRANT ALL ON *.* TO ro@localhost WITH GRANT OPTION;
 		CREATE PROCEDURE wipe(really INT) IF really THEN DELETE FROM w; END IF;
 		CREATE PROCEDURE nested() CALL wipe(1);
+		CREATE PROCEDURE vidèr() DELETE FROM w;
 		CREATE PROCEDURE insists() BEGIN START TRANSACTION READ WRITE; DELETE FROM w; COMMIT; END;
 		CREATE PROCEDURE dynamic(q TEXT) BEGIN SET @q = q; PREPARE q FROM @q; EXECUTE q; END;
 		CREATE PROCEDURE shadows(really INT) BEGIN IF really THEN CREATE TEMPORARY TABLE w (a INT); END IF; DELETE FROM w; END;

@@ -46,15 +46,18 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 		defined = append(defined, Program{callClass(d.Kind == ddl.Procedure, p.Name == nonASCII), p.Effects, p.Uses})
 	}
 	if d.Kind != ddl.Trigger { // a trigger runs only as part of a write
-		writer := Program{Name: p.Name}
+		var writer Program
+		names := []Name{p.Name}
 		if d.Kind != ddl.View {
-			writer.Name = CallName(d.Kind == ddl.Procedure, name.Name)
+			names = appendCallNames(nil, d.Kind == ddl.Procedure, name.Name)
 		}
 		writer.Effects, writer.Uses = writesOfProgram(text, mode, d.Next)
 		if d.Kind != ddl.Procedure {
 			writer.Effects |= portabilityOf(d.Kind == ddl.View, text, mode, d.Next)
 		}
-		defined = append(defined, writer)
+		for _, writer.Name = range names {
+			defined = append(defined, writer)
+		}
 	}
 	return defined, true
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
@@ -38,6 +39,15 @@ func CallName(procedure bool, routine string) Name {
 		return NameOf(routine) ^ 0x5a5a5a00
 	}
 	return NameOf(routine) ^ 0x3c3c3c00
+}
+
+// appendCallNames appends the Names of a call or a definition of a routine. A non-ASCII name has a second
+// Name without accents, because the server ignores them.
+func appendCallNames(names []Name, procedure bool, routine string) []Name {
+	if !charset.IsASCII(routine) {
+		names = appendName(names, CallName(procedure, sqltext.FoldRoutineName(routine)))
+	}
+	return appendName(names, CallName(procedure, routine))
 }
 
 // writesOfProgram returns the effects and the sorted names of a routine or view, given its
@@ -134,9 +144,9 @@ func (w *writeScanner) expressions(s sqltext.Tokens) {
 		switch {
 		case t.Is("call"):
 			_, name, _ := s.QualifiedName(i + 1)
-			w.Names, w.Calls = appendName(w.Names, CallName(true, name)), true
+			w.Names, w.Calls = appendCallNames(w.Names, true, name), true
 		case t.IsName() && s.Is(i+1, "("):
-			w.Names = appendName(w.Names, CallName(false, t.Value()))
+			w.Names = appendCallNames(w.Names, false, t.Value())
 		case t.Is("for") && s.Is(i+1, "update"):
 			w.Effects |= MayWrite
 		case t.Is("set") && (s.Match(i+1, "default", "role") || s.Is(i+1, "password") && (i == 0 || s.Is(i+2, "for"))):
