@@ -35,6 +35,7 @@ type Workload struct {
 	target  Target
 	rec     *Recorder     // nil if no history file is kept
 	pace    time.Duration // longest wait between two writes of a client
+	perNode int           // number of writers for each node; 0 means one
 	pacer   *pacer        // rate limit shared with other workloads; nil for none
 	surging atomic.Bool   // while set, writers run at full speed and ignore pace
 	cancel  context.CancelFunc
@@ -69,6 +70,12 @@ func (c *Cluster) StartWorkload(ctx context.Context, pace time.Duration) (*Workl
 	return startWorkload(ctx, &Workload{target: c, pace: pace})
 }
 
+// StartFullLoad is like StartWorkload, but starts the given number of writers for each node, which
+// never pause. At most 128 writers per node are supported.
+func (c *Cluster) StartFullLoad(ctx context.Context, perNode int) (*Workload, error) {
+	return startWorkload(ctx, &Workload{target: c, perNode: perNode})
+}
+
 // surgeLead is how long the writers run at full speed before a fault is injected.
 const surgeLead = 250 * time.Millisecond
 
@@ -91,22 +98,27 @@ func startWorkload(ctx context.Context, w *Workload) (*Workload, error) {
 	w.cancel, w.outcomes, w.errs = cancel, map[int64]Outcome{}, map[string]int{}
 	base := time.Now().UnixMilli() * 1_000
 	for _, p := range w.target.Ports() {
-		db, err := w.target.Open(p.RW, schema)
-		if err != nil {
-			w.Stop()
-			return nil, err
+		for i := range int64(max(w.perNode, 1)) {
+			db, err := w.target.Open(p.RW, schema)
+			if err != nil {
+				w.Stop()
+				return nil, err
+			}
+			db.SetMaxOpenConns(1)
+			w.wg.Go(func() {
+				defer db.Close()
+				w.write(ctx, db, p.Node, int64(p.Node)*idRange+i*writerIDRange+base)
+			})
 		}
-		db.SetMaxOpenConns(1)
-		w.wg.Go(func() {
-			defer db.Close()
-			w.write(ctx, db, p.Node, int64(p.Node)*idRange+base)
-		})
 	}
 	return w, nil
 }
 
-// idRange is the size of each writer's range of row IDs.
-const idRange = 1 << 59
+// Each node has a range of row IDs, which is divided among its writers.
+const (
+	idRange       = 1 << 59
+	writerIDRange = idRange / 128
+)
 
 // retryPause is the delay between connection attempts.
 const retryPause = 5 * time.Millisecond

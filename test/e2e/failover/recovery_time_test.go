@@ -29,11 +29,15 @@ var freezeMaster = drill.Fault{
 	},
 }
 
+// fullLoadWriters is the number of writers per node that saturates the machine.
+const fullLoadWriters = 22
+
 // recoveryCase is one row of the table of recovery times.
 type recoveryCase struct {
 	name      string
 	fault     drill.Fault
 	statement string // runs right before the fault
+	fullLoad  bool   // fullLoadWriters clients write to each node without pauses
 }
 
 // TestRecoveryTime is a benchmark that prints the RPO and RTO table of the page Performance. It fails
@@ -51,6 +55,8 @@ func TestRecoveryTime(t *testing.T) {
 		{name: "master's mysqld killed", fault: drill.KillMasterServer},
 		{name: "master killed", fault: drill.KillMaster},
 		{name: "master frozen", fault: freezeMaster},
+		{name: "planned switchover under full load", fault: drill.Switchover, fullLoad: true},
+		{name: "master killed under full load", fault: drill.KillMaster, fullLoad: true},
 	} {
 		table += k.measure(t, c, *recoveryRounds)
 	}
@@ -87,11 +93,14 @@ func fillTable(t testing.TB, c *drill.Cluster, name, columns string, rows int) {
 // length of the write outage.
 func (k recoveryCase) measure(t *testing.T, c *drill.Cluster, rounds int) string {
 	ctx := fixture.Timeout(t, time.Hour)
-	w := fixture.LoadAt(t, c, 20*time.Millisecond)
+	w := k.startLoad(ctx, t, c)
 	took := "-"
 	var pauses []time.Duration
 	for range max(rounds, 1) {
 		old := fixture.Master(t, c, ctx)
+		if k.fullLoad {
+			time.Sleep(3 * time.Second) // let the followers reach their usual replication lag
+		}
 		if k.statement != "" {
 			took = fmt.Sprintf("%.1f s", timeStatement(ctx, t, c, old, k.statement).Seconds())
 		}
@@ -109,6 +118,18 @@ func (k recoveryCase) measure(t *testing.T, c *drill.Cluster, rounds int) string
 	t.Logf("%s: no writes for %v", k.name, pauses)
 	cells := []string{k.name, took, fmt.Sprintf("%.2f s", pauses[len(pauses)/2].Seconds()), fmt.Sprintf("%d of %d", lost, w.Count(drill.Acknowledged))}
 	return "| " + strings.Join(cells, " | ") + " |\n"
+}
+
+func (k recoveryCase) startLoad(ctx context.Context, t *testing.T, c *drill.Cluster) *drill.Workload {
+	if !k.fullLoad {
+		return fixture.LoadAt(t, c, 20*time.Millisecond)
+	}
+	w, err := c.StartFullLoad(ctx, fullLoadWriters)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(w.Stop)
+	return w
 }
 
 func timeStatement(ctx context.Context, t *testing.T, c *drill.Cluster, n *drill.Node, statement string) time.Duration {
