@@ -29,8 +29,9 @@ func (c *pageCache) noteRead(number, newest uint64) {
 	}
 }
 
-// dropRange returns the range (from, through] of segments to drop from the page cache. newest is
-// the last segment with synced batches; bulk reports that syncs are large.
+// dropRange returns the range (from, through] of segments to drop from the page cache. The
+// parameter newest is the last segment with synced batches. The parameter bulk is true if each sync
+// currently writes a lot of data.
 func (c *pageCache) dropRange(newest uint64, bulk bool) (from, through uint64) {
 	if newest <= c.decided+cachedSegments+1 {
 		return 0, 0

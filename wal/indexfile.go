@@ -9,10 +9,10 @@ import (
 	"strings"
 )
 
-// An index file lists the entries and trims of a complete segment, so that Open need not read the
-// segment. It has no states, because the next segment begins with copies of them. It is written only
-// after those copies are durable, and is not synced. If it is missing or invalid, Open reads the
-// segment.
+// An index file lists the entry and trim records of a complete segment, so that Open need not read
+// the segment. It has no state records, because the next segment begins with copies of them. The
+// index file is written only after those copies are durable, and is not synced. If it is missing or
+// invalid, Open reads the segment.
 //
 //	 0  CRC-32C of the rest, started with the segment's seed for records
 //	 4  magic "idx\n"

@@ -15,7 +15,7 @@ import (
 var ErrNotBlank = errors.New("this member already belongs to a group")
 
 // Bootstrap writes the first membership into the log of a running member that has no membership
-// yet. Afterward, the member stands for election, and has Paxos choose that membership. Call
+// yet. The member then stands for election, and proposes that membership so that it is chosen. Call
 // Bootstrap on one member only. Bootstrap resets the values set by SetCandidacy, so call
 // SetCandidacy again afterward.
 func (g *Group) Bootstrap(ctx context.Context, ms paxos.Members) error {

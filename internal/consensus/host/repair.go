@@ -16,7 +16,8 @@ import (
 // local log.
 const repairTimeout = 10 * time.Second
 
-// damages is implemented by a log that may have been opened with damage (wal.Options.Salvage).
+// damages is an optional interface of a Log. It lists the damaged ranges that were found when the
+// log was opened with wal.Options.Salvage.
 type damages interface{ Damages() []wal.Damage }
 
 // assess returns a group's damaged entries that other members can repair. It returns an error if

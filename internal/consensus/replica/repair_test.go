@@ -90,7 +90,8 @@ func TestLogDamageIsClassifiedByRepairability(t *testing.T) {
 	in := func(what []byte, off int64) func(*testing.T, *vfs.Mem) {
 		return func(t *testing.T, mem *vfs.Mem) { mem.Rot(firstSegment, 8*(find(t, mem, what)+off)) }
 	}
-	// The mark is the end of the stateChosen record's header, followed by its payload.
+	// This byte sequence locates the stateChosen record in the file. It consists of the end of the
+	// record's header and the first byte of its payload.
 	mark := append([]byte{byte(wal.KindState), stateChosen, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}, 3)
 	for _, test := range []struct {
 		name    string

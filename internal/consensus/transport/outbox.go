@@ -53,7 +53,7 @@ type outbox struct {
 	ordered []chunk // the ordered lane, oldest chunk first
 	waiting int     // number of bytes queued in the ordered lane
 
-	// Owned by the holder of the write lock.
+	// Only the holder of the write lock may access the following fields.
 	large [][]byte // remainder of the large frame being written
 	piece []byte   // the part of the large frame that was copied for the writer
 	burst [][]byte // the buffers last returned by take

@@ -141,7 +141,9 @@ func (p *peer) connect(addr string) (time.Duration, error) {
 	}
 	ip := hostOf(raw.RemoteAddr())
 	p.mu.Lock()
-	// Keep the indirect flag while the IP address is unchanged, so that routes to this IP address stay valid.
+	// The peer counts as indirect if it was reached at a fallback address; see PeerStatus.Indirect.
+	// Keep that flag while the IP address is unchanged, so that callers can continue to use this IP
+	// address in place of the host name.
 	p.ip, p.indirect = ip, addr != p.addr || p.indirect && ip == p.ip
 	p.mu.Unlock()
 	start := time.Now()

@@ -208,16 +208,17 @@ func (g *generator) statement(template string) command {
 	return c
 }
 
-// scansGaps matches the queries that would lock gaps into which other sessions insert, if they were
-// locking reads.
+// scansGaps matches the queries that scan a table to which all sessions append rows. Under
+// SERIALIZABLE, these queries would take gap locks that block the inserts of other sessions.
 var scansGaps = regexp.MustCompile(`FROM sd\.[ag] `)
 
 var appends = regexp.MustCompile(`sd\.[ag] | a SET|\.a\(|draw`)
 
-// withoutGapLock replaces a rollback to a savepoint with RELEASE SAVEPOINT if the session has
-// appended a row since setting a savepoint. The rollback would make InnoDB lock the end of the
-// table until the transaction ends, which would block all other sessions. For the same reason, a
-// session gets either SERIALIZABLE or the queries that match scansGaps, whichever comes first.
+// withoutGapLock replaces statements that would lock the end of a shared table until the
+// transaction ends, which would block all other sessions. There are two cases. First, a rollback to
+// a savepoint becomes RELEASE SAVEPOINT if the session has appended a row since setting a
+// savepoint. Second, a session must not use both SERIALIZABLE and a query that matches scansGaps,
+// so whichever of the two comes later is replaced.
 func (g *generator) withoutGapLock(text string) string {
 	if g.scansGaps {
 		text = strings.Replace(text, "SERIALIZABLE", "REPEATABLE READ", 1)

@@ -2,14 +2,15 @@ package sessiondiff
 
 import "regexp"
 
-// This file extends the generator for the splitting port. Its sessions mix the usual statements with
-// queries that a follower may run, and with settings that change the results of those queries.
+// This file generates sessions for the splitting port, which may send read-only queries to
+// followers. These sessions mix the usual statements with queries that a follower may run, and with
+// settings that change the results of those queries.
 
 // GenerateReader is like Generate, but about half of the session's statements are queries on tables.
 func GenerateReader(seed uint64, skip *regexp.Regexp) Session { return generate(seed, skip, true) }
 
-// readerStep adds a query, with the statements before or after it that are most likely to reveal where
-// it has run.
+// readerStep adds a query to the session. It often adds related statements too, such as a preceding
+// write, that would reveal a difference between running the query on a follower and on the master.
 func (g *generator) readerStep() {
 	var templates []string
 	switch n := g.IntN(100); {
@@ -70,8 +71,8 @@ var querySettings = []string{
 	"CALL sd.{set_zone|set_and_fail}()", "{SELECT|DO} sd.time_setting()",
 }
 
-// masterQueries lists queries that look like the others, but that have effects, warnings or errors, or
-// that depend on the session.
+// masterQueries lists queries that look like plain reads, but need the master's result. They have
+// side effects, raise warnings or errors, or depend on the session's state.
 var masterQueries = []string{
 	"SELECT {k / 0|CAST(v AS SIGNED)|absent|JSON_EXTRACT(v, '$')} AS n FROM sd.ro ORDER BY k",
 	"SELECT {CURRENT_USER|CURRENT_ROLE()|DATABASE()|@@time_zone|CAST($v AS CHAR(60))|LAST_INSERT_ID(k)|(@c := k)} AS n FROM sd.ro ORDER BY k",

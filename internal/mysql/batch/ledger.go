@@ -59,8 +59,8 @@ type pending struct {
 // reused only after the server has stored that row's GTIDs in gtid_executed. After a crash, the
 // complete GTID set can therefore be recovered from Table.
 type Ledger struct {
-	// reading is a lock. The Executed method holds it in read mode while querying gtid_executed and
-	// adding the GTIDs of batches to the result.
+	// The Executed method holds this lock in read mode while it queries gtid_executed and adds the
+	// GTIDs of batches to the result. Ledger.stored is cleared only while no such query is running.
 	reading sync.RWMutex
 
 	mu      sync.Mutex
@@ -217,7 +217,7 @@ func (l *Ledger) Pressed() bool {
 	return len(l.pending) >= slots/2 || len(l.pending) > 0 && l.urgent()
 }
 
-// Stream returns the current stream.
+// Stream returns the ID of the replica's current connection, as assigned by the latest Attach.
 func (l *Ledger) Stream() Stream {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -6,8 +6,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// A cluster records in an account attribute that it runs without partial_revokes. The account
-// exists on every server, and clients cannot alter it, because it has the SYSTEM_USER privilege.
+// Earlier releases run with partial_revokes on. When a cluster has converted its grants to work
+// without that setting, it records the conversion in an attribute of an account. The account exists
+// on every server. Clients cannot alter the account, because it has the SYSTEM_USER privilege.
 const (
 	ConversionUser      = "mysql.session" // at localhost
 	ConversionAttribute = "phxsql_grants"

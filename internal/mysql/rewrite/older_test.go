@@ -48,7 +48,7 @@ func TestConversionsToUTF8MB4AreFound(t *testing.T) {
 	}
 }
 
-func TestExplicitCollation(t *testing.T) {
+func TestOldDefaultCollationIsAddedToUTF8MB4Declarations(t *testing.T) {
 	for text, want := range map[string]string{
 		"`a` text CHARACTER SET utf8mb4 COMMENT 'CHARACTER SET utf8mb4'": "" +
 			"`a` text CHARACTER SET utf8mb4 COLLATE utf8mb4_general_ci COMMENT 'CHARACTER SET utf8mb4'",

@@ -40,10 +40,10 @@ var AdminDynamic = []string{
 // allClientPrivileges is what ALL PRIVILEGES ON *.* grants to a client.
 var allClientPrivileges = append(slices.Clone(AdminPrivileges), AdminDynamic...)
 
-// SystemRevoked lists the privileges that are revoked on the mysql schema while a cluster runs with
-// partial_revokes, as earlier releases do.
+// SystemRevoked lists the privileges that earlier releases revoke on the mysql schema, by means of
+// partial_revokes. These revokes stay in effect while a cluster runs with that setting.
 const SystemRevoked = "INSERT, UPDATE, DELETE, CREATE, DROP, REFERENCES, INDEX, ALTER, CREATE TEMPORARY TABLES, " +
 	"CREATE VIEW, CREATE ROUTINE, ALTER ROUTINE"
 
-// SystemWrites holds the privileges of SystemRevoked. No client can use them on the mysql schema.
+// SystemWrites is SystemRevoked as a list. No client can use these privileges on the mysql schema.
 var SystemWrites = strings.Split(SystemRevoked, ", ")

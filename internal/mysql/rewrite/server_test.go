@@ -144,7 +144,8 @@ func TestRewrittenStatementsHaveSameEffectAsOriginals(t *testing.T) {
 	}
 }
 
-// A table that is declared encrypted is never created without encryption. The server has no keyring.
+// Rewriting must never turn a table that is declared encrypted into an unencrypted table. The test
+// server has no keyring, so each statement that requests encryption must fail.
 func TestMariaDBEncryptionIsNotDropped(t *testing.T) {
 	const noMasterKey = 3185 // ER_CANNOT_FIND_KEY_IN_KEYRING
 	server := stockServer(t)

@@ -2,15 +2,16 @@ package rewrite
 
 import "strings"
 
-// ReadPrivilege is the privilege that an account holds in place of REPLICATION SLAVE, which
-// would allow reading mysqld's own binary log.
+// ReadPrivilege marks an account that may read the cluster's binary log. It is granted in place of
+// REPLICATION SLAVE, which would also let the account read mysqld's own binary log.
 const ReadPrivilege = "GROUP_REPLICATION_STREAM"
 
 // ShownGrantWarning is the warning that SHOW GRANTS returns if ShownGrant has changed its result.
 const ShownGrantWarning = "phxsql: the equivalents of RELOAD and REPLICATION SLAVE are shown under those names"
 
-// ShownGrant replaces the equivalents of RELOAD and REPLICATION SLAVE with those names in a row of
-// SHOW GRANTS, because the user granted the privileges under those names and tools check for them.
+// ShownGrant rewrites a row of SHOW GRANTS so that it lists RELOAD and REPLICATION SLAVE, instead
+// of the narrower privileges that the cluster granted in their place. The user granted the original
+// privileges, and tools check for their names.
 func ShownGrant(grant string) string {
 	privileges := GlobalPrivileges(grant)
 	if privileges == nil {
@@ -22,9 +23,10 @@ func ShownGrant(grant string) string {
 
 const onAll = " ON *.* TO "
 
-// GlobalPrivileges splits the list in a row of SHOW GRANTS at its commas, or returns nil if the row
-// is not about global privileges. The server lists dynamic privileges in their own row, separated by
-// a comma alone. A static privilege keeps the space before it.
+// GlobalPrivileges returns the privilege list of a SHOW GRANTS row, split at its commas. It returns
+// nil if the row does not grant global privileges. The names are not trimmed: the server separates
+// static privileges with ", " and dynamic privileges with ",", so a static name can begin with a
+// space.
 func GlobalPrivileges(grant string) []string {
 	privileges, _, ok := strings.Cut(grant, onAll)
 	list, granted := strings.CutPrefix(privileges, "GRANT ")

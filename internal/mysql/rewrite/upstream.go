@@ -28,8 +28,9 @@ func Followed(schema, text string, mode sqltext.Mode) (instead, why string) {
 	return text, ""
 }
 
-// FollowedCluster is like Followed for a statement from a primary cluster. It skips only statements
-// on that cluster's reserved accounts, except those that record the conversion of its grants.
+// FollowedCluster returns the reason why a standby cluster must skip a statement from its primary
+// cluster, or "". It skips only statements on the primary's reserved accounts (see Reserved). The
+// exception is a statement for which RecordsConversion is true, which the standby must apply.
 func FollowedCluster(text string, mode sqltext.Mode) (why string) {
 	if isReserved(soleAccount(sqltext.Head(text, mode, maxTokens))) && !RecordsConversion(text) {
 		return Needless

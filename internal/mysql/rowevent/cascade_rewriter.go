@@ -39,7 +39,7 @@ const (
 type cascadeRewriter struct {
 	out      func([]byte) error
 	sameSize bool // each event keeps its size; see Corrector
-	changed  bool // an event has been changed; with sameSize, insertions do not count
+	changed  bool // an event has been changed; with sameSize, changes to INSERT events are not counted
 
 	split      binlog.Splitter
 	header     binlog.Header // header of the current event
@@ -52,7 +52,8 @@ type cascadeRewriter struct {
 	tables  []mappedTable
 	history rowHistory
 	held    binlog.Event // the latest row event; held back because it may need the end-of-statement flag
-	// fillers describes the ignorable events that follow the held event, in place of omitted rows.
+	// fillers holds the headers of the ignorable events to write after the held event. With
+	// sameSize, these events fill the space of omitted rows.
 	fillers []binlog.Header
 }
 
@@ -119,7 +120,8 @@ func (m *cascadeRewriter) rows(r rowsHead, body []byte) error {
 		return m.out(m.event)
 	}
 	m.events++
-	m.mayBeStale = m.sameSize && m.history.incomplete && isUpdate(m.header.Type) // no consistency check would repair an external replica
+	// With sameSize the reader is external, so no consistency check would repair it.
+	m.mayBeStale = m.sameSize && m.history.incomplete && isUpdate(m.header.Type)
 	bodies, corrected := m.correct(r, body)
 	flags := r.flags
 	if len(m.tables) > 1 && !m.mayBeStale {
@@ -278,7 +280,7 @@ type rowState struct {
 	deleted bool
 	event   int    // the number of the event that has updated the row
 	hash    uint64 // hash of the row's after image
-	cells   Image  // the keyable columns of that image, if they are kept
+	cells   Image  // the after image's columns that could be in a foreign key; kept only for the refresh function
 }
 
 var rowSeed = maphash.MakeSeed()
@@ -326,7 +328,8 @@ func (h *rowHistory) forget(key string) {
 	delete(h.older, key)
 }
 
-// put stores a row's state, whose cells need the given memory.
+// put stores a row's state under the given key. The parameter cellsSize is the memory that s.cells
+// uses, in bytes.
 func (h *rowHistory) put(key string, s rowState, cellsSize int) {
 	if h.recent == nil || h.size > maxTracked {
 		*h = rowHistory{recent: map[string]rowState{}, older: h.recent, incomplete: h.incomplete || h.older != nil}

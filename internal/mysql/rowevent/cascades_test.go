@@ -138,7 +138,8 @@ func eventSizes(events []byte) (sizes []int) {
 	return sizes
 }
 
-// Readers get the corrections of followers, but in events of the original sizes and with complete images.
+// External readers must get the same corrections as followers. Unlike the events for followers,
+// their events must keep the original sizes and have complete row images.
 func TestCorrectorKeepsEventSizes(t *testing.T) {
 	for i, logged := range cascades(t) {
 		logged = binlog.Uncompressed(logged)
@@ -156,8 +157,9 @@ func TestCorrectorKeepsEventSizes(t *testing.T) {
 	}
 }
 
-// If the history has dropped rows, a stale update cannot be recognized. A replica must then check
-// the foreign keys, so that it stops instead of restoring an old key.
+// If the Corrector's row history has overflowed, it cannot recognize an update with stale images.
+// It must then leave foreign key checks enabled, so that a replica stops instead of restoring an
+// old key.
 func TestCorrectorKeepsChecksAfterHistoryOverflows(t *testing.T) {
 	var out []byte
 	c := NewCorrector(func(b []byte) error { out = append(out, b...); return nil })
@@ -202,7 +204,8 @@ func TestUnloggedCascadesAreNotRewritten(t *testing.T) {
 	}
 }
 
-// FuzzRewriteCascades checks that no input causes a panic or an endless loop, or moves positions.
+// FuzzRewriteCascades checks that no input causes a panic or an endless loop. It also checks that a
+// Corrector never changes the total size of the events, which would shift binary log positions.
 func FuzzRewriteCascades(f *testing.F) {
 	for _, b := range cascades(f) {
 		f.Add(b)

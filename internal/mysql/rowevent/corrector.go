@@ -22,7 +22,7 @@ import (
 type Corrector struct {
 	cascades cascadeRewriter
 	marker   DeleteMarker
-	marked   bool // the marker has changed an event
+	marked   bool // the DeleteMarker has changed an event
 }
 
 // NewCorrector returns a Corrector that passes the corrected stream to out.
@@ -43,8 +43,9 @@ func (c *Corrector) Write(b []byte) error { return c.cascades.write(b) }
 // Inside reports whether the stream is in the middle of an event.
 func (c *Corrector) Inside() bool { return c.cascades.split.Inside() }
 
-// refresh corrects an update whose images were read before a cascade changed the row. It receives
-// the keyable columns as the cascade has left them, and reports whether it has changed the images.
+// refresh corrects an update whose images were read before a cascade changed the row. The parameter
+// current holds the row's values after the cascade, for the columns that could be in a foreign key.
+// refresh reports whether it has changed the images.
 func refresh(c *RawChange, current Image) (changed bool) {
 	for i, cell := range current[:min(len(current), len(c.Before))] {
 		if cell.State == Absent || cell.Equal(c.Before[i]) {
@@ -61,8 +62,8 @@ func refresh(c *RawChange, current Image) (changed bool) {
 	return changed
 }
 
-// keyableCells returns a copy of those cells of an image whose types are allowed in a foreign key,
-// and the memory that it needs.
+// keyableCells copies the cells of an image whose column types are allowed in a foreign key. It
+// also returns the size of the copy in memory, in bytes.
 func (t *Table) keyableCells(m Image) (cells Image, size int) {
 	const cellSize = 32
 	cells = make(Image, len(m))
@@ -75,8 +76,9 @@ func (t *Table) keyableCells(m Image) (cells Image, size int) {
 	return cells, size
 }
 
-// pad enlarges the body of a row event by adding n bytes to its extra data. If they do not fit
-// there, it returns the body unchanged, and n as the number of missing bytes.
+// pad enlarges the body of a row event by n bytes, which it adds to the event's extra data field.
+// If that field would exceed its maximum size, pad returns the body unchanged, and n as the number
+// of bytes still to be filled.
 func pad(body []byte, n int) (padded []byte, missing int) {
 	const sizeAt, unknownType = rowsHeadEnd - binlog.HeaderSize, 0xff
 	if n == 0 { // the body may be malformed here; with n > 0, parseRows has accepted it

@@ -19,7 +19,7 @@ func payloadOf(events [][]byte) []byte {
 	return binlog.AppendEvent(nil, binlog.Header{Type: binlog.TransactionPayload}, body, 0)
 }
 
-func TestGeometryFinder(t *testing.T) {
+func TestKeylessGeometryTablesWithUpdatesOrDeletesAreFound(t *testing.T) {
 	places := &Table{Schema: "s", Name: "t", Columns: []Column{{kind: typeLong}, {kind: typeGeometry, meta: 4}}}
 	placeMap := func(optional string) []byte {
 		return binlog.AppendEvent(nil, binlog.Header{Type: binlog.TableMap}, append(places.encode(), optional...), 0)

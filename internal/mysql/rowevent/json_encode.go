@@ -65,8 +65,8 @@ func encodeNode(n table.JSONNode) (jsonPart, error) {
 	return jsonPart{jsonLiteral, []byte{byte(slices.Index([]string{"null", "true", "false"}, text))}}, nil
 }
 
-// integerPart encodes an integer in as few bytes as possible. The first argument is the type for 16
-// bits; each wider type follows two codes later.
+// integerPart encodes an integer in as few bytes as possible. The first argument is the JSON type
+// code for 16 bits. The codes for 32 and 64 bits are that code plus 2 and plus 4.
 func integerPart(kind byte, v uint64, fits16, fits32 bool) jsonPart {
 	b := binary.LittleEndian.AppendUint64(nil, v)
 	switch {

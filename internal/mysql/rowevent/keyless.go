@@ -191,8 +191,8 @@ func (k *KeylessRewriter) rows() error {
 		r.flags |= rowsNoForeignKeys
 		setFlags(k.event, r.flags)
 	}
-	// unordered is true if foreign keys allow this event to be reordered relative to the events of
-	// other tables.
+	// This event may be reordered relative to the events of other tables if no foreign key is
+	// involved: either the statement changes no parent table, or foreign key checks are off.
 	unordered := !k.referenced || r.flags&rowsNoForeignKeys != 0
 	if ok && n != nil && (unordered || r.flags&rowsCascades != 0) && k.collect(n, r) {
 		if end || k.store.size >= k.limit {

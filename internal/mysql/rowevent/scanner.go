@@ -2,8 +2,9 @@ package rowevent
 
 import "github.com/phxsql/phxsql/internal/mysql/binlog"
 
-// Scanner finds the events that name what a transaction changes: table maps and query events. It
-// also finds them in a compressed transaction. It buffers no other events.
+// Scanner extracts the table map events and query events of a transaction, which show the objects
+// that the transaction changes. It also looks inside compressed transactions. It buffers no other
+// events.
 type Scanner struct {
 	visit    func(binlog.Event) error
 	expander expander

@@ -65,7 +65,7 @@ func readBody(s sqltext.Tokens, schema string) *body {
 
 func (n name) lower() name { return name{strings.ToLower(n.schema), strings.ToLower(n.name)} }
 
-// ofRoutine returns the form in which the names of routines are compared.
+// ofRoutine normalizes the name of a routine, so that all spellings of that name compare equal.
 func (n name) ofRoutine() name {
 	return name{strings.ToLower(n.schema), sqltext.FoldRoutineName(n.name)}
 }

@@ -70,13 +70,15 @@ type cycle struct {
 	corrected bool
 }
 
-// within reports whether a known cycle of the same trigger is at least as harmful as c.
+// within reports whether c adds no harm to a cycle that already exists. That is the case if both
+// cycles belong to the same trigger, and the existing cycle is at least as harmful as c.
 func (c cycle) within(known cycle) bool {
 	return known.trigger.name == c.trigger.name && (c.corrected || !known.corrected)
 }
 
-// warnOfReaders warns of a corrected cycle that updates its row. Readers of the binary log get the
-// correction only if it does not enlarge the row. The subject is the trigger or the statement.
+// warnOfReaders warns that an UPDATE cycle can break external readers of the binary log, although
+// followers apply it correctly. Those readers get the corrected events only if the correction does
+// not enlarge the row. The parameter subject names the trigger or statement in the warning.
 func (s Session) warnOfReaders(subject string, c cycle) {
 	if s.Warn != nil && c.trigger.event == updates {
 		s.Warn(fmt.Sprintf("phxsql: if %s updates a row of %s also through the foreign key to %s, and the new key is a longer string, "+
@@ -103,8 +105,8 @@ func (c *catalog) cycles() (found []cycle) {
 }
 
 // follow traces the changes that a trigger causes. It returns a cycle if these changes lead back to
-// the trigger's own table in a way that cannot be replicated, or only with a correction. Otherwise
-// it returns nil.
+// the trigger's own table, and followers either cannot apply them or need corrected events.
+// Otherwise it returns nil.
 func (c *catalog) follow(t trigger) *cycle {
 	w := walk{catalog: c, start: t, run: map[*body]bool{}, cascaded: map[change]bool{}}
 	w.execute(t.body)

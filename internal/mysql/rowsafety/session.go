@@ -14,12 +14,14 @@ type Session struct {
 	// Query runs a query in the session and returns its rows, with "" for NULL. A server error is
 	// returned as a *wire.Error.
 	Query func(text string) ([][]string, error)
-	// Warn, if set, receives warnings about statements that followers apply correctly, but readers of
-	// the binary log do not.
+	// Warn, if set, receives a warning for each statement that followers apply correctly, but that
+	// external readers of the binary log may apply incorrectly.
 	Warn func(text string)
-	// Dynamic is set if the text calls a routine with dynamic SQL, which may execute its arguments.
+	// Dynamic is set if the checked SQL calls a routine that uses dynamic SQL. The routine might
+	// execute its string arguments, so string literals are then checked as statements too.
 	Dynamic bool
-	// Prepares, if set, receives the value of the user variable that the first statement prepares.
+	// Prepares, if set, is called when the checked SQL begins with PREPARE ... FROM @variable. It
+	// receives the value of that variable.
 	Prepares func(text string)
 }
 

@@ -11,9 +11,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// CheckSystemSchema returns the error for a text that changes the mysql schema, or that defines a
-// stored program or a view that can change it. A GRANT of a dynamic privilege that clients cannot
-// have counts as such a change. Otherwise it returns nil.
+// CheckSystemSchema returns the error with which to refuse an SQL text, or nil if the text is
+// allowed. It refuses a text that changes the mysql schema, or that defines a stored program or
+// view that can change that schema. It also refuses a GRANT of a dynamic privilege that clients
+// cannot have.
 func (s Session) CheckSystemSchema(text string) (refusal *wire.Error, err error) {
 	f := systemFinder{session: s}
 	tokens := sqltext.Tokenize(text, s.Mode)
@@ -52,7 +53,7 @@ func (f *systemFinder) value(expression string) string {
 	return rows[0][0]
 }
 
-// variable examines the statement that a user variable holds.
+// variable reads the value of a user variable, and checks that value as an SQL statement.
 func (f *systemFinder) variable(name sqltext.Token) {
 	if name.IsName() || name.Kind == sqltext.String {
 		mode := f.session.Mode
@@ -80,8 +81,9 @@ func (f *systemFinder) text(tokens sqltext.Tokens, schema string) {
 	if !f.session.Dynamic && tokens.Find(0, "prepare") < 0 {
 		return
 	}
-	// Any string can become the beginning of a prepared statement. Its names may be incomplete, so
-	// only names that are qualified with a schema count.
+	// Check each string literal as a statement, because dynamic SQL might execute it. The literal
+	// may be only the beginning of a statement and end within a name, so only names that are
+	// qualified with a schema count.
 	for _, t := range tokens {
 		if t.Kind == sqltext.String {
 			f.statement(sqltext.Tokenize(t.Value(), f.session.Mode), "")
@@ -103,8 +105,8 @@ func (f *systemFinder) body(s sqltext.Tokens, schema string) {
 	}
 }
 
-// grant examines a GRANT statement. If it has a static privilege that clients cannot have, the
-// server refuses it with another error.
+// grant records a GRANT of a dynamic privilege that clients cannot have. It ignores the statement
+// if it also grants a forbidden static privilege, because the server itself refuses that statement.
 func (f *systemFinder) grant(s sqltext.Tokens, schema string) {
 	if all := systemschema.Withheld(s, schema); len(all) > 0 && !slices.ContainsFunc(all, systemschema.Privilege.Static) {
 		f.withheld = all[0]

@@ -48,8 +48,9 @@ type batcher struct {
 	stream batch.Stream
 	window batch.Window
 	sent   int // batches since the last renewal
-	// due measures the load. It is the time at which the source would finish sending its
-	// transactions so far, if it sent only one transaction per idleSpacing.
+	// The field due measures the load. It is the time at which the source would finish sending all
+	// transactions so far, if it sent only one transaction per idleSpacing. The further this time
+	// is in the future, the busier the source is.
 	due time.Time
 }
 

@@ -8,12 +8,12 @@ import (
 )
 
 // readPayload reads the event that holds a compressed transaction. If rowevent.Corrector would
-// change the transaction, its events are logged without compression. Readers of the cluster's binary
-// log can only get corrections that keep the size of a transaction, and correcting compressed events
-// would change it.
+// change the transaction, readPayload decompresses it before it enters the log. This is necessary
+// because corrections for external readers must keep a transaction's size, and correcting a
+// compressed transaction would change its size.
 //
-// The payload is held in memory, because the first chunk already states the transaction's size.
-// MySQL limits a payload to 1 GiB, and also holds it in memory.
+// The whole payload is held in memory, because the transaction's final size must be known before
+// its first chunk is proposed. MySQL limits a payload to 1 GiB, and also holds it in memory.
 func (s *stream) readPayload(h binlog.Header) error {
 	payload := make([]byte, h.Size)
 	if err := s.read(payload); err != nil {

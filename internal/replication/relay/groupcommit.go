@@ -9,8 +9,9 @@ const (
 	// groupSpacing limits the group commit delay. A group stops waiting when the time since the
 	// previous group reaches groupSpacing divided by the number of CPUs.
 	groupSpacing = 64 * time.Millisecond
-	// Above manyWriters writing sessions, that limit grows in proportion to their number. On
-	// saturated CPUs, the latency of a transaction grows in the same proportion anyway.
+	// With more than manyWriters writing sessions, the maximum group commit delay grows in
+	// proportion to the number of sessions. On saturated CPUs, the latency of a transaction grows
+	// in the same proportion anyway.
 	manyWriters = 128
 	// maxWriters is the largest number of writing sessions that can be counted.
 	maxWriters = 1024

@@ -11,19 +11,20 @@ import (
 const (
 	// policyEvery is the interval at which the server's scheduling policy is reconsidered.
 	policyEvery = 250 * time.Millisecond
-	// The server gets the batch policy when at least batchWriters sessions write while the CPUs are
-	// saturated. It keeps that policy until fewer than normalWriters sessions write.
+	// The server is switched to SCHED_BATCH when at least batchWriters sessions write while the
+	// CPUs are saturated. It keeps that policy until fewer than normalWriters sessions write.
 	batchWriters, normalWriters = 32, 24
 )
 
 // adaptPolicy gives the server the scheduling policy SCHED_BATCH under heavy write load, until ctx
 // is done.
 //
-// With the default policy, a server thread that the proxy wakes often preempts the proxy, which has
-// the statements of other sessions to forward. SCHED_BATCH avoids these context switches. It is not
-// used all the time, because short statements would then wait longer for a CPU while long queries run.
+// With the default policy, a server thread often preempts the proxy as soon as the proxy wakes it,
+// although the proxy still has statements of other sessions to forward. SCHED_BATCH avoids these
+// context switches. It is not used all the time, because short statements would then wait longer
+// for a CPU while long queries run.
 func (t *Tail) adaptPolicy(ctx context.Context) {
-	var restore func() error // nil while the server has its own policy
+	var restore func() error // nil while the server has its original scheduling policy
 	useOwnPolicy := func() {
 		if restore == nil {
 			return

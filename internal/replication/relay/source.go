@@ -90,8 +90,9 @@ type SourceOptions struct {
 	SpatialIndexes SpatialIndexes
 	// Variables, if set, lets the replica execute DDL with the variables of the master's session.
 	Variables Variables
-	// EndPartialRevokes, if set, turns partial_revokes off on the replica once it has executed the
-	// GTID set. It is called before a statement for which rewrite.RecordsConversion is true.
+	// EndPartialRevokes, if set, waits until the replica has executed the given GTID set, and then
+	// turns partial_revokes off on the replica. The source calls it before sending the statement at
+	// which the master turned that setting off; see rewrite.RecordsConversion.
 	EndPartialRevokes func(ctx context.Context, executed string) error
 	// Options, if set, lets the replica execute each transaction with the master's server options.
 	Options ServerOptions

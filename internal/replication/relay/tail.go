@@ -77,8 +77,8 @@ type TailOptions struct {
 	Errant ErrantFunc
 	// Amender, if set, sees each transaction before it is proposed.
 	Amender Amender
-	// ExpandDeletions logs a compressed transaction without compression if readers of the log need
-	// its deletions or cascades corrected; see rowevent.Corrector.
+	// ExpandDeletions makes the Tail decompress a compressed transaction before proposing it, if
+	// external readers need corrections to its deletions or cascades; see rowevent.Corrector.
 	ExpandDeletions bool
 	// Saturated, if set, reports whether threads are queued for the CPUs. While it returns true,
 	// commits wait briefly for each other; see groupCommit.

@@ -58,15 +58,18 @@ func (d *dump) endPartialRevokes(events []byte) error {
 
 // ServerOptions controls the options with which a replica's server runs.
 type ServerOptions interface {
-	// Differ reports whether the transactions of a log instance need other options.
+	// Differ reports whether the transactions at the given log position need different server
+	// options than the replica currently has.
 	Differ(ctx context.Context, at journal.Point) (bool, error)
-	// Change waits until the replica has executed the GTID set, and then has it restarted with the
-	// options of the instance. It returns when ctx ends.
+	// Change waits until the replica has executed the GTID set. It then requests a restart of the
+	// replica's server, with the options that apply at the given log position. It blocks until the
+	// server restarts or ctx ends.
 	Change(ctx context.Context, executed string, at journal.Point) error
 }
 
-// changeOptions ends the dump before the transactions of a log instance if they need other server
-// options, unless the replica already has them.
+// changeOptions checks whether the given transactions need different server options than the
+// replica has. If so, it requests a restart of the replica, and returns an error that ends the
+// dump. It does nothing if the replica already has all of the transactions.
 func (d *dump) changeOptions(txns []entry.Txn) error {
 	options, at := d.s.o.Options, d.cursor.Point()
 	if options == nil || !slices.ContainsFunc(txns, func(t entry.Txn) bool { return !d.given.Contains(t.GTID) }) {
