@@ -20,7 +20,8 @@ const floodQuery = "SELECT COUNT(*) FROM sbtest1 WHERE SHA2(REPEAT(c, 8), 512) =
 
 const (
 	floodClients, normalClients = 64, 8
-	// recoveryTime is how long after a rule, or after the election of the next master, the rate is measured.
+	// recoveryTime is the delay before the throughput is measured, after a rule is added or a new
+	// master is elected.
 	recoveryTime = 2 * time.Second
 )
 
@@ -34,9 +35,10 @@ type overload struct {
 	committed atomic.Int64
 }
 
-// runOverload measures how much of its rate a normal workload keeps beside a flood of one expensive query:
-// without a rule, with a rule, and with the rule after the master has been killed. Ratios are relative to
-// the rate without a flood, immediately before and after.
+// runOverload measures how much throughput a normal workload keeps while other clients flood the
+// cluster with an expensive query. It covers three cases: without a rule that limits the query,
+// with a rule, and with the rule after the master has been killed. Ratios are relative to the
+// throughput without a flood, which is measured immediately before and after the flood.
 func runOverload(ctx context.Context, e *environment) error {
 	sys, err := e.startPhxSQL(ctx, "phxsql", e.newDir(), variant{Options: drill.Options{Nodes: 3}})
 	if err != nil {
@@ -69,7 +71,9 @@ func runOverload(ctx context.Context, e *environment) error {
 	return nil
 }
 
-// round returns the normal rate, and the four ratios of a row.
+// round measures one rule. It returns the throughput without a flood, followed by four ratios:
+// during the flood without the rule, just after the rule is added, in the steady state with the
+// rule, and after a failover.
 func (o *overload) round(ctx context.Context, rule api.Rule) ([]float64, error) {
 	old, entry := o.master, o.others()[0] // the clients' node survives the failover
 	db, err := o.c.Open(entry.RW, "sbtest")
@@ -91,8 +95,8 @@ func (o *overload) round(ctx context.Context, rule api.Rule) ([]float64, error) 
 	o.rate(ctx, time.Second)
 	flooded := o.rate(ctx, recoveryTime)
 
-	// The time counts from the request, as from a click in the console. A new process would take seconds to
-	// start on the flooded machine.
+	// Add the rule through the admin API, as the web console does, and count the time from that
+	// request. Starting the phxsql command would take seconds on the overloaded machine.
 	began, added := time.Now(), make(chan error, 1)
 	rule.Name, rule.Statement = "flood", fmt.Sprintf(floodQuery, 0)
 	go func() {
@@ -144,7 +148,8 @@ func (o *overload) rate(ctx context.Context, d time.Duration) float64 {
 	return float64(o.committed.Load()-before) / time.Since(began).Seconds()
 }
 
-// clients calls request without a pause from n goroutines, with a number that increases.
+// clients starts n goroutines that call the request function in a loop until stop is called. Each
+// call receives the next value of a shared counter.
 func clients(ctx context.Context, n int, request func(ctx context.Context, i int)) (stop func()) {
 	var wg sync.WaitGroup
 	var next atomic.Int64

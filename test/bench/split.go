@@ -14,7 +14,8 @@ import (
 // rangeTest is a sysbench workload whose only statement is an autocommit SUM of up to 10,000 rows.
 const rangeTest = "oltp_read_only:skip_trx=on:point_selects=0:simple_ranges=0:order_ranges=0:distinct_ranges=0:sum_ranges=1:range_size=10000"
 
-// entrance is a cluster that clients reach through particular ports. All ports are on one host.
+// entrance is a cluster together with the set of client ports to benchmark, such as its splitting
+// ports. All ports are on one host.
 type entrance struct {
 	*phxsql
 	title     string

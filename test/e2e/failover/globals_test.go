@@ -96,7 +96,7 @@ func globalVariables(t *testing.T, c *drill.Cluster) {
 	direct.expect(persisted, "event_scheduler=OFF,long_query_time=0.5")
 	direct.exec("RESET PERSIST event_scheduler")
 	const cpuCounters = "(SELECT MAX(status = 'enabled') FROM information_schema.innodb_metrics WHERE subsystem = 'cpu')"
-	for range 2 { // an assignment that is an action takes effect each time
+	for range 2 { // setting these variables triggers an action, so the same assignment must work twice
 		forwarded.exec("SET GLOBAL innodb_monitor_enable = 'module_cpu'")
 		forwarded.expect(cpuCounters, "1")
 		forwarded.exec("SET GLOBAL innodb_monitor_disable = 'module_cpu'")
@@ -128,7 +128,7 @@ func globalVariables(t *testing.T, c *drill.Cluster) {
 		prepared = append(prepared, stmt)
 	}
 	for round, want := range []string{"2.500000", "4.500000"} {
-		if round > 0 { // the two sessions exchange their roles
+		if round > 0 { // after the switchover, the local session is forwarded, and vice versa
 			if out, err := c.Run(ctx, "switchover", "--to", fmt.Sprint(other.ID)); err != nil {
 				t.Fatal(out, err)
 			}
@@ -162,8 +162,9 @@ func refusedGlobals(s session) {
 	s.expect("@@GLOBAL.long_query_time", "0.500000")
 }
 
-// passwordPolicySparesNodes checks that a strict policy affects neither the node's own passwords nor
-// the replication of a former master.
+// passwordPolicySparesNodes checks that a strict validate_password policy does not disrupt the
+// cluster itself. The nodes must be able to rotate their own passwords, and a former master must
+// still replicate the creation of an account that violates the policy.
 func passwordPolicySparesNodes(t *testing.T, ctx context.Context, c *drill.Cluster, admin session) {
 	if out, err := c.Run(ctx, "accounts", "rotate"); err != nil {
 		t.Fatal(out, err)
@@ -172,8 +173,9 @@ func passwordPolicySparesNodes(t *testing.T, ctx context.Context, c *drill.Clust
 	fixture.RequireConverged(t, c)
 }
 
-// interruptedChange kills the master during a forwarded SET GLOBAL, which must not be repeated. The
-// master must also start again although the password policy was in force.
+// interruptedChange kills the master while it executes a SET GLOBAL that another node has
+// forwarded. The proxy must return an error instead of repeating the statement. The killed node
+// must also be able to restart, although a strict password policy was in force.
 func interruptedChange(t *testing.T, ctx context.Context, c *drill.Cluster, master *drill.Node, forwarded, other session) {
 	result := make(chan error, 1)
 	go func() {
@@ -193,8 +195,9 @@ func interruptedChange(t *testing.T, ctx context.Context, c *drill.Cluster, mast
 	}
 }
 
-// fullConnections raises max_connections, uses the connections up through a follower, and lowers the
-// limit below the number of open sessions.
+// fullConnections raises max_connections, and opens sessions through a follower until the limit is
+// reached. It then lowers the limit below the number of open sessions. The connections that are
+// reserved for the administrator and the node must remain available.
 func fullConnections(t *testing.T, ctx context.Context, c *drill.Cluster, follower *drill.Node, admin session) {
 	admin.exec("SET GLOBAL max_connections = 60")
 	admin.expect("@@max_connections", "60")

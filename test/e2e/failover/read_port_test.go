@@ -16,8 +16,9 @@ import (
 
 const countReadPortRows = "SELECT COUNT(*) FROM readport.a"
 
-// readPortUnderFaults checks where a read-only port sends its sessions, and what it refuses, while its
-// node is the master, lags, is partitioned, and is the only survivor. It leaves two nodes killed.
+// readPortUnderFaults checks where a read-only port sends its sessions, and what it refuses. It
+// covers four states of the port's node: the node is the master, lags, is partitioned, or is the
+// only survivor. Two nodes are still down when it returns.
 func readPortUnderFaults(t *testing.T, c *drill.Cluster) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 4*time.Minute)
@@ -32,11 +33,12 @@ func readPortUnderFaults(t *testing.T, c *drill.Cluster) {
 	fixture.MustRun(t, ctx, c, "config", "set", "read_port.max_staleness", "5s")
 	awaitReadPort(ctx, t, c, master, false, 1)
 
-	// The lock stops the follower's replication.
+	// The global read lock blocks the follower's replication, so the follower's port must forward
+	// new sessions to another member.
 	awaitReadPort(ctx, t, c, follower, false, 1)
 	fixture.NoError(t, drill.Eventually(ctx, func() error {
 		notice := fmt.Sprintf("forwards new sessions to member %d: its data is stale", fixture.OtherNode(c, master, follower).ID)
-		if out, _ := c.Run(ctx, "status"); !strings.Contains(out, notice) { // the exit code can report the lag
+		if out, _ := c.Run(ctx, "status"); !strings.Contains(out, notice) { // ignore the error: the command may exit nonzero because of the lag
 			return fmt.Errorf("the status lacks the notice:\n%s", out)
 		}
 		if !strings.Contains(string(fixture.Metrics(t, follower)), "\nphxsql_read_port_forwarding 1") {
@@ -107,7 +109,8 @@ func readThrough(ctx context.Context, c *drill.Cluster, n *drill.Node) (own bool
 	return strings.Contains(dir, fmt.Sprintf("/node%d/", n.ID)), rows, err
 }
 
-// awaitReadPort waits until readThrough has the given result.
+// awaitReadPort waits until a new session on a node's read-only port sees the expected number of
+// rows. The parameter wantOwn selects whether the node's own server or another server must answer.
 func awaitReadPort(ctx context.Context, t *testing.T, c *drill.Cluster, n *drill.Node, wantOwn bool, wantRows int) {
 	t.Helper()
 	fixture.NoError(t, drill.Eventually(ctx, func() error {

@@ -34,9 +34,10 @@ type readerDrill struct {
 	mirrors  []*mirror
 }
 
-// TestReadersResume moves real readers between all ports while followers lag, masters are switched
-// and nodes are killed. In the end, each reader must have the rows of the tables. Odd seeds compress
-// transactions.
+// TestReadersResume makes binary log readers (replicas and third-party libraries) reconnect to
+// random ports while followers lag, masters are switched and nodes are killed. In the end, each
+// reader's copy of the data must equal the cluster's tables. With an odd seed, transactions are
+// compressed.
 func TestReadersResume(t *testing.T) {
 	if *readerFaults == 0 {
 		testenv.RunBy(t, "reader-drill")
@@ -150,8 +151,9 @@ func (d *readerDrill) killFollower() drill.Fault {
 	}}
 }
 
-// watchIdentity returns a function that runs a switchover. Statements that were prepared before it
-// must return the same server ID and UUID afterward, on every node.
+// watchIdentity returns a function that checks the server's identity across a switchover. That
+// function prepares a query of server_id and server_uuid on every node, and then calls its argument
+// to run the switchover. The query must return the same values before and afterward.
 func watchIdentity(t *testing.T, ctx context.Context, c *drill.Cluster) func(switchover func()) {
 	var first string
 	check := func(statements []func() *sql.Row) {
@@ -183,8 +185,8 @@ func watchIdentity(t *testing.T, ctx context.Context, c *drill.Cluster) func(swi
 	}
 }
 
-// writeRows changes the tables through every node until stop is called. Errors are ignored, because
-// the readers are compared with the tables.
+// writeRows changes the tables through every node until stop is called. It ignores errors, because
+// the test compares the readers with the final tables, whichever writes have succeeded.
 func writeRows(t *testing.T, ctx context.Context, c *drill.Cluster, seed uint64) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var writers sync.WaitGroup

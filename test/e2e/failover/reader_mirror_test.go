@@ -24,19 +24,20 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// mirror keeps a copy of the database shop from the changes that a library receives. When its
-// program ends, the mirror starts it at a random port, from the last commit.
+// mirror maintains an in-memory copy of the database "shop", from the row changes that a
+// third-party binary log library receives. The library runs in a separate program. Whenever that
+// program exits, the mirror restarts it on a random port, at the position of the last commit.
 type mirror struct {
 	library
-	logsCascades bool // otherwise the log has all changes only for the table parent
+	logsCascades bool // the server logs cascades; if false, only the table "parent" has all its changes logged
 
 	mu       sync.Mutex
 	position string
 	rows     map[string]bool // each row as "TABLE VALUES"
-	wrong    error           // the first change that did not fit the rows, or the first fatal error
+	wrong    error           // the first change that contradicted the mirror's rows, or the first fatal error
 	kill     context.CancelFunc
 	commits  int
-	runs     int // the runs that have received a commit
+	runs     int // number of runs of the program that have received at least one commit
 }
 
 // library is a program that follows a database with a third-party library; see test/canal.
@@ -48,7 +49,8 @@ type library struct {
 	compressedByGTID, compressedByOffset bool
 }
 
-// libraries returns canal, and the libraries that the flags provide.
+// libraries returns the binary log libraries to test: canal, and any libraries that are enabled
+// with -reader-classpath or -reader-python.
 func libraries(t *testing.T, ctx context.Context) []library {
 	run := func(command ...string) {
 		if out, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput(); err != nil {
@@ -85,14 +87,15 @@ func startMirror(t *testing.T, ctx context.Context, l library, position string, 
 	return m
 }
 
-// interrupt kills the program.
+// interrupt kills the library's program, which the mirror then restarts.
 func (m *mirror) interrupt() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.kill()
 }
 
-// run applies the transactions that one run of the program receives completely.
+// run starts the library's program on the given port, and applies each complete transaction that
+// the program prints, until the program exits.
 func (m *mirror) run(ctx context.Context, port string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -108,7 +111,7 @@ func (m *mirror) run(ctx context.Context, port string) {
 	}
 	if err == nil {
 		m.read(bufio.NewReader(out))
-		_ = cmd.Wait() // it ends only by a failure
+		_ = cmd.Wait() // the program never exits successfully, so its status is of no interest
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -158,7 +161,8 @@ func (m *mirror) commit(changes []string, position string) {
 
 func (m *mirror) compares(row string) bool { return m.logsCascades || strings.HasPrefix(row, "parent") }
 
-// verify waits for the last row, and compares the mirror with the tables.
+// verify waits until the mirror has received the test's final marker row, and then compares the
+// mirror with the cluster's tables.
 func (m *mirror) verify(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	testenv.Eventually(t, m.name+" has the last row", func() bool {
 		m.mu.Lock()

@@ -15,8 +15,9 @@ import (
 
 const rowLimitKey = "flow.max_transaction_rows"
 
-// transactionRowLimit checks that the limit refuses transactions of sessions that are already open, that
-// they leave nothing behind, and that the limit survives a failover.
+// transactionRowLimit tests the limit on the rows that a transaction may change. The limit must
+// also apply to sessions that are already open, a refused transaction must leave no changes, and
+// the limit must survive a failover.
 func transactionRowLimit(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 3*time.Minute)
 	const (
@@ -25,7 +26,8 @@ func transactionRowLimit(t *testing.T, c *drill.Cluster) {
 		large = "INSERT INTO sized.t SELECT a.i * 1000 + b.i FROM sized.n a, sized.n b WHERE a.i <= 101"
 	)
 	fixture.NoError(t, c.WaitHealthy(ctx))
-	// The function exceeds the limit and then waits for a row lock. Its handler must not hide the refusal.
+	// The stored function sized.hold exceeds the row limit and then waits for a row lock. Its
+	// CONTINUE handler must not hide the error from the client.
 	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE sized", "CREATE TABLE sized.t (id INT PRIMARY KEY)", "CREATE TABLE sized.n (i INT PRIMARY KEY)",
 		"INSERT INTO sized.n SELECT i + 1 FROM ("+fixture.Sequence(1)+") s", "CREATE TABLE sized.waits (i INT PRIMARY KEY)",
 		"INSERT INTO sized.waits VALUES (1)",
@@ -72,7 +74,8 @@ func transactionRowLimit(t *testing.T, c *drill.Cluster) {
 		t.Fatal("a refused transaction has committed")
 	}
 
-	// A scheduled event is ended. It holds the lock 'sized' until then.
+	// A scheduled event that exceeds the limit must be terminated too. The event holds the
+	// user-level lock 'sized' while it runs, so the test waits for that lock.
 	requireValue(t, ctx, blocker, "SELECT GET_LOCK('begin', 0)", "1")
 	fixture.NoError(t, c.Exec(ctx, "CREATE EVENT sized.e ON SCHEDULE AT NOW() ON COMPLETION PRESERVE DO DO GET_LOCK('sized', 0), "+
 		"GET_LOCK('begin', 100), sized.hold()"))

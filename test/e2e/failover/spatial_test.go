@@ -79,8 +79,9 @@ func spatialIndexWithoutKey(t *testing.T, c *drill.Cluster) {
 	followerShowsHiddenIndex(t, c)
 }
 
-// followerShowsHiddenIndex checks SHOW CREATE TABLE on a follower. Its table is created in the state
-// that a follower's table has for a moment while changes are applied.
+// followerShowsHiddenIndex checks the output of SHOW CREATE TABLE on a follower while a SPATIAL
+// index is hidden. A follower normally hides an index only briefly, while it applies row changes.
+// The test therefore creates a table that is permanently in that state.
 func followerShowsHiddenIndex(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, time.Minute)
 	if err := c.Exec(ctx, `CREATE TABLE gis.hidden (g POINT NOT NULL SRID 0, SPATIAL (g) INVISIBLE)

@@ -9,7 +9,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// Without writes, a follower whose mysqld hangs does not lag, and its agent still accepts queries.
+// Reads on the splitting port must not wait for a follower whose mysqld hangs. Replication lag does
+// not reveal the hang, because there are no writes, and the follower's agent still accepts queries.
 func TestSplitReadDoesNotWaitForHungServer(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Nodes: 2, Split: true})

@@ -140,7 +140,7 @@ func TestSwitchoverPause(t *testing.T) {
 	if err := c.Exec(ctx, "CREATE DATABASE pause", "CREATE TABLE pause.t (id BIGINT PRIMARY KEY AUTO_INCREMENT, v VARCHAR(100))"); err != nil {
 		t.Fatal(err)
 	}
-	fixture.AwaitTimeZones(t, c) // otherwise each switchover would interrupt their load, and each new master would repeat it
+	fixture.AwaitTimeZones(t, c) // otherwise each switchover would interrupt and restart the loading of the time zone tables
 	for _, clients := range []int{12, 16, 64} {
 		startLoad := startCommits
 		if clients == 12 {

@@ -58,13 +58,13 @@ func (v virtualIP) run(args ...string) string {
 	return fixture.MustRun(v.t, v.t.Context(), v.Cluster, args...)
 }
 
-// at returns the virtual IP with the port of another address.
+// at returns an address that combines the virtual IP with the port of addr.
 func (v virtualIP) at(addr string) string {
 	_, port, _ := net.SplitHostPort(addr)
 	return net.JoinHostPort(v.ip, port)
 }
 
-// holders returns the nodes whose kernels have the address.
+// holders returns the nodes that currently have the virtual IP on a network interface.
 func (v virtualIP) holders() (list []*drill.Node) {
 	for _, n := range v.Nodes {
 		if l, err := n.Listen(v.ip + ":0"); err == nil {
@@ -75,8 +75,8 @@ func (v virtualIP) holders() (list []*drill.Node) {
 	return list
 }
 
-// awaitHolder waits until exactly one node has the address, and greets a client on it. That node
-// must not be the excluded one, which may be nil.
+// awaitHolder waits until exactly one node has the virtual IP, and a client that connects to that
+// IP receives the MySQL greeting. The holder must differ from the excluded node, which may be nil.
 func (v virtualIP) awaitHolder(excluded *drill.Node) (holder *drill.Node) {
 	v.t.Helper()
 	testenv.EventuallyNil(v.t, "one node serves on the virtual IP", func() error {
@@ -169,8 +169,8 @@ func TestVirtualIPAndPreferredZone(t *testing.T) {
 	testenv.Eventually(t, "no node has the address", func() bool { return v.holders() == nil })
 }
 
-// releasesLocks checks that a session on the address loses its lock long before TCP keepalive would
-// end it.
+// releasesLocks takes the virtual IP away from a node while a session on that IP holds a user-level
+// lock. The lock must be released long before TCP keepalive would end the session.
 func (v virtualIP) releasesLocks(t *testing.T) {
 	for name, move := range map[string]func(*drill.Node){
 		"pause": func(holder *drill.Node) {
@@ -199,7 +199,8 @@ func (v virtualIP) releasesLocks(t *testing.T) {
 	v.set("proxy.virtual_ip", v.ip)
 }
 
-// rollsBack checks that a row that was locked through a frozen follower becomes available again.
+// rollsBack suspends the follower that holds the virtual IP while one of its clients has an open
+// transaction. The master must roll the transaction back, and so release its row lock.
 func (v virtualIP) rollsBack(t *testing.T) {
 	fixture.NoError(t, v.Exec(t.Context(), "CREATE DATABASE lost", "CREATE TABLE lost.t (id INT PRIMARY KEY)"))
 	holder, master := v.awaitFollowerAsHolder(t)
@@ -217,8 +218,9 @@ func (v virtualIP) rollsBack(t *testing.T) {
 	}
 }
 
-// awaitFollowerAsHolder waits until a follower serves on the address. It does not connect before that,
-// because the master keeps an address that is in use.
+// awaitFollowerAsHolder waits until a follower serves clients on the virtual IP. It opens no
+// connection until a follower has the IP, because the master does not give up a virtual IP that
+// clients are using.
 func (v virtualIP) awaitFollowerAsHolder(t *testing.T) (holder, master *drill.Node) {
 	testenv.Eventually(t, "a follower has the address", func() bool {
 		list := v.holders()

@@ -99,8 +99,9 @@ func TestWhyCommandExplainsFailovers(t *testing.T) {
 	t.Run("read-only port", func(t *testing.T) { readPortUnderFaults(t, c) }) // reuses the cluster
 }
 
-// statusAfterKill kills the master, and checks every status of another member until there is a new
-// master. The killed node must not appear as elected, and the outage must count from the kill.
+// statusAfterKill kills the master, and polls the status of another member until there is a new
+// master. No response may show the killed node as elected, and the reported outage must begin at
+// the time of the kill.
 func statusAfterKill(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 3*time.Minute)
 	old := fixture.Master(t, c, ctx)
@@ -130,8 +131,9 @@ func statusAfterKill(t *testing.T, c *drill.Cluster) {
 		if st.Outage.Leader == dead.ID || strings.Contains(st.Problems[0].Hint, dead.Name+" was elected") {
 			t.Errorf("the killed master is reported as elected: %s", st.Problems[0].Hint)
 		}
-		// The master was alive for at most one interval between announcements after it was last seen. Once the
-		// lease has expired, the start of the outage depends on when this node notices that, so it is not checked.
+		// The outage must begin within one announcement interval after the old master was last
+		// seen. Check this only while the old master still holds the lease. Afterward, the reported
+		// start depends on when this node noticed that the lease had expired.
 		if st.Members[other.ID-1].Lease.Holder == dead.ID && lasted < time.Duration(dead.Heard)-time.Second-10*time.Millisecond {
 			t.Errorf("an outage of %v, but the master was last seen %v ago", lasted, time.Duration(dead.Heard))
 		}

@@ -46,8 +46,9 @@ func TestMemberBehindPurgedLogIsRebuilt(t *testing.T) {
 	fixture.VerifyWorkload(t, c, w)
 }
 
-// TestClonedMemberListsOnlyWholeBinlogFiles adds a member whose log begins within the first binary
-// log file. The cluster must start the next file, and the member must list only that one.
+// TestClonedMemberListsOnlyWholeBinlogFiles adds a member by cloning, so that the member's log
+// lacks the beginning of the first binary log file. The cluster must rotate to a second file, and
+// SHOW BINARY LOGS on the new member must begin with that file.
 func TestClonedMemberListsOnlyWholeBinlogFiles(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

@@ -73,7 +73,7 @@ func (r *failbackRun) run() {
 	r.abortIsRefusedWithClient()
 	fixture.MustRun(t, r.ctx, r.cluster, "import", "finish")
 	r.write("INSERT INTO shop.t VALUES (2)")
-	r.source.Exec(t, "FLUSH BINARY LOGS", "FLUSH PRIVILEGES") // a read-only server logs the second statement
+	r.source.Exec(t, "FLUSH BINARY LOGS", "FLUSH PRIVILEGES") // MySQL logs FLUSH PRIVILEGES even on a read-only server
 	r.refused("has committed transactions since the cut-over", "failback", "start", "--to", to)
 	if !r.legacy {
 		r.replicateManually()
@@ -145,8 +145,10 @@ func (r *failbackRun) abortIsRefusedWithClient() {
 	r.refused("they would write to the copy", "import", "abort")
 }
 
-// excludedTableSurvives drops a database in the cluster that has an excluded table on the source.
-// Replication must stop there, and continue when the operator has dealt with the statement.
+// excludedTableSurvives drops a database in the cluster. On the source server, that database also
+// has a table that was excluded from the import. Replication to the source server must stop at the
+// DROP DATABASE instead of deleting that table, and must continue after the operator skips the
+// statement.
 func (r *failbackRun) excludedTableSurvives() {
 	const marker = "excluded_from_import # DROP DATABASE archive"
 	db := fixture.OpenAs(r.t, r.cluster.Nodes[0].RW, r.cluster.User, r.cluster.Password)
@@ -170,7 +172,8 @@ func (r *failbackRun) excludedTableSurvives() {
 		[]string{"SET sql_log_bin = 0", "DROP DATABASE archive", "SET sql_log_bin = 1", "SET GLOBAL super_read_only = ON", start})...)
 }
 
-// copiedEventStaysDisabled makes a copy without replication. Its event must not run on both servers.
+// copiedEventStaysDisabled imports a scheduled event with --copy-only. The cluster's copy must be
+// disabled, so that the event does not run on both servers.
 func (r *failbackRun) copiedEventStaysDisabled(from string) {
 	r.source.Exec(r.t, "CREATE DATABASE jobs", "CREATE DEFINER = mover EVENT jobs.mail ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO SELECT 1")
 	fixture.MustRun(r.t, r.ctx, r.cluster, "import", "--from", from, "--copy-only", "--include", "jobs")

@@ -54,7 +54,8 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 		release()
 		return <-done
 	}
-	// The cluster cannot explain this difference, because the new column has a constant default.
+	// The cut-over must report this difference. It cannot result from evaluating the ALTER TABLE
+	// differently on the cluster, because the new column has a constant default.
 	err = finish("ALTER TABLE shop.t ADD c INT DEFAULT 1", "SET sql_log_bin = 0",
 		"UPDATE shop.t SET c = 2", "SET sql_log_bin = 1", "RENAME TABLE shop.t TO shop.u")
 	if err == nil || !strings.Contains(err.Error(), "shop.u: 1 row: id = 1") {
@@ -62,7 +63,8 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	}
 	m.sourceIsWritable()
 
-	// An unlogged change is noticed after the comparison, also next to logged ones.
+	// The cut-over must detect an unlogged change that is made after the rows were compared, even
+	// if the same table also has logged changes.
 	source.exec("UPDATE shop.u SET c = 3")
 	err = finish("INSERT INTO shop.u VALUES (2, 'b', 3)", "SET sql_log_bin = 0", "UPDATE shop.u SET c = 5 WHERE id = 1", "SET sql_log_bin = 1")
 	if err == nil || !strings.Contains(err.Error(), "shop.u: 1 row: id = 1") {
@@ -70,7 +72,8 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	}
 	m.sourceIsWritable()
 
-	// Unlogged DDL is noticed although it changes no name.
+	// The cut-over must detect unlogged DDL that changes only definitions, and leaves the names of
+	// all objects unchanged.
 	source.exec("UPDATE shop.u SET c = 4", "UPDATE shop.u SET c = 3", "CREATE PROCEDURE shop.p() DO 1",
 		"SET sql_log_bin = 0", "ALTER TABLE shop.u ALTER c SET DEFAULT 9", "DROP PROCEDURE shop.p", "CREATE PROCEDURE shop.p() DO 2", "SET sql_log_bin = 1")
 	m.refused("column shop.u.c has another default, procedure shop.p has another body", "import", "finish")
@@ -91,8 +94,9 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	m.refused("time zone has changed", "import", "finish", "--accept", "not_compared,shop,shop.e,shop.p,shop.parts,shop.s,shop.u")
 	source.exec("SET GLOBAL time_zone = SYSTEM", "DROP TABLE shop.s, shop.parts", "DROP EVENT shop.e", "ALTER DATABASE shop COLLATE latin1_bin")
 
-	// The cluster computes the new columns with another week format, and so cannot find the rows of
-	// the table without a key. It copies both tables again.
+	// The cluster computes the new columns with a different default_week_format than the source
+	// server. As a result, it cannot find the updated row in shop.days, which has no key. The
+	// import must copy both tables again.
 	source.exec("ALTER TABLE shop.u ALTER c SET DEFAULT 9", "DROP PROCEDURE shop.p",
 		"CREATE TABLE shop.days (day DATE, n INT)", "INSERT INTO shop.days VALUES ('2027-01-01', 1)", "SET default_week_format = 3",
 		"ALTER TABLE shop.days ADD w INT AS (WEEK(day)) STORED", "UPDATE shop.days SET n = 2",

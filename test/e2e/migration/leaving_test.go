@@ -22,7 +22,7 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// leavingPassword replaces the passwords that the page leaves open.
+// leavingPassword replaces the password placeholders in docs/migrate/leaving.md.
 const leavingPassword = "Secret-12"
 
 // leaveCluster executes the code blocks of docs/migrate/leaving.md, on a follower and then on the master.
@@ -39,7 +39,7 @@ func leaveCluster(t *testing.T, c *drill.Cluster) {
 		"CREATE USER u_web IDENTIFIED BY '"+leavingPassword+"' DEFAULT ROLE u_role", "GRANT FLUSH_TABLES ON *.* TO u_web",
 		"CREATE USER leaver IDENTIFIED BY '"+leavingPassword+"'", "GRANT RELOAD, REPLICATION SLAVE ON *.* TO leaver",
 		"SET PERSIST div_precision_increment = 7"))
-	fixture.MustRun(t, ctx, c, "switchover") // the master now has the traces of a follower, too
+	fixture.MustRun(t, ctx, c, "switchover") // the new master's data directory also has state from its time as a follower
 	fixture.NoError(t, c.Exec(ctx, "UPDATE store.places SET n = 2"))
 	fixture.RequireConverged(t, c)
 	master := fixture.Master(t, c, ctx)
@@ -91,7 +91,8 @@ func leavingInventory(t *testing.T, ctx context.Context, db *sql.DB, addr string
 	return facts
 }
 
-// leaver stands in for the machine of a node: it maps the page's paths into a directory, and acts as systemd.
+// leaver simulates a node's machine for the commands in docs/migrate/leaving.md. It maps the paths
+// in those commands to a test directory, and emulates systemctl.
 type leaver struct {
 	t         *testing.T
 	ctx       context.Context
@@ -116,7 +117,8 @@ func newLeaver(t *testing.T, ctx context.Context, c *drill.Cluster, n *drill.Nod
 	return l
 }
 
-// run executes a shell block. The SQL is the input of its last command.
+// run executes a block of shell commands from the manual. The parameter input is SQL for the
+// standard input of the block's last command.
 func (l *leaver) run(block, input string) {
 	l.t.Helper()
 	script := ""
@@ -148,7 +150,8 @@ func (l *leaver) run(block, input string) {
 	flush(input)
 }
 
-// start starts mysqld with the page's option file, and with what a package would configure.
+// start starts mysqld with the option file from the manual. It adds the options that a MySQL
+// package would set, such as the data directory and the socket.
 func (l *leaver) start() {
 	l.t.Helper()
 	host, port, _ := net.SplitHostPort(l.addr)

@@ -41,7 +41,8 @@ func (m *mariaDBImport) command(more ...string) []string {
 	return append([]string{"import", "--from", moverUser + "@" + m.from.addr}, more...)
 }
 
-// check returns the report of 'import --check', which must have a blocker.
+// check runs 'phxsql import --check' and returns its report. The command must fail, because the
+// caller expects a finding that blocks the import.
 func (m *mariaDBImport) check(more ...string) (r importer.Report) {
 	out, err := m.to.Run(m.t.Context(), m.command(append(more, "--check", "-o", "json")...)...)
 	if invalid := json.Unmarshal([]byte(out), &r); err == nil || invalid != nil {
@@ -50,7 +51,8 @@ func (m *mariaDBImport) check(more ...string) (r importer.Report) {
 	return r
 }
 
-// adoptOptions runs the command with which a report advises to adopt the source's options.
+// adoptOptions gives the cluster the source server's options, by running the command that the
+// report recommends.
 func (m *mariaDBImport) adoptOptions(r importer.Report) {
 	for _, f := range r.Findings {
 		if _, command, found := strings.Cut(f.Do, "phxsql "); found && f.Name == "options" {
@@ -184,7 +186,8 @@ func (m *mariaDBImport) importObjects(nativePasswords bool) {
 	m.refusesWritesDuringCopy()
 	fixture.MustRun(t, t.Context(), m.to, command...)
 
-	// Rows that are inserted now show the defaults and the order of the triggers.
+	// Insert new rows on both servers, to check that the column defaults and the order of the
+	// triggers are the same.
 	for _, db := range []*sql.DB{m.from.db, m.admin} {
 		mustExec(t, db, "INSERT INTO shop.plain (id) VALUES (1)", "INSERT INTO shop.special (u) VALUES ('00000000-0000-0000-0000-000000000001')",
 			"INSERT INTO shop.parts VALUES (2, 10)", "INSERT INTO shop.`Odd 表` (`k?`, g, d, day) VALUES ('a', POINT(1, 1), 3, NULL)")
@@ -222,8 +225,8 @@ func (m *mariaDBImport) copy(onMessage func(string)) error {
 	return err
 }
 
-// copiesWritableSource makes a trial copy, which must say that it lacks later writes, and what it has
-// not compared.
+// copiesWritableSource copies a source server that still accepts writes. The output must warn that
+// later writes are missing from the copy, and must list what was not compared.
 func (m *mariaDBImport) copiesWritableSource() {
 	var messages string
 	if err := m.copy(func(text string) { messages += text }); err != nil || !strings.Contains(messages, "accepts writes") ||
@@ -232,8 +235,8 @@ func (m *mariaDBImport) copiesWritableSource() {
 	}
 }
 
-// refusesWritesDuringCopy lets an administrator, whom read_only does not stop, write to the source
-// server after the rows have been copied.
+// refusesWritesDuringCopy checks that the import fails if the source server changes after its rows
+// were copied. The changes come from an administrator, who can write despite read_only.
 func (m *mariaDBImport) refusesWritesDuringCopy() {
 	t := m.t
 	for _, c := range []struct{ write, want string }{

@@ -115,8 +115,9 @@ func (m *migration) writeUnlogged() (written bool) {
 	return err == nil
 }
 
-// writeAfterComparison calls writeUnlogged as soon as the running cut-over has compared all rows. If
-// the cut-over stops writes first, it need not be refused.
+// writeAfterComparison makes an unlogged change on the source server as soon as the running
+// cut-over has compared all rows. If the source server is already read-only by then, the change
+// fails, and the test no longer expects the cut-over to be refused.
 func (m *migration) writeAfterComparison(c *command, began time.Time) {
 	m.await(c, func() bool {
 		st, _ := m.status() // ignore the error, because a member may be restarting

@@ -40,7 +40,7 @@ type writeLedger struct {
 }
 
 func newWriteLedger(t *testing.T, source *migrationSource) *writeLedger {
-	const identity = "SHA2(@@datadir, 256)" // a cluster's port presents its own server_uuid
+	const identity = "SHA2(@@datadir, 256)" // server_uuid cannot be used, because a cluster's port reports the cluster's UUID
 	var id string
 	if err := source.db.QueryRow("SELECT " + identity).Scan(&id); err != nil {
 		t.Fatal(err)

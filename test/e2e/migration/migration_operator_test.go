@@ -130,8 +130,8 @@ func (m *migration) copy() {
 		if strings.Contains(c.err.Error(), "is already replicating") { // the killed attempt had succeeded
 			return
 		}
-		// Since the check, the load may have prepared an XA transaction, or created something that the
-		// check refuses.
+		// Tolerate a failure that the load has caused after 'import --check' ran. The load may have
+		// prepared an XA transaction, or created an object that the import refuses.
 		if m.load.idle(); !killed && !strings.Contains(c.err.Error(), "nothing was copied: xa_prepared") && !m.check() {
 			m.t.Fatalf("the import fails: %v\n%s", c.err, c.out)
 		}

@@ -12,7 +12,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// This file varies the source server's option file, and applies the remedies that the product names.
+// This file varies the source server's option file. If the import refuses an option, the test
+// applies the remedy that the import's check recommends.
 
 const forcedCharset = "loose-character-set-client-handshake=OFF"
 
@@ -54,8 +55,9 @@ func drawOptions(r *rand.Rand) (options []string) {
 	return options
 }
 
-// check runs 'phxsql import --check' and applies the remedies of the findings that stop the import,
-// until none is left. It reports whether it has applied any.
+// check runs 'phxsql import --check', and applies the recommended remedy for each finding that
+// blocks the import. It repeats this until no such finding remains, and reports whether it applied
+// any remedy.
 func (m *migration) check() (remedied bool) {
 	for round := 0; ; round++ {
 		remedied = m.dropInvalidViews() || remedied
@@ -108,8 +110,8 @@ func (m *migration) remedy(f importer.Finding) {
 	}
 }
 
-// makeOrdinary converts the stored generated columns of the source's tables that a message names
-// into ordinary columns.
+// makeOrdinary converts stored generated columns on the source server into ordinary columns. It
+// changes only the tables that are named in the given message.
 func (m *migration) makeOrdinary(message string) {
 	m.load.idle()
 	columns, err := table.Strings(m.ctx, m.from.own, `SELECT table_schema, table_name, column_name,

@@ -61,8 +61,9 @@ func TestClientAuthenticationOnAllPorts(t *testing.T) {
 			}
 		}
 	}
-	// MySQL applies this REVOKE to a dynamic privilege only when it reloads the grant tables. The failed
-	// statement makes the master do so, but not the followers.
+	// MySQL applies REVOKE GRANT OPTION to a dynamic privilege only when it next reloads the grant
+	// tables. The failing CREATE USER below causes a reload on the master, but not on the
+	// followers.
 	fixture.NoError(t, c.Exec(ctx, "GRANT SELECT, ROLE_ADMIN ON *.* TO near@'127.0.0.%' WITH GRANT OPTION", "REVOKE GRANT OPTION ON *.* FROM near@'127.0.0.%'"))
 	if c.Exec(ctx, "CREATE USER near@'127.0.0.%'") == nil {
 		t.Error("an account was created twice")

@@ -8,8 +8,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// The options change before the full backup, and twice in the log after it. Both members and the
-// restored cluster must give the same results.
+// The test changes server options once before the full backup, and twice afterward. A restore must
+// replay each transaction with the options that the master had at the time. The two members and the
+// restored cluster must therefore return the same query results.
 func TestRestoreReplaysWithOptionsOfMaster(t *testing.T) {
 	fixture.Parallel(t)
 	old, ctx := fixture.StartWithTimeZones(t, drill.Options{Nodes: 2, Extra: fixture.LongLease}), fixture.Timeout(t, 10*time.Minute)
@@ -43,12 +44,12 @@ func TestRestoreReplaysWithOptionsOfMaster(t *testing.T) {
 	fixture.MustRun(t, ctx, old, "config", "set", "engine.time_zone", "Asia/Shanghai", "mysqld.innodb_default_row_format", "compact")
 	follower := fixture.SomeFollower(t, old)
 	check(follower.Stop(ctx))
-	check(follower.Start()) // its server must not take the new time zone yet
+	check(follower.Start()) // the restarted follower must keep the old time zone until the master changes
 	check(old.WaitServing(ctx))
-	convert("pending") // the row format has changed, but the time zone needs a new master
+	convert("pending") // the new row format is in effect, but the new time zone applies only after a switchover
 	switchover()
 	convert("last")
-	fixture.AwaitTimeZones(t, old) // both restarts can have interrupted their load
+	fixture.AwaitTimeZones(t, old) // the restarts may have interrupted the loading of the time zone tables
 	check(old.Exec(ctx, "SET GLOBAL time_zone = 'Europe/Paris'", "INSERT INTO d.words VALUES ('go away')", "SET GLOBAL time_zone = DEFAULT"))
 	s.At = time.Now()
 	s.Await(t)

@@ -400,8 +400,8 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 	}
 	checkResultOnMembers(t, ctx, c, "nested", "SELECT * FROM t", "{1 true}")
 
-	// The proxy refuses a write to a grant table that it can recognize. A hidden one must be rolled
-	// back at commit time.
+	// The proxy refuses a write to a grant table if it recognizes the statement. If the statement
+	// is hidden from the proxy, the write must be rolled back at commit time.
 	const escalate = "UPDATE mysql.user SET Super_priv = 'Y' WHERE user = 'root'"
 	conn = sessionOn(t, ctx, db, nil, "hidden")
 	execAll(t, ctx, conn, "CREATE PROCEDURE run(s TEXT) BEGIN SET @s = s; PREPARE s FROM @s; EXECUTE s; END")

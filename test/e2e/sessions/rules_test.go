@@ -17,7 +17,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// checkLimits tests the rules of 'phxsql rule' on every kind of port. It ends with another master.
+// checkLimits tests the rules of 'phxsql rule' on every kind of port. A different node is the
+// master afterward.
 func (s *splitting) checkLimits(t *testing.T) {
 	t.Run("refuse", s.refuseRule)
 	t.Run("database", s.databaseRule)
@@ -67,7 +68,7 @@ func (s *splitting) refuseRule(t *testing.T) {
 	}
 	var digest string
 	testenv.Eventually(t, "the query is in top SQL", func() bool {
-		for began := time.Now(); time.Since(began) < time.Second/2; { // the history keeps only the expensive statements
+		for began := time.Now(); time.Since(began) < time.Second/2; { // run the query repeatedly, because top SQL keeps only expensive statements
 			sessions[0].exec(query + "200")
 		}
 		top, err := api.GetTopSQL.Call(t.Context(), s.API(), api.RangeQuery{})
@@ -141,7 +142,8 @@ func (s *splitting) timeoutRule(t *testing.T) {
 	c.requireRuleError(3024, update)
 	c.require(sumQuery, before)
 
-	// An interrupted SLEEP() returns 1, and its statement goes on. That value must not be committed.
+	// An interrupted SLEEP() returns 1 instead of failing, so its statement continues. The INSERT
+	// must not commit that value.
 	const insert = "INSERT INTO split.t VALUES (50, SLEEP(100))"
 	s.addRule(t, "--statement", insert, "--timeout", "200ms")
 	c.requireRuleError(3024, insert)
@@ -187,7 +189,8 @@ func (s *splitting) waitingStatements(t *testing.T) {
 	wg.Wait()
 }
 
-// awaitEndless waits until endlessQuery runs n times on all servers together.
+// awaitEndless waits until exactly n instances of endlessQuery are running, counted over all
+// servers.
 func (s *splitting) awaitEndless(t *testing.T, n int) {
 	testenv.Eventually(t, fmt.Sprint(n, " endless queries"), func() bool {
 		master, followers := s.servers.count(t, "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE 'SELECT COUNT(*) AS endless%'")
@@ -233,8 +236,8 @@ func (s *splitting) idleRule(t *testing.T) {
 	}
 }
 
-// concurrencyRule uses a user-level lock as the oracle: a statement fails to get it only if another one is
-// running at the same time.
+// concurrencyRule tests a rule that limits concurrency. Each statement tries to take the same
+// user-level lock, which fails only if another of these statements is running at the same time.
 func (s *splitting) concurrencyRule(t *testing.T) {
 	const query = "SELECT GET_LOCK('only', 0) + SLEEP(0.01) + RELEASE_LOCK('only')"
 	s.addRule(t, "--statement", query, "--concurrency", "1", "--wait", "10s")

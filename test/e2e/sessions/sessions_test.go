@@ -68,8 +68,8 @@ var (
 	sessionDrain  = flag.Duration("sessions-drain", 5*time.Second, "switchover.drain of the cluster")
 )
 
-// TestSessionsMatchStockServer compares one cluster with one stock server, with application sessions
-// on the read-write and splitting ports, and with account statements.
+// TestSessionsMatchStockServer compares a cluster with a stock MySQL server. It covers application
+// sessions on the read-write and splitting ports, and account statements.
 func TestSessionsMatchStockServer(t *testing.T) {
 	c := fixture.Start(t, drill.Options{Split: true, Extra: fmt.Sprintf(sessionLimits, fixture.Size("2s", "5s"), *sessionDrain)})
 	stock := mysqltest.Start(quietOracle{t}, mysqltest.Options{Template: mysqltest.Template{Engine: fixture.Engine}, Args: sessiondiff.OracleArgs, TCP: true})
@@ -87,7 +87,8 @@ func TestSessionsMatchStockServer(t *testing.T) {
 	t.Run("accounts", func(t *testing.T) { compareAccounts(t, c, stock) })
 }
 
-// sessionTester creates the sessions' objects on both sides. It also returns the pattern of -sessions-skip.
+// sessionTester creates the schemas and accounts that the sessions need, on both the cluster and
+// the stock server. It also returns the compiled pattern of the flag -sessions-skip.
 func sessionTester(t *testing.T, c *drill.Cluster, stock *mysqltest.Server) (*sessiondiff.Tester, *regexp.Regexp) {
 	if *fixture.EngineSeries != "" {
 		// Skip COM_CHANGE_USER. After that command, stock MySQL 8.4.2 keeps the previous account's

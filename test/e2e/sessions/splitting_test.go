@@ -46,7 +46,8 @@ func (s servers) count(t *testing.T, query string) (master, followers int) {
 	return master, followers
 }
 
-// These queries count the sorted rows of a whole server, and those of the open sessions of splitUser.
+// These queries read the status counter Sort_rows, which shows on which server a sorting query has
+// run. serverSorts covers the whole server, and userSorts covers the open sessions of splitUser.
 const (
 	serverSorts = "SELECT variable_value FROM performance_schema.global_status WHERE variable_name = 'Sort_rows'"
 	userSorts   = "SELECT CAST(IFNULL(SUM(variable_value), 0) AS SIGNED) FROM performance_schema.status_by_thread " +
@@ -86,9 +87,9 @@ type splitting struct {
 
 const (
 	splitUser = "splitter"
-	// sumQuery sorts, so that userSorts counts it.
+	// sumQuery includes a sort, so that running it increases the result of userSorts.
 	sumQuery = "SELECT SUM(n) OVER () FROM split.t ORDER BY n LIMIT 1"
-	// endlessQuery is portable, and runs for days.
+	// endlessQuery is eligible to run on a follower, and would take days to finish.
 	endlessQuery = "SELECT COUNT(*) AS endless FROM split.many a, split.many b, split.many c, split.many d WHERE a.k + b.k + c.k + d.k < 0"
 )
 
@@ -155,7 +156,8 @@ func (s session) require(query, want string) {
 	}
 }
 
-// onFollower repeats a function until a follower has sorted rows for it. The master may run any query.
+// onFollower repeats a function until one of its queries has run on a follower, as shown by
+// userSorts. Repetition is needed because the proxy may send any query to the master.
 func (s *splitting) onFollower(t *testing.T, run func()) {
 	t.Helper()
 	testenv.Eventually(t, "a query on a follower", func() bool {
@@ -226,7 +228,8 @@ func (s *splitting) metadataLocks(t *testing.T) {
 	}
 }
 
-// A snapshot does not show the effect of a foreign key action, or of a transaction that spans log entries.
+// A read-only transaction must keep its snapshot after two kinds of later write: a cascading
+// delete, and a transaction that is split over several log entries.
 func (s *splitting) cascades(t *testing.T) {
 	const query = "SELECT COUNT(*) OVER () FROM split.child ORDER BY parent LIMIT 1"
 	s.write(t, "CREATE TABLE split.parent (k INT PRIMARY KEY, b LONGBLOB)", "INSERT INTO split.parent (k) VALUES (1), (2)",
@@ -243,7 +246,8 @@ func (s *splitting) cascades(t *testing.T) {
 	reader.require(sumQuery, "0")
 }
 
-// A lock that only followers have, such as that of a dump, does not block a query.
+// A query must not be blocked by a lock that exists only on the followers, such as the lock of a
+// dump tool.
 func (s *splitting) followerLocks(t *testing.T) {
 	s.write(t, "UPDATE split.t SET n = 0")
 	reader := s.connect(t, s.nodes[0].Split)
@@ -345,7 +349,8 @@ func (s *splitting) revoke(t *testing.T) {
 	}
 }
 
-// A session keeps the account and the roles of its login, although a new login would get others.
+// A session must keep the account and the roles with which it logged in. This must hold even after
+// changes that would give a new login a different account or different roles.
 func (s *splitting) newIdentity(t *testing.T) {
 	const other = splitUser + "@'127.%'"
 	s.write(t, "CREATE DATABASE hidden", "CREATE TABLE hidden.t (k INT PRIMARY KEY)", "INSERT INTO hidden.t VALUES (1), (2)")

@@ -18,9 +18,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// The grants of an earlier release are converted once all members are upgraded and no partial revoke
-// is left. A follower that applies the conversion and the statements around it in one go ends up
-// with the master's grants.
+// A cluster turns partial_revokes off once all members are upgraded and no partial revoke is left.
+// A lagging follower receives this conversion in one backlog with the statements before and after
+// it. That follower must end up with the same grants as the master.
 func TestGrantsDuringUpgrade(t *testing.T) {
 	if *previousRelease == "" {
 		testenv.RunBy(t, "test-mixed")
@@ -80,7 +80,8 @@ func TestGrantsDuringUpgrade(t *testing.T) {
 	must(web.PingContext(ctx), web.Close())
 }
 
-// schemaGrants returns partial_revokes and the schema-level grants that a port shows, or the error.
+// schemaGrants queries a port, and returns the value of partial_revokes followed by the
+// schema-level grants. If the query fails, it returns the error text.
 func schemaGrants(ctx context.Context, c *drill.Cluster, addr string) (text string) {
 	db, err := c.Open(addr, "")
 	if err == nil {
