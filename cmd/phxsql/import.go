@@ -19,7 +19,7 @@ type importOptions struct {
 	source sourceFlags
 	check  bool
 	output format
-	// finish is the line of the output that names the command that ends the replication.
+	// finish is an output line. It tells the user which command ends the replication.
 	finish string
 }
 

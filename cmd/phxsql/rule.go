@@ -88,7 +88,8 @@ the rule takes effect, running queries above its limit are ended; running writes
 	}, renderRule)
 }
 
-// checkRuleFlags rejects the values that the request would omit. An empty shell variable must not widen a rule.
+// checkRuleFlags rejects flags that are set to an empty or zero value. The request would omit such
+// a value, so an unset shell variable could make a rule match more than intended.
 func checkRuleFlags(cmd *cobra.Command, _ []string) error {
 	f := cmd.Flags()
 	if f.Changed("digest") && f.Changed("statement") {

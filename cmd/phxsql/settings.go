@@ -111,7 +111,8 @@ func configHistoryCommand(std stdio) *cobra.Command {
 	return cmd
 }
 
-// withoutInternalKeys returns the changes of settings. It modifies its argument.
+// withoutInternalKeys removes the internal keys from each change, and omits the changes that become
+// empty. It modifies its argument.
 func withoutInternalKeys(changes []api.SettingsChange) (kept []api.SettingsChange) {
 	for _, c := range changes {
 		maps.DeleteFunc(c.Set, func(key, _ string) bool { return slices.Contains(c.Internal, key) })

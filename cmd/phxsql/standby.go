@@ -6,7 +6,8 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/importer"
 )
 
-// standbyCommand presents the import from another cluster under the names of disaster recovery.
+// standbyCommand returns the commands for a standby cluster. They run an import from another
+// cluster, but use the terms of disaster recovery.
 func standbyCommand(io stdio) *cobra.Command {
 	return group("standby", "Create and promote a standby cluster for disaster recovery", standbyCreateCommand(io), standbyPromoteCommand(io))
 }

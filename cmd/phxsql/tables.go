@@ -74,8 +74,8 @@ func renderTables(w io.Writer, r api.TableReport) error {
 	return t.Flush()
 }
 
-// nameCell escapes the characters that would end a cell or a row. Unlike tableCell, it
-// keeps different names different.
+// nameCell escapes the characters in a name that would end a table cell or a row. Unlike tableCell,
+// it does not remove or truncate text, so different names remain distinguishable.
 var nameCell = strings.NewReplacer("\n", `\u000a`, "\t", `\u0009`, "\v", `\u000b`, "\f", `\u000c`).Replace
 
 func qualified(n api.TableName) string { return nameCell(n.Schema + "." + n.Table) }

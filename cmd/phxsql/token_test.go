@@ -70,8 +70,9 @@ func TestCommandsAcceptTokenInsteadOfSecret(t *testing.T) {
 	}
 }
 
-// Either name of a role can be typed. Text shows the standard name, while requests and JSON keep the
-// name that earlier releases and existing programs know.
+// Each role has a standard name and an older name, and commands accept both. Text output shows the
+// standard name. Requests and JSON keep the older name, which earlier releases and existing
+// programs know.
 func TestRolesHaveTwoNames(t *testing.T) {
 	n := &fakeNode{}
 	cfg := node(t, n)

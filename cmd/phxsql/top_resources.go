@@ -16,7 +16,8 @@ type memberResources struct {
 	api.Resources
 }
 
-// resourcesOf omits the figures of unreachable members, which are out of date.
+// resourcesOf returns the resource usage of the members. It omits the figures of unreachable
+// members, because those figures are out of date.
 func resourcesOf(st api.Status) []memberResources {
 	list := make([]memberResources, len(st.Members))
 	for i, m := range st.Members {

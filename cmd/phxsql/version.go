@@ -37,8 +37,9 @@ func buildVersion() string {
 // pseudoVersion matches the time and hash of the commit in a Go module's pseudo-version.
 var pseudoVersion = regexp.MustCompile(`\b(\d{14})-([0-9a-f]{8})`)
 
-// recordedCommit returns the commit that the Go toolchain has recorded, as the suffix that
-// packaging/version would print, or "". 'go install MODULE@COMMIT' records only a pseudo-version.
+// recordedCommit returns the commit that the Go toolchain has recorded in the build, or "" if there
+// is none. The result has the format of the version suffix that packaging/version prints. For 'go
+// install MODULE@COMMIT', the commit is recorded only as part of a pseudo-version.
 func recordedCommit(bi *debug.BuildInfo) string {
 	vcs := map[string]string{}
 	for _, s := range bi.Settings {

@@ -8,8 +8,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// abandonedAfter is how long a transaction must have no traffic while its member is unreachable,
-// before it is rolled back. It is long enough to hear the members again after a pause of this node.
+// abandonedAfter is how long a forwarded transaction may be idle while the forwarding member is
+// unreachable. After that time, the transaction is rolled back. If this node itself was paused, the
+// time is long enough to receive new announcements from the other members.
 const abandonedAfter = 5 * time.Second
 
 // endAbandonedTransactions rolls back the transactions that unreachable members have left open on

@@ -45,8 +45,9 @@ func outageOf(a *Agent, members []api.MemberStatus, now time.Time) *api.Outage {
 	return o
 }
 
-// outageUnder tells whether the leader of a cluster without a master is the next master, or only has
-// a lease that has not expired yet.
+// outageUnder describes an outage in which the cluster has a leader, but no master. The result
+// distinguishes a leader that is about to become the master from a former master or failed member
+// whose lease has not expired yet.
 func outageUnder(leader, lastMaster paxos.NodeID, members []api.MemberStatus) *api.Outage {
 	i := slices.IndexFunc(members, func(m api.MemberStatus) bool { return m.ID == leader })
 	if i < 0 {

@@ -24,7 +24,7 @@ const (
 )
 
 // readForwarder chooses the member to which the read-only port forwards new sessions. It keeps that
-// member for as long as no member has a better readTier, so that a client's connections usually reach
+// member until another member has a better readTier, so that a client's connections usually reach
 // the same server.
 type readForwarder struct {
 	a      *Agent
@@ -33,7 +33,7 @@ type readForwarder struct {
 
 	// Only Run uses the following fields.
 	probes   map[paxos.NodeID]readProbe
-	used     map[string]paxos.NodeID // the members that may have forwarded sessions, by address
+	used     map[string]paxos.NodeID // the members to which sessions may have been forwarded, by address
 	failures uint64                  // the last value of proxy.ReadStats.ForwardFailures
 }
 
@@ -50,12 +50,12 @@ type readTarget struct {
 	tier readTier
 }
 
-// readTier orders the targets; the lowest is preferred.
+// readTier is the priority class of a readTarget. Lower tiers are preferred.
 type readTier uint8
 
 const (
-	tierSameZone readTier = iota // a current follower in this node's zone
-	tierFollower                 // any other current follower
+	tierSameZone readTier = iota // an up-to-date follower in this node's zone
+	tierFollower                 // any other up-to-date follower
 	tierMaster
 	tierSilent // a member without a recent announcement, whose client port may still be reachable
 )
@@ -74,7 +74,7 @@ func newReadForwarder(a *Agent) *readForwarder {
 func (f *readForwarder) Run(ctx context.Context) {
 	for range retry.Every(ctx, chooseReadTargetEvery) {
 		next, addr := f.choose(ctx), ""
-		if reason, _ := f.need(); reason == "" { // the need can have ended during a probe
+		if reason, _ := f.need(); reason == "" { // forwarding may have become unnecessary during a probe
 			next = nil
 		}
 		if next != nil {
@@ -91,8 +91,8 @@ func (f *readForwarder) Run(ctx context.Context) {
 	}
 }
 
-// need returns why the port should forward, and the last tier that it may use. The reason is "" if the
-// port should not forward.
+// need returns the reason why the read-only port should forward new sessions, and the least
+// preferred tier that is acceptable as a target. The reason is "" if the port should not forward.
 func (f *readForwarder) need() (reason string, last readTier) {
 	a := f.a
 	mode, s := a.settings.Now().ReadPort.Forward, a.loop.Last()
@@ -108,7 +108,8 @@ func (f *readForwarder) need() (reason string, last readTier) {
 	return "", 0
 }
 
-// choose returns the best target that accepts sessions, or nil if there is none or no need for one.
+// choose returns the best target that accepts sessions. It returns nil if no target accepts them,
+// or if the port should not forward.
 func (f *readForwarder) choose(ctx context.Context) *readChoice {
 	reason, last := f.need()
 	if reason == "" {
@@ -194,8 +195,9 @@ func (f *readForwarder) accepts(ctx context.Context, id paxos.NodeID, addr strin
 	return err == nil
 }
 
-// cutLost ends the forwarded sessions of members that are silent and fail a probe. The clients of a
-// member that hangs or is partitioned would otherwise wait for many minutes.
+// cutLost ends the sessions that were forwarded to a lost member. A member counts as lost if it
+// sends no announcements and fails a probe. The clients of a member that hangs or is partitioned
+// would otherwise wait for many minutes.
 func (f *readForwarder) cutLost(ctx context.Context) {
 	for addr, id := range f.used {
 		if f.silent(id) && !f.accepts(ctx, id, addr) {
@@ -205,7 +207,8 @@ func (f *readForwarder) cutLost(ctx context.Context) {
 	}
 }
 
-// Notices reports that the read-only port forwards, unless that is because the node is a witness.
+// Notices returns a notice while the read-only port forwards sessions to another member. It returns
+// none on a witness, where forwarding is normal.
 func (f *readForwarder) Notices() []api.Problem {
 	c := f.choice.Load()
 	if c == nil || f.a.witness() {

@@ -7,12 +7,12 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestReadTargetsAreOrderedByTierAndKeepCurrent(t *testing.T) {
+func TestReadTargetsAreOrderedByTierWithCurrentTargetFirst(t *testing.T) {
 	const self = 3
 	for current, want := range map[paxos.NodeID][]paxos.NodeID{
 		0: {7, 5, 1, 2, 4, 6},
 		2: {7, 2, 5, 1, 4, 6},
-		4: {7, 5, 1, 2, 4, 6}, // the master is left as soon as a follower qualifies
+		4: {7, 5, 1, 2, 4, 6}, // a qualifying follower replaces the master as the target
 	} {
 		targets := []readTarget{
 			{id: 1, tier: tierFollower}, {id: 2, tier: tierFollower}, {id: 4, tier: tierMaster},

@@ -27,7 +27,8 @@ type localServer struct {
 	events scheduledEvents
 	// configure, if not nil, gives the server the cluster's current options before each start.
 	configure func(context.Context)
-	// recordOptions, if not nil, puts the server's startup options in the log before it becomes writable.
+	// recordOptions, if not nil, records the server's startup options in the log before the server
+	// becomes writable.
 	recordOptions func(context.Context) error
 	// retries reports whether restarting the applier is enough to recover from a replication error;
 	// see upstream.Replicator.Retries. The field is set before the server first starts.
@@ -265,8 +266,9 @@ func (d *localServer) MakeWritable(ctx context.Context) error {
 	return d.Binlog.CommitsHeld(ctx)
 }
 
-// applyOptions applies recent changes of the cluster's options, which a follower does only
-// periodically. A failure must not prevent a promotion; the periodic check repeats and reports it.
+// applyOptions applies recent changes of the cluster's mysqld options during a promotion. This is
+// necessary because a follower applies such changes only periodically. A failure is only logged,
+// because it must not prevent the promotion. The periodic check retries, and reports the problem.
 func (d *localServer) applyOptions(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

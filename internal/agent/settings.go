@@ -55,7 +55,8 @@ func (r replicaOptions) Change(ctx context.Context, executed string, at journal.
 	if err := r.PrepareRestart(ctx, executed, at); err != nil {
 		return err
 	}
-	// Repeat the request, because the loop ignores it until it knows that replication has started.
+	// Repeat the restart request, because the control loop ignores the request until the loop has
+	// seen that replication has started.
 	for range retry.Every(ctx, time.Second) {
 		if r.agent.db.PID() != pid {
 			break

@@ -13,7 +13,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callConfirm is the peer call behind freshness.Confirmer. It takes a log position.
+// callConfirm asks the master to respond once its server has committed the log through a given
+// position. It implements the request of freshness.Confirmer.
 const callConfirm = "confirm_committed"
 
 // splitCluster implements proxy.Cluster.
@@ -24,15 +25,17 @@ type splitCluster struct {
 	readers atomic.Pointer[readerList]
 }
 
-// readerList is the result of splitCluster.Readers for one result of peers.ReadServers.
+// readerList caches the result of splitCluster.Readers. It is valid for one result of
+// peers.ReadServers.
 type readerList struct {
 	first     *peers.ReadServer
 	master    uint64
 	followers []proxy.Follower
 }
 
-// splitOptions returns the proxy's options for splitting ports. Every node serves the splitting ports of
-// the others, but only a node that has such a port tracks changes.
+// splitOptions returns the proxy's options for read/write splitting. Every node runs queries for
+// the splitting ports of other nodes. Only a node that has its own splitting port tracks which
+// tables have changed.
 func splitOptions(a *Agent, reads *freshness.Reads) proxy.SplitOptions {
 	c := &splitCluster{agent: a, reads: reads, Confirmer: &freshness.Confirmer{
 		Chosen: func() uint64 { return uint64(a.group.Chosen()) },
@@ -83,10 +86,13 @@ func (c *splitCluster) Readers() (master uint64, followers []proxy.Follower) {
 	return l.master, l.followers
 }
 
-// splitReaders returns the master's ID, and the followers whose results can replace the master's. A member
-// takes part only if it can parse its clients' statements, which it cannot with TLS passthrough. A follower
-// also needs the master's SYSTEM time zone, in which TIMESTAMP values are shown by default. A query waits for
-// its follower only as long as that is in the result, so its server must respond.
+// splitReaders returns the master's ID, and the followers that may run queries in place of the
+// master.
+//
+// The master and the follower must both be able to parse their clients' statements, which rules out
+// TLS passthrough. The follower must have the master's SYSTEM time zone, because TIMESTAMP values
+// are shown in that zone by default. A follower whose server does not respond is omitted, because a
+// running query keeps waiting for its follower as long as the follower is listed.
 func splitReaders(servers []peers.ReadServer) (master uint64, followers []proxy.Follower) {
 	isMaster := func(s peers.ReadServer) bool { return s.Announcement.Member.State == api.StateMaster }
 	able := func(s peers.ReadServer) bool { return s.Announcement.Links && s.Announcement.EndsTLS }

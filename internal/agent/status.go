@@ -117,7 +117,8 @@ func (a *Agent) member() api.MemberStatus {
 	}
 	m.Log = api.Log{First: a.group.First(), Chosen: a.group.Chosen(), Applied: s.Applied, Bytes: a.wal.Size(), Durable: a.retention.Held()}
 	if m.Engine.GTIDExecuted != "" && a.arriving(s) {
-		// Derive the position from the GTID set, because s.Applied is too low until the whole initial backlog is applied.
+		// Derive the position from the GTID set, because s.Applied lags behind until the server has
+		// applied its whole initial backlog.
 		m.Log.Applied = max(m.Log.Applied, a.journal.Held(s.Seen.Executed))
 	}
 	if master, alive := a.peers.Alive(a.peers.Master()); alive {

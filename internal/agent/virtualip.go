@@ -18,7 +18,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// disconnectTimeout limits how long the notification of its clients can delay a move of the virtual IP.
+// disconnectTimeout limits the time for disconnecting the clients of the virtual IP, so that they
+// cannot delay a move of the address for long.
 const disconnectTimeout = 250 * time.Millisecond
 
 // newVirtualIP builds the component that manages the cluster's virtual IP address.
@@ -27,7 +28,7 @@ func newVirtualIP(a *Agent) *virtualip.Keeper {
 		Self: a.cfg.Node.ID, Boot: a.boot, Listen: a.listenOn, Logger: a.log,
 		Address: func() netip.Addr {
 			if a.fork.Pending() {
-				return netip.Addr{} // the setting is still that of the original cluster
+				return netip.Addr{} // a fork still has the virtual IP setting of the cluster that it was copied from
 			}
 			address, _ := a.settings.Now().Proxy.VirtualAddress() // validated when the configuration was loaded
 			return address
@@ -73,8 +74,9 @@ func (a *Agent) holdsVirtualIP() bool {
 	return st != nil && st.Holder == a.cfg.Node.ID
 }
 
-// leaveVirtualIP passes the virtual IP on. The holder first closes its client connections, because
-// their clients would not notice the end once the address is gone.
+// leaveVirtualIP hands the virtual IP over to another member. If this node holds the address, it
+// first closes its client connections. Once the address is gone, the clients could not be notified
+// that their connections have ended.
 func (a *Agent) leaveVirtualIP() {
 	if a.holdsVirtualIP() {
 		_ = a.proxy.Close()
@@ -127,7 +129,8 @@ func (a *Agent) listenOn(ctx context.Context, address netip.Addr) (stop func(), 
 	return stop, nil
 }
 
-// certify makes the certificate of the client ports valid for an additional address, or for none.
+// certify adds an address to the certificate of the client ports. The zero address removes the
+// added address again.
 func (d *frontend) certify(address netip.Addr) {
 	if d.ports != nil {
 		d.ports.SetVirtualIP(address)

@@ -13,14 +13,15 @@ import (
 // It is not safe for concurrent use.
 type Abandoned struct {
 	proxy *Proxy
-	idle  map[*session]uint64 // the suspects of the last sweep, with their session.activity
+	idle  map[*session]uint64 // the sessions that the next Sweep may end, with their last session.activity
 }
 
 // Abandoned returns a new finder of abandoned transactions.
 func (p *Proxy) Abandoned() *Abandoned { return &Abandoned{proxy: p} }
 
-// Sweep ends each forwarded session whose transaction has had no traffic since the previous call, if
-// its member was lost at both calls. Other sessions continue, because a member can be cut off from
+// Sweep ends the forwarded sessions that appear to be abandoned. A session is ended if its
+// forwarding member was lost at both this call and the previous call, and its transaction has had
+// no traffic in between. Sessions with traffic continue, because a member can be partitioned from
 // its peers and still forward clients.
 func (a *Abandoned) Sweep(lost func(member uint64) bool) {
 	idle, ended := map[*session]uint64{}, map[uint64]int{}
@@ -30,7 +31,7 @@ func (a *Abandoned) Sweep(lost func(member uint64) bool) {
 		open := s.hopped() && s.ending == nil && mayBeInTransaction(&s.conversation)
 		lends := s.dispatcher.rules.permits.lent != nil && s.conversation.Idle()
 		s.mu.Unlock()
-		if lends && lost(member) { // the member cannot return its permits
+		if lends && lost(member) { // a lost member cannot return the permits that it holds for concurrency limits
 			s.mu.Lock()
 			release(&s.dispatcher.rules.permits.lent)
 			s.mu.Unlock()
@@ -50,8 +51,9 @@ func (a *Abandoned) Sweep(lost func(member uint64) bool) {
 	}
 }
 
-// mayBeInTransaction reports whether a transaction is open, or may be begun by the running statement.
-// Statements that wait for a lock count too, because they would otherwise delay other clients in turn.
+// mayBeInTransaction reports whether a transaction is open, or the running statement may begin one.
+// This includes a statement that is waiting for a lock, because once it has the lock, it would
+// block other clients.
 func mayBeInTransaction(c *protocol.Conversation) bool {
 	return !c.Streaming() && (c.Status()&wire.StatusInTransaction != 0 || c.ClientBusy() && c.Status()&wire.StatusAutocommit == 0)
 }

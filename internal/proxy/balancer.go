@@ -8,28 +8,31 @@ import (
 )
 
 const (
-	// After a failure, a follower gets no queries for a time that doubles from minPenalty to maxPenalty.
-	// An attempt without a usable result counts as a failure if it has taken longer than minPenalty.
+	// After a failure, a follower gets no queries for a penalty period. The period doubles with
+	// each failure, from minPenalty up to maxPenalty. An attempt that yields no usable result also
+	// counts as a failure, if it took longer than minPenalty.
 	minPenalty = 250 * time.Millisecond
 	maxPenalty = 4 * time.Second
-	// minLinkAge is how long a session keeps a link before it may move to a less used follower.
+	// minLinkAge is how long a session keeps its link (its connection to a follower) before it may
+	// switch to a less loaded follower.
 	minLinkAge = time.Second
 )
 
-// balancer distributes the queries of this node's splitting port. A session keeps its follower as long as
-// the followers have about the same number of links. The master takes a portable query only if that
-// follower is saturated and the master is running fewer of them.
+// balancer distributes the queries of this node's splitting port among the members. A session keeps
+// its follower as long as all followers have about the same number of links (connections from
+// sessions). A query that could run on a follower goes to the master only if the chosen follower is
+// saturated, and the master is running fewer such queries than that follower.
 type balancer struct {
 	cluster Cluster
 
 	mu      sync.Mutex
 	members map[uint64]*memberLoad
 	reads   map[uint64]uint64 // the number of queries that each member has answered
-	// followerReads is the part of all reads that members have answered as followers.
+	// followerReads counts the queries that were answered by a follower rather than by the master.
 	followerReads uint64
 }
 
-// memberLoad is this node's use of one member.
+// memberLoad is the load that this node puts on one member.
 type memberLoad struct {
 	links, running int
 	penalty        time.Duration
@@ -71,7 +74,7 @@ func (b *balancer) choose(current *link) (chosen Follower, ok bool) {
 			chosen, best, lowest = f, m, cost
 		}
 	}
-	// This node's number of processors stands in for the follower's.
+	// Assume that the follower has as many processors as this node.
 	if best == nil || best.running >= runtime.GOMAXPROCS(0) && b.load(master).running < best.running {
 		return Follower{}, false
 	}
@@ -79,8 +82,9 @@ func (b *balancer) choose(current *link) (chosen Follower, ok bool) {
 	return chosen, true
 }
 
-// finish records the end of a query for which choose has returned a follower. The parameter took is the
-// time that the attempt has cost, or 0 if the query itself was at fault.
+// finish records the end of a query for which choose has returned a follower. The parameter took is
+// the duration of the attempt. It is 0 if the attempt failed because of the query itself, so that
+// the follower is not penalized.
 func (b *balancer) finish(id uint64, answered, failed bool, took time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

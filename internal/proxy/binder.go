@@ -13,13 +13,15 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// Binder gives prepared statements values that the server does not have, and that can change between
-// executions. The local server prepares a substitute, which reads the values from user variables.
-// Their names begin with boundPrefix. A migration prepares the substitute again.
+// Binder supplies prepared statements with values that the server does not have, and that can
+// change between executions. The local server prepares a substitute statement, which reads those
+// values from user variables. The names of the variables begin with boundPrefix. When the session
+// migrates, the substitute is prepared again on the new server.
 type Binder interface {
-	// Substitute returns the text to prepare in place of the client's, or "" if there is none. It
-	// must have the same parameters and columns. It is called for every statement that a client
-	// prepares, and must be cheap.
+	// Substitute returns the text to prepare in place of the client's statement, or "" if the
+	// statement needs no substitute. The substitute must have the same parameters and columns as
+	// the original. The method is called for every statement that a client prepares, and must be
+	// cheap.
 	Substitute(text []byte) string
 	// Bind sets the user variables before each execution. It receives the names of the variables that
 	// the substitute reads, and a function that runs a statement in the session. A *wire.Error is the
@@ -52,7 +54,7 @@ type boundStatements struct {
 // Statements beyond the limit read the server's own values.
 const maxBoundNames = 1 << 16
 
-// boundHere returns the substitutes of the current server.
+// boundHere returns the substitutes that are prepared on the session's current server.
 func (d *dispatcher) boundHere() boundStatements {
 	if d.bound.server != d.server {
 		d.bound = boundStatements{d.server, map[uint32][]string{}, map[string][]string{}}

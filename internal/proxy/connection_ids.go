@@ -29,13 +29,13 @@ const (
 	// maxSessionIDs limits the IDs that are remembered for one session. At the limit, the oldest ID
 	// other than that of the login is forgotten.
 	maxSessionIDs = 8
-	// The IDs of the last maxEndedIDs sessions stay reserved after the end of these sessions, because
-	// a KILL may have been meant for one of them. A session that its client has closed counts only if it
-	// lasted at least minNotedAge.
+	// The IDs of the last maxEndedIDs ended sessions stay reserved, because a late KILL may be
+	// meant for one of these sessions. If the client itself closed the session, the IDs are
+	// reserved only if the session lasted at least minNotedAge.
 	maxEndedIDs = 1024
 	minNotedAge = time.Second
-	// heldIDsTimeout limits how long a new master waits for the IDs that other members' clients
-	// know. Later responses are still used.
+	// heldIDsTimeout limits how long a new master waits for the other members to report the
+	// connection IDs that their clients know. Responses that arrive later are still used.
 	heldIDsTimeout = 250 * time.Millisecond
 	// firstHandshakeID is where the ranges of the read-only port's handshake IDs begin. The IDs stay
 	// below 2^31, because some drivers store them as signed integers.
@@ -51,12 +51,13 @@ type connectionIDs struct {
 	master *heldIDs // nil until this node has been the master
 }
 
-// heldIDs is the set of IDs that a master must skip while its port keeps the same route.
+// heldIDs is the set of connection IDs that a master must not assign to new sessions. The set is
+// valid as long as the route of the master's port is unchanged.
 type heldIDs struct {
 	version uint64 // the version of the route
 	collect sync.Once
-	// ids has an entry for each ID. The value is true if the server had given the ID to a new session
-	// before a slow member reported it.
+	// ids has an entry for each ID to skip. The value is true if the ID was reported too late: the
+	// server had already assigned it to a new session.
 	ids sync.Map
 }
 
@@ -130,7 +131,7 @@ func (l *connectionIDs) hold(h *heldIDs, member uint64, ids []uint32) {
 		}
 		if s := l.find(id); s != nil {
 			s.mu.Lock()
-			if s.hop.Node != member { // a member also reports the IDs that its clients have got from this master
+			if s.hop.Node != member { // if the reporting member forwards this session, the ID is the session's own and was not reused
 				h.ids.Store(id, true)
 			}
 			s.mu.Unlock()
@@ -143,9 +144,11 @@ func (h *heldIDs) has(id uint32) bool {
 	return ok
 }
 
-// refusal returns an error if a client that names an ID may mean a closed session of an earlier master.
-// The server can have given that ID to a read-only session or to a thread of its own before it became
-// the master, or to any session before a slow member reported the ID.
+// refusal returns an error if a KILL of the given ID may be meant for a closed session of an
+// earlier master. Such a KILL could end the wrong session, because this server may have assigned
+// the same ID. Before it became the master, it may have given the ID to a read-only session or to
+// one of its own threads. It may also have given the ID to any session before a slow member
+// reported that ID.
 func (l *connectionIDs) refusal(id uint32) *wire.Error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -170,8 +173,9 @@ func (p *Proxy) HeldIDs() []uint32 {
 	return slices.AppendSeq(slices.Clone(l.ended), maps.Keys(l.byID))
 }
 
-// replaceHandshakeID gives a session of the read-only port its handshake ID, and writes that ID
-// into the greeting packet. The node's range begins at a random offset.
+// replaceHandshakeID assigns a cluster-wide unique connection ID to a session of the read-only
+// port, and writes that ID into the greeting packet. The IDs come from this node's range, beginning
+// at a random offset.
 func (l *connectionIDs) replaceHandshakeID(s *session, greeting []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

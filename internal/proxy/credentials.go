@@ -16,9 +16,10 @@ import (
 // credentialsTimeout limits a call of Options.Credentials.
 const credentialsTimeout = 2 * time.Second
 
-// credentials checks the proxy's own logins before they are attempted. The server cannot tell them
-// from a client's logins. After a password change, each migrating session would count as a failed
-// login, and FAILED_LOGIN_ATTEMPTS would lock the account.
+// credentials verifies a password before the proxy uses it to log in on behalf of a client. The
+// server cannot distinguish the proxy's logins from a client's logins. Without the check, each
+// session that migrates after a password change would count as a failed login, and
+// FAILED_LOGIN_ATTEMPTS would lock the account.
 type credentials struct {
 	queries  coalesce.Queries[string, accountList]
 	verifier credential.Verifier
@@ -84,8 +85,8 @@ func (p *Proxy) accountsOf(user string) accountList {
 	})
 }
 
-// passwordSharing is how long after a login the password can still be on its way from the master's
-// cache to this node's.
+// passwordSharing is how long a password can take, after a login, to get from the master's password
+// cache to this node's cache.
 const passwordSharing = 3 * time.Second
 
 // passwordDelay returns how much longer the session's password may take to arrive.
@@ -96,7 +97,8 @@ func (m *migration) passwordDelay() time.Duration {
 	return passwordSharing - time.Since(m.s.accepted)
 }
 
-// awaitPassword waits until this node knows the session's password, or can no longer expect it.
+// awaitPassword waits until the session's password has arrived in this node's cache, or until it is
+// too late for the password to arrive.
 func (m *migration) awaitPassword() {
 	s := m.s
 	for m.passwordDelay() > 0 {

@@ -50,8 +50,8 @@ type dispatcher struct {
 	// locksTables is set while the session may hold write locks from LOCK TABLES; see tableLocks.
 	// unlocksTables is set while a command that releases them is in progress.
 	locksTables, unlocksTables bool
-	applied                    uint64      // for a link, the result of the last Cluster.CatchUp
-	linkWatch                  *time.Timer // for a link, calls killIfAbandoned
+	applied                    uint64      // if the session is a link (see link), the result of the last Cluster.CatchUp
+	linkWatch                  *time.Timer // if the session is a link, the timer that calls killIfAbandoned
 }
 
 // maxIdleBuffer is the largest command buffer that an idle session keeps.

@@ -84,7 +84,7 @@ func (d *drainer) sweep(grace time.Duration) (ask bool) {
 	case s.ending != nil || s.migration.stage != attached:
 	case dispatcher.streaming || s.conversation.Streaming(): // do not wait for a stream to end, because its client can resume the stream on another server
 		s.stop(ending{kind: endDrained})
-	case s.isLink(): // the master runs its query instead
+	case s.isLink(): // do not wait for a query from a splitting port, because the master can run it instead
 		s.stop(ending{kind: endDrained})
 	case phase == protocol.PhaseCommand && s.hop.Version >= header.Notices:
 		d.notify()

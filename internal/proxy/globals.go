@@ -17,10 +17,12 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// No client has the privilege to set global variables. The proxy of the node that would execute an
-// administrator's SET GLOBAL sends a substitute instead, which only evaluates the expressions into a
-// user variable, and passes their values to Options.SetGlobals. The substitute has the same
-// parameters as the original and returns no rows, so it can also be prepared in its place.
+// No client has the privilege to set global variables, so the proxy handles an administrator's SET
+// GLOBAL itself. On the node that would execute the statement, the proxy sends a substitute
+// statement to the server. The substitute only evaluates the expressions, and stores their values
+// in a user variable. The proxy then passes these values to Options.SetGlobals. The substitute has
+// the same parameters as the original and returns no rows, so it also works as a prepared
+// statement.
 
 // GlobalChange is a change of global variables that an administrator has requested.
 type GlobalChange struct {
@@ -33,8 +35,8 @@ type GlobalChange struct {
 }
 
 const (
-	// globalValues is the user variable that receives the values: in hexadecimal or as nullValue,
-	// each followed by a comma.
+	// globalValues is the user variable in which the substitute stores the values. Each value is
+	// encoded in hexadecimal, or as nullValue, and is followed by a comma.
 	globalValues = "@phxsql_globals"
 	nullValue    = "NULL"
 
@@ -277,6 +279,6 @@ func (o *prepareObserver) Done(code uint16) {
 	}
 }
 
-// SetGlobals makes a change of global variables, and returns when it is in effect on the local
-// server. Otherwise it returns the error for the client.
+// SetGlobals changes global variables. It returns nil once the change is in effect on the local
+// server. If the change fails, it returns the error for the client.
 type SetGlobals func(ctx context.Context, c GlobalChange) *wire.Error

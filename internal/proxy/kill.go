@@ -40,11 +40,12 @@ type Kill struct {
 }
 
 // ExpectKill announces a KILL that is about to be executed. If the target is a client of this node,
-// its current statement is no longer repeated after a change of master.
+// the target's current statement will not be retried after a change of master.
 //
-// ExpectKill returns the sessions that had the ID k.ID earlier, and now have another ID on their
-// server. It also returns the session that has this ID on the local server, if the KILL may be meant
-// for that session although it was sent to another server.
+// ExpectKill returns the sessions that the KILL may be meant for. These are the sessions that had
+// the ID k.ID earlier, and now have another ID on their server. The session that currently has this
+// ID on the local server is included too, if the KILL may be meant for it despite being sent to
+// another server.
 func (p *Proxy) ExpectKill(k Kill) []Client {
 	if k.Indirect || k.Done {
 		return p.expectKill(k)
@@ -173,7 +174,7 @@ func unknownThread(id string) *wire.Error {
 	return &wire.Error{Code: codeNoSession, State: stateGeneral, Message: "Unknown thread id: " + id}
 }
 
-// sessionsRemedy ends the message of a refused KILL.
+// sessionsRemedy is the hint at the end of the error message for a refused KILL.
 const sessionsRemedy = "; use 'phxsql sessions' and 'phxsql sessions end'"
 
 func ambiguousID(id uint32) *wire.Error {
@@ -210,7 +211,7 @@ func (x *Exchange) kill(ctx context.Context, k Kill) error {
 		return err
 	case target.Port != p.ro.name || target.Via == p.opt.Node || target.Connection == k.ID: // only a handshake ID is unique in the cluster
 		return new(failure(codeNoSession, stateGeneral, fmt.Sprintf("the session with connection ID %d is not on this server", k.ID)+sessionsRemedy))
-	case target.User != caller.User: // only a user's own sessions need no privilege
+	case target.User != caller.User: // without privileges, a user may kill only that user's own sessions
 		return new(failure(codeKillDenied, stateGeneral, fmt.Sprintf("connection %d belongs to another user on member %d", k.ID, target.Via)+sessionsRemedy))
 	}
 	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
@@ -246,8 +247,9 @@ func resolveKillTarget(caller killCaller, k Kill, known, sessions []Client) (tar
 	case caller.listed && k.ReadOnly && k.ID < firstHandshakeID: // the ID comes from this server's process list
 		return Client{Connection: k.ID}, true, true
 	case len(candidates) > 1 && !caller.listed:
-		// Without the process list, a client knows only the IDs of its own sessions. A driver sends the
-		// ID of a handshake to the same port.
+		// A caller that has not read the process list knows only the IDs of its own sessions. A
+		// driver that cancels a statement uses the ID from the handshake, and sends the KILL to the
+		// same port.
 		candidates = slices.DeleteFunc(candidates, func(c Client) bool {
 			return c.User != caller.User || c.Addr.Addr() != caller.Addr.Addr() || c.Port != caller.Port && !c.KnowsID
 		})

@@ -9,12 +9,14 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// Killer translates only a KILL that is a statement of its own, with a simple operand. The operand of
-// any other KILL, such as one in a stored program, is unknown. The node that tracks the client's
-// session handles those.
+// Killer translates the connection ID of a KILL only if the KILL is a statement of its own, with a
+// simple operand. Any other KILL, such as one in a stored program, is called indirect: the proxy
+// does not know its target. An indirect KILL is handled by the node that tracks the state of the
+// client's session.
 
-// announceIndirectKill handles a command that may execute a KILL with an unknown operand. The command
-// is refused while any ID that a client may know could end another session instead.
+// announceIndirectKill handles a command that may execute a KILL with an unknown target. It refuses
+// the command if a former ID of a read-write session now belongs to a read-only session, because
+// the KILL could then end the wrong session.
 func (d *dispatcher) announceIndirectKill(c *state.Command) error {
 	s, p := d.s, d.s.port.proxy
 	if !s.port.rw || !c.MayKill(p.opt.Programs) || (Killer{}).Takes(wire.ComQuery, []byte(c.Text)) {
@@ -38,9 +40,9 @@ func (d *dispatcher) announceIndirectKill(c *state.Command) error {
 }
 
 // expectIndirectKill marks the current commands of this node's read-write clients, so that they are
-// not repeated on another master. It returns one entry for each former ID of these clients. On the
-// master, it also returns the read-only sessions, which are the only ones that can have such an ID by
-// now.
+// not retried on another master. It returns one entry for each former connection ID of these
+// clients. On the master, it also returns the read-only sessions, because only those sessions can
+// currently have one of the former IDs.
 func (p *Proxy) expectIndirectKill() (known []Client) {
 	p.recallQueries()
 	for _, s := range p.rw.all() {

@@ -288,8 +288,9 @@ func TestOnlyKillStatementsWithSimpleOperandAreIntercepted(t *testing.T) {
 	}
 }
 
-// Every form of KILL accepts the ID from the login after a migration, except that a routine fails.
-// No form reaches a read-only session that has this ID on the new master.
+// After a migration, every form of KILL accepts the connection ID from the login. The exception is
+// a KILL in a stored routine, which fails. No form of KILL ends a read-only session that has the
+// same ID on the new master.
 func TestAllFormsOfKillFindMigratedSession(t *testing.T) {
 	realMysqld(t).exec(t, "CREATE PROCEDURE IF NOT EXISTS t.cancel(id INT) KILL QUERY id")
 	realMysqld(t).exec(t, "CREATE FUNCTION IF NOT EXISTS t.canceled(id INT) RETURNS INT NO SQL BEGIN KILL QUERY id; RETURN 1; END")
@@ -309,7 +310,8 @@ func TestAllFormsOfKillFindMigratedSession(t *testing.T) {
 			id = c.Connection
 		}
 	}
-	// The nodes share one server, so the reader's ID is added to those that the victim has had.
+	// The test's nodes share one server, so IDs never collide. Simulate a collision by recording
+	// the reader's ID as a former ID of the victim.
 	ids, current := &n.all[2].Proxy.rw.ids, connectionID(t, victim)
 	session := ids.find(current)
 	ids.mu.Lock()

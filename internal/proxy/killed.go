@@ -20,8 +20,8 @@ var errKilled = wire.Error{Code: 1317, State: "70100", Message: "Query execution
 
 // killState is what a session knows about KILL statements. The session's mu guards it.
 type killState struct {
-	// queries and connections count the KILL QUERY and KILL CONNECTION statements that can have
-	// affected the current command. The last of them was announced at the given time.
+	// queries and connections count the KILL QUERY and KILL CONNECTION statements that may have
+	// affected the current command. The field announced holds the time of the last announcement.
 	queries, connections int
 	announced            time.Time
 	// suspected is set if a KILL with an unknown target was announced since the current command began.

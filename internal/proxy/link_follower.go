@@ -12,14 +12,16 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// This file is the follower's end of a link. The link is a session of the follower's read-only port. If
-// the follower cannot do what a link asks for, it closes the link.
+// A link is the connection on which a session of the splitting port runs queries on a follower.
+// This file implements the follower's end, where the link is a session of the read-only port. If
+// the follower cannot fulfill a request, it closes the link.
 
-// catchUpTimeout is how long a follower may take to become current, or to get the master's confirmation.
-// It is shorter than followerTimeout, which also covers the network.
+// catchUpTimeout is how long a follower may take to catch up with the master, or to get the
+// master's confirmation. It is shorter than followerTimeout, which also includes the network delay.
 const catchUpTimeout = 300 * time.Millisecond
 
-// isLink reports whether the session is another session's link.
+// isLink reports whether the session is a link: a connection on which a session of a splitting port
+// runs queries on this follower.
 func (o *origin) isLink() bool { return o.hop.Version == header.Reads }
 
 // admitLink delays the login of a link until the local server has the current accounts.

@@ -134,8 +134,9 @@ type Options struct {
 	// that the server keeps some connections free for other uses. Further connections get error 1040
 	// without waiting. If it is nil, there is no limit.
 	ServerSessions func() int
-	// SpareSessions is the number of sessions by which the users that MayUseSpare accepts can exceed
-	// MaxSessions and ServerSessions. If MayUseSpare is nil, no user can.
+	// SpareSessions is the number of extra sessions that are allowed beyond MaxSessions and
+	// ServerSessions. Only users that MayUseSpare accepts can use them. If MayUseSpare is nil, no
+	// user can.
 	SpareSessions int
 	MayUseSpare   func(ctx context.Context, user string) bool
 	// Logger receives route changes, forced closes and drains at level Info, refusals at Warn, and

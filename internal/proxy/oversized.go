@@ -13,10 +13,13 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// The master's proxy refuses transactions that have changed too many rows. It interrupts the running
-// statement, and closes the session if the transaction is still open at a command other than ROLLBACK.
-// A client is told of a refusal only if the server has reported the interruption, or if the proxy has
-// withheld the command. A transaction that has reached its commit therefore succeeds.
+// The master's proxy refuses transactions that have changed too many rows. It interrupts the
+// running statement. If the transaction stays open and the client sends any command other than
+// ROLLBACK, the proxy closes the session.
+//
+// The client is told of the refusal only if the server has reported the interruption, or if the
+// proxy has not forwarded the command. A transaction that has already reached its commit therefore
+// succeeds.
 
 // codeOversized is ER_TRANS_CACHE_FULL, MySQL's error for a transaction that is too large.
 const codeOversized = 1197
@@ -46,7 +49,7 @@ func (p *Proxy) RefuseOversized(ctx context.Context, server Transactions, rows i
 		switch {
 		case s != nil && s.parses(id):
 			s.refuseTransaction(check, rows)
-		case slices.ContainsFunc(p.ro.all(), func(s *session) bool { return s.parses(id) }): // it can fill only temporary tables
+		case slices.ContainsFunc(p.ro.all(), func(s *session) bool { return s.parses(id) }): // a read-only session can write only to temporary tables
 		default: // a scheduled event, or a session with TLS passthrough
 			p.log.Warn("session terminated: its transaction exceeds flow.max_transaction_rows", "connection", id)
 			err = errors.Join(err, server.End(ctx, uint64(id)))
@@ -62,8 +65,9 @@ func (s *session) parses(id uint32) bool {
 	return s.server != nil && s.target.Kind == RouteLocal && s.handshake.Greeting.Connection == id && s.handshake.Phase != protocol.PhaseOpaque
 }
 
-// refuseTransaction refuses the session's transaction, unless it began after the given check had started
-// or is being rolled back.
+// refuseTransaction refuses the session's transaction because it is too large. The parameter check
+// is the sequence number of the size check that found the transaction. Nothing is refused if the
+// current transaction began after that check had started, or is being rolled back.
 func (s *session) refuseTransaction(check uint64, rows int) {
 	d := &s.dispatcher
 	refusal := failure(codeOversized, stateGeneral,

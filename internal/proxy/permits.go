@@ -14,11 +14,13 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// permits are a session's shares of the rules' concurrency limits. A session that is forwarded to the
-// master gets them there, with protocol.ComPermit. They end with its connection.
+// permits holds a session's permits. A permit allows one statement to run under a rule's
+// concurrency limit. A session that is forwarded to the master requests its permits from the
+// master, with protocol.ComPermit. The master releases those permits when the session's connection
+// closes.
 type permits struct {
 	held []*limit.Active // permits of this node, for the current command
-	lent []*limit.Active // permits of this node, for a command of the member that forwards the session
+	lent []*limit.Active // permits of this node that the forwarding member has requested for its command
 	// upstream is set while the session holds permits of the master. It changes only under the session's mu.
 	upstream atomic.Bool
 }
@@ -57,8 +59,10 @@ func (d *dispatcher) acquirePermits(matched []*limit.Active) error {
 	return err
 }
 
-// unwanted reports whether a statement that has waited since the given time must no longer run, because its
-// client has left or has killed it. The server ignores the KILL of an idle session. The caller holds mu.
+// unwanted reports whether a statement that has been waiting since the given time must be dropped,
+// because its client has disconnected or has sent KILL QUERY. The proxy must check this itself: the
+// server has not received the statement yet, and ignores KILL QUERY for an idle session. The caller
+// holds mu.
 func (s *session) unwanted(began time.Time) bool {
 	return s.kill.queries > 0 && s.kill.announced.After(began) || s.dispatcher.rules.killedAt.After(began) ||
 		time.Since(began) > RuleInterval && hungUp(s.socket)
@@ -178,8 +182,8 @@ func (d *dispatcher) releasePermits() {
 	}
 }
 
-// returnPermits returns the master's permits as soon as the connection is free, unless the client's next
-// command has done so.
+// returnPermits gives the session's permits back to the master as soon as the connection is idle.
+// It does nothing if the client's next command has already given them back.
 func (d *dispatcher) returnPermits() {
 	s, upstream := d.s, &d.rules.permits.upstream
 	s.mu.Lock()

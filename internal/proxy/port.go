@@ -84,7 +84,7 @@ func (pt *port) routeFor(forwarded bool) resolvedRoute {
 		w.route, w.poll = None("this node has no valid lease"), true
 	case w.route.Kind == RouteRemote:
 		if w.hop, w.passesTLS = pt.proxy.opt.Peer(w.route.Addr); !pt.rw {
-			w.hop = header.Markers // with later versions, the target would leave the session's state to this node
+			w.hop = header.Markers // with a later hop version, the target would expect this node to track the session's state
 		}
 	}
 	return w

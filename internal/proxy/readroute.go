@@ -16,7 +16,8 @@ import (
 // everything that it does for its own clients: it checks freshness, refuses writes, and assigns the
 // handshake ID. This node only relays. An open session stays on its server when the route changes.
 
-// readRoute holds the two inputs from which the route of the read-only port follows.
+// readRoute holds the two inputs that determine the route of the read-only port: whether the local
+// server is available, and the forwarding target.
 type readRoute struct {
 	mu      sync.Mutex
 	local   Route     // Local, or None with the reason why the local server is unavailable
@@ -43,8 +44,8 @@ func (p *Proxy) SetLocal(ok bool, reason string) {
 }
 
 // ForwardReads makes the read-only port forward new sessions to the read-only port of the member at
-// addr. A session that this member does not accept uses the local server, if that is available. An
-// empty address ends the forwarding.
+// addr. If that member refuses a session, the session uses the local server, provided that the
+// local server is available. An empty address ends the forwarding.
 func (p *Proxy) ForwardReads(addr string) {
 	p.changeReadRoute(func(r *readRoute) { r.forward = addr })
 }

@@ -11,8 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// Reloader intercepts FLUSH PRIVILEGES. MySQL allows that statement to an account with RELOAD, but
-// the privileges that replace RELOAD do not include it, so the node executes it for such an account.
+// Reloader intercepts FLUSH PRIVILEGES. In MySQL, that statement requires the RELOAD privilege. The
+// cluster grants narrower privileges in place of RELOAD, and these do not allow the statement. The
+// node therefore executes the statement on behalf of an account that was granted RELOAD.
 type Reloader struct {
 	// Execute runs a statement on the master's server, with the node's own account.
 	Execute func(ctx context.Context, statement string) error
@@ -69,7 +70,8 @@ func (r Reloader) Answer(ctx context.Context, x *Exchange) error {
 		_, err = x.Write(wire.AppendError(nil, 1, failure(codeUnknown, stateGeneral, "the grant tables were not reloaded: "+err.Error())))
 		return err
 	}
-	// FLUSH PRIVILEGES includes this statement, which also causes the session's implicit commit.
+	// Run a statement that is part of FLUSH PRIVILEGES in the client's session, so that the session
+	// still gets its implicit commit.
 	x.Forward("FLUSH LOCAL USER_RESOURCES")
 	return nil
 }

@@ -23,8 +23,8 @@ const (
 	codeIdle  = 4031 // ER_CLIENT_INTERACTION_TIMEOUT
 )
 
-// The time between consecutive refusals in one session doubles between these bounds. Otherwise clients that
-// retry at once would keep the node busy.
+// The delay between consecutive refusals in one session doubles from minRefusalInterval up to
+// maxRefusalInterval. Without the delay, clients that retry immediately would keep the node busy.
 const minRefusalInterval, maxRefusalInterval = 50 * time.Millisecond, time.Second
 
 // ruleState is what a session remembers about rules. The session's mu guards it.
@@ -33,7 +33,7 @@ type ruleState struct {
 	permits   permits
 	refusedAt time.Time
 	backoff   time.Duration // the time from refusedAt to the next refusal; 0 after an admitted statement
-	killedAt  time.Time     // when the master has last executed a client's KILL QUERY for this session
+	killedAt  time.Time     // when the master last executed a client's KILL QUERY for this session
 	idle      idleWatch
 	commands  uint64 // counts the commands other than COM_PING while there are rules
 }
@@ -43,7 +43,7 @@ type limitedCommand struct {
 	set     *limit.Set // the rules with which the command was compared
 	matched []*limit.Active
 	began   time.Time
-	// overdue holds the rules whose timeout has been counted.
+	// overdue holds the rules whose timeout the command has exceeded, so that each is counted once.
 	overdue []*limit.Active
 	// interruption is the error for the client, if a rule has decided to end the command.
 	interruption  *wire.Error
@@ -74,7 +74,7 @@ func (d *dispatcher) applyRules(c *state.Command) error {
 		return nil
 	}
 	s.mu.Lock()
-	admitted := d.rules.set != nil // the command is dispatched again in another form
+	admitted := d.rules.set != nil // true if an already admitted command is dispatched again in a rewritten form
 	d.rules.commands++
 	s.mu.Unlock()
 	if admitted || c.Code() != wire.ComQuery && c.Code() != wire.ComStmtExecute {
@@ -98,7 +98,9 @@ func (d *dispatcher) applyRules(c *state.Command) error {
 	}
 	if err != nil {
 		d.delayRefusal()
-		return cmp.Or(d.state.CatchUp(d), err) // the error must replace the result of a query that a follower has run
+		// Catch up first, so that the error replaces the diagnostics of an earlier query that ran
+		// on a follower.
+		return cmp.Or(d.state.CatchUp(d), err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -21,15 +21,16 @@ const RuleInterval = 50 * time.Millisecond
 // before the statement.
 const interruptAgain = 500 * time.Millisecond
 
-// maxAttempts is the number of ignored KILL QUERY statements after which a session is closed, if that cannot
-// leave the outcome in doubt. The server does not notice them while it waits for the client.
+// maxAttempts is the number of ineffective KILL QUERY statements after which the proxy closes a
+// session instead. The session is closed only if that cannot leave the command's outcome in doubt.
+// KILL QUERY has no effect while the server is waiting for the client.
 const maxAttempts = 6
 
-// idleWatch measures a pause in a transaction.
+// idleWatch measures how long a session has been idle in a transaction.
 type idleWatch struct {
-	commands uint64 // the value of ruleState.commands during the pause
+	commands uint64 // the value of ruleState.commands during this idle period
 	since    time.Time
-	counted  []*limit.Active // the rules that have counted this pause
+	counted  []*limit.Active // the rules that have already counted this idle period
 	// refreshed is set once the server has been asked whether the transaction holds locks.
 	refreshed bool
 }
@@ -37,14 +38,15 @@ type idleWatch struct {
 // sweepState is what EnforceRules remembers between its calls.
 type sweepState struct {
 	set *limit.Set
-	// unsettled holds the sessions whose command may have begun under other rules than set, or is being
-	// interrupted. Unless a rule has a time limit, no other session needs to be checked.
+	// unsettled holds the sessions that must be checked again. Their command is being interrupted,
+	// or may have begun under rules other than those in the field set. The other sessions need to
+	// be checked only if a rule has a time limit.
 	unsettled []*session
 }
 
-// EnforceRules ends the statements and the idle transactions that have exceeded a rule's time. It also
-// ends the queries that were running when a rule arrived, if the rule would not have admitted them.
-// It must not be called concurrently.
+// EnforceRules ends the statements and the idle transactions that have exceeded a rule's time
+// limit. It also ends queries that were already running when a rule was added, if the rule would
+// not have admitted them. It must not be called concurrently.
 func (p *Proxy) EnforceRules() {
 	set, sessions := p.rules.Load(), p.swept.unsettled
 	if set == nil {
@@ -69,10 +71,11 @@ func (p *Proxy) EnforceRules() {
 type sweep struct {
 	set    *limit.Set
 	now    time.Time
-	spared map[*limit.Active]int // the number of running queries that each new rule has not ended
+	spared map[*limit.Active]int // for each new rule, the number of running queries that were allowed to continue
 }
 
-// check applies the rules to a session. It reports whether only a time limit can require another check.
+// check applies the rules to a session. It returns true if the session needs no further checks,
+// except for time limits.
 func (w *sweep) check(s *session) (settled bool) {
 	d := &s.dispatcher
 	switch {
@@ -129,7 +132,7 @@ func (w *sweep) adopt(s *session) {
 	}
 }
 
-// allowance returns how many statements may continue on a node when a rule arrives.
+// allowance returns how many running statements may continue on a node when the rule is added.
 func allowance(r *limit.Active) int {
 	n := math.MaxInt
 	if r.Refuse {

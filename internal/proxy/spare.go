@@ -33,9 +33,9 @@ func (p *Proxy) mayUseSpare(user string) bool {
 	})
 }
 
-// takeSpare records that the session's connection to the local server exceeds Options.ServerSessions.
-// The user of a migrating session is already known, so takeSpare returns errServerFull at once if
-// that user may not exceed the limit.
+// takeSpare records that the session's connection to the local server exceeds
+// Options.ServerSessions. If the session is migrating, its user is already known. In that case,
+// takeSpare returns errServerFull immediately unless that user may exceed the limit.
 func (s *session) takeSpare() error {
 	if s.migration.inProgress() {
 		if !s.port.proxy.mayUseSpare(s.handshake.Login.User) {

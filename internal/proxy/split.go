@@ -74,8 +74,9 @@ type splitListener struct{ net.Listener }
 const (
 	// followerTimeout limits each step before and after a query on a follower.
 	followerTimeout = 500 * time.Millisecond
-	// A query that a follower could not answer runs on the master for exclusionTime. A session remembers
-	// up to maxExclusions such queries, and then forgets all.
+	// If a follower could not answer a query, that query runs on the master for the next
+	// exclusionTime. A session remembers up to maxExclusions such queries. At the limit, it forgets
+	// all of them.
 	exclusionTime = 10 * time.Second
 	maxExclusions = 64
 	// recallInterval is how often recallQueries checks a session.
@@ -94,7 +95,7 @@ type splitState struct {
 
 	// The following fields belong to the goroutine that has acquired the dispatcher.
 	masterUsed time.Time            // when the last command was sent to the master
-	excluded   map[uint32]time.Time // by the result of shapeOf
+	excluded   map[uint32]time.Time // the queries that must run on the master, by the result of shapeOf
 }
 
 // errUnsuitable means that a follower is healthy, but that the master must run the query.
@@ -234,8 +235,10 @@ func (d *dispatcher) keepMasterAlive() error {
 	return err
 }
 
-// joinTransaction calls Offload.Join, and checks that the follower's result is still valid. If it is not,
-// the first result is errUnsuitable or the master's *wire.Error. The second result ends the session.
+// joinTransaction makes a follower's query part of the transaction on the master (see
+// Offload.Join), and checks that the follower's result is still valid. If the follower's result
+// must not be used, the first return value is errUnsuitable or the master's *wire.Error. If the
+// second return value is not nil, the session must end.
 func (d *dispatcher) joinTransaction(o *state.Offload, floor, generation uint64) (invalid, err error) {
 	opt := &d.s.port.proxy.opt.Split
 	ok, err := o.Join(d, floor)
@@ -258,8 +261,8 @@ func (d *dispatcher) joinTransaction(o *state.Offload, floor, generation uint64)
 type followerResult struct {
 	*protocol.Response
 	foundRows uint64
-	// The query has seen the log through the position from, and nothing after the position through. The
-	// master has committed both.
+	// The query has seen all transactions through the log position in the field from, and none
+	// after the position in the field through. The master has committed both positions.
 	from, through uint64
 }
 
@@ -293,9 +296,9 @@ func (d *dispatcher) runOn(follower Follower, o *state.Offload, generation uint6
 	return r, nil
 }
 
-// stillValid reports whether the log has nothing through a position that invalidates a follower's result:
-// no change of definitions since a generation, and for a query in a snapshot, no change of its tables after
-// the position floor.
+// stillValid reports whether a follower's result is still valid, given the log up to the position
+// in the parameter through. No definition may have changed since the given generation. For a query
+// in a snapshot, its tables must also be unchanged after the position in the parameter floor.
 func (opt *SplitOptions) stillValid(o *state.Offload, generation, floor, through uint64) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), followerTimeout)
 	defer cancel()
@@ -310,8 +313,9 @@ func (s *splitState) dropLink() {
 	}
 }
 
-// killOutsideMaster ends the query that a session is running on a follower, or that waits for a rule, after
-// the master has executed KILL QUERY for the session's connection ID.
+// killOutsideMaster completes a KILL QUERY that the master has executed for the given connection
+// ID. It ends the session's query if the master could not: the query is running on a follower, or
+// is waiting for a rule's permit.
 func (p *Proxy) killOutsideMaster(id uint32) {
 	s := p.rw.ids.find(id)
 	if s == nil {
@@ -328,8 +332,9 @@ func (p *Proxy) killOutsideMaster(id uint32) {
 	}
 }
 
-// recallQueries moves all queries that are running on followers to the master, where a KILL with an
-// unknown operand can find them. It waits briefly until they have been sent.
+// recallQueries moves all queries that are running on followers to the master, so that a KILL with
+// an unknown target can reach them. It waits briefly until the queries have been sent to the
+// master.
 func (p *Proxy) recallQueries() {
 	var recalled []*session
 	for _, s := range p.rw.all() {

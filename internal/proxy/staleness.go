@@ -15,11 +15,12 @@ import (
 const DefaultMaxStaleness = 30 * time.Second
 
 const (
-	// measureGrace is how long after its start the local server is used although its data counts as
-	// stale. The first measurement of the staleness takes less time.
+	// measureGrace is how long a newly started local server is used even though its data counts as
+	// stale. The first measurement of its staleness completes within that time.
 	measureGrace = 3 * time.Second
-	// minStaleWait is how long a read waits for data that exceeds the staleness limit. Only a server that
-	// has just started is given longer, because other stale data rarely becomes current within seconds.
+	// minStaleWait is how long a read waits for the local server to catch up, if the data exceeds
+	// the staleness limit. The wait is longer only on a server that has just started. Other stale
+	// servers rarely catch up within seconds.
 	minStaleWait = time.Second
 )
 
@@ -27,8 +28,9 @@ const (
 // @phxsql_reads. Zero means no limit.
 func (p *Proxy) SetMaxStaleness(d time.Duration) { p.maxStaleness.Store(int64(d)) }
 
-// staleAfter returns the staleness from which new sessions are better served by another member. It is
-// below the limit, so that a session does not begin on a server that is about to refuse its reads.
+// staleAfter returns the staleness at which new sessions should go to another member. It is below
+// the staleness limit, so that a session does not begin on a server that is about to refuse its
+// reads.
 func (p *Proxy) staleAfter() time.Duration {
 	if limit := time.Duration(p.maxStaleness.Load()); limit > 0 {
 		return min(limit, DefaultMaxStaleness) / 2
@@ -36,8 +38,8 @@ func (p *Proxy) staleAfter() time.Duration {
 	return DefaultMaxStaleness / 2
 }
 
-// refusesForwardedReads reports whether the local data is too stale for a session that another member
-// forwards, so that this member finds a better target.
+// refusesForwardedReads reports whether the local data is too stale to accept a forwarded session.
+// The refusal makes the forwarding member look for a better target.
 func (p *Proxy) refusesForwardedReads() bool {
 	return p.opt.Fresh != nil && p.opt.Staleness() >= p.staleAfter()
 }
@@ -47,7 +49,7 @@ func (p *Proxy) refusesForwardedReads() bool {
 func (p *Proxy) WhyUnfitForReads() string {
 	local, available := p.localReads()
 	threshold := p.staleAfter()
-	if p.ReadsForwardedTo() != "" { // a lower threshold keeps the route from alternating
+	if p.ReadsForwardedTo() != "" { // use a lower threshold while forwarding, so that the route does not flap
 		threshold = threshold * 2 / 3
 	}
 	switch {

@@ -196,7 +196,7 @@ func TestCopiedFloatDefaultEqualsLoggedDefault(t *testing.T) {
 	}
 }
 
-func TestDefinerThatClientCharacterSetLacksIsRefused(t *testing.T) {
+func TestDefinerOutsideClientCharacterSetIsRefused(t *testing.T) {
 	n, s := masterNode(t, func(opt *Options) { realMysqld(t).withTracking(t, opt) })
 	s.Exec(t, "CREATE DATABASE definers; CREATE USER 张@localhost IDENTIFIED BY '张'; GRANT ALL ON definers.* TO 张@localhost")
 	defer s.Exec(t, "DROP DATABASE definers; DROP USER 张@localhost")

@@ -131,7 +131,7 @@ func TestHistoryIsBoundedAndSurvivesARestart(t *testing.T) {
 		for id := range paxos.NodeID(9) {
 			members = append(members, api.MemberLoad{ID: id, Load: api.Load{Queries: float64(100 * (i % 2)), Connections: i % 30}, DiskFree: 1 << 40})
 		}
-		if old.add(now, members); end.Sub(now) <= time.Minute || end.Sub(now) > 2*time.Hour { // it is down in between
+		if old.add(now, members); end.Sub(now) <= time.Minute || end.Sub(now) > 2*time.Hour { // the simulated node is down between these two periods
 			restarted.add(now, members)
 		}
 	}

@@ -36,7 +36,7 @@ func (r *Recorder) Statement(ctx context.Context, req api.StatementQuery) (api.S
 		TimeRange: q.TimeRange, Step: api.Seconds(q.Step), StatementStats: x.StatementStats, Counts: extended(x.Counts, q.steps()),
 		Latency: x.Latency.percentiles(), OtherSchemas: otherSchemas, Incomplete: incomplete,
 	}
-	if res.Latency != nil { // the server's histograms are read a moment after its totals
+	if res.Latency != nil { // the counts can differ, because the histograms are read a moment after the totals
 		res.Latency.Executions = min(res.Latency.Executions, x.Executions)
 	}
 	if x.RowsSent > 0 {
@@ -45,8 +45,9 @@ func (r *Recorder) Statement(ctx context.Context, req api.StatementQuery) (api.S
 	return res, nil
 }
 
-// choose selects among the variants of a digest as api.StatementQuery describes. The list begins
-// with the most expensive variant.
+// choose selects the statement that has the requested default schema; see api.StatementQuery. All
+// statements in the list have the same digest, and the most expensive one is first. The second
+// result lists the other schemas in which the statement has run.
 func choose(found []api.Statement, schema string) (s api.Statement, otherSchemas []string) {
 	s = found[0]
 	i := slices.IndexFunc(found, func(x api.Statement) bool { return cmp.Or(x.Schema, api.NoSchema) == schema })
@@ -69,7 +70,8 @@ func choose(found []api.Statement, schema string) (s api.Statement, otherSchemas
 // planTimeout limits the time in which one member finds and explains a sample.
 const planTimeout = 2 * callTimeout
 
-// Plan serves api.GetPlan. It asks one member after the other for a sample, the master first.
+// Plan serves api.GetPlan. It asks the members in turn for a sample of the statement, beginning
+// with the master.
 func (r *Recorder) Plan(ctx context.Context, q api.PlanQuery) (api.StatementPlan, error) {
 	members, err := servers(ctx, r.o)
 	if err != nil {
@@ -99,7 +101,8 @@ func (r *Recorder) Plan(ctx context.Context, q api.PlanQuery) (api.StatementPlan
 // like the node's own, can hold passwords.
 var dataStatement = regexp.MustCompile(`^(PREPARE |EXECUTE )?(\( )*(SELECT|WITH|TABLE|INSERT|REPLACE|UPDATE|DELETE|CALL) `)
 
-// ownPlan returns the zero value if this member's server has no sample.
+// ownPlan explains this server's sample of a statement. It returns the zero value if the server has
+// no sample.
 func (r *Recorder) ownPlan(ctx context.Context, _ paxos.NodeID, q api.PlanQuery) (api.StatementPlan, error) {
 	if r.o.Server == nil {
 		return api.StatementPlan{}, nil

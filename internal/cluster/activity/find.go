@@ -24,10 +24,12 @@ func (r *Recorder) FindStatement(ctx context.Context, prefix string) (api.Statem
 	return only(prefix, all, incomplete)
 }
 
-// search returns the statements in the whole history whose digest begins with a prefix, the most
-// expensive ones of the last minutes first.
+// search returns the statements in the whole history whose digest begins with a prefix. The
+// statements of the last few minutes come first, ordered by the time that they took.
 func (r *Recorder) search(ctx context.Context, prefix string) (found []api.Statement, incomplete []string) {
-	for _, res := range statementResolutions { // search all, because a statement can be among the most expensive of a short step only
+	for _, res := range statementResolutions {
+		// Search every resolution. A time step keeps only its most expensive statements, so a
+		// statement can be kept in a short step but be missing from a longer step.
 		now := time.Now()
 		q := newTopQuery(api.TimeRange{From: now.Add(-res.length), To: now}, now)
 		q.Digest = prefix
@@ -50,7 +52,8 @@ func badDigest(prefix string) error {
 	return api.BadRequest("bad_digest", fmt.Sprintf("%.70q is not a statement digest", prefix), "give 4 to 64 hexadecimal digits, as 'phxsql top' shows them")
 }
 
-// only merges the statements that were found for a prefix. They must all have the same digest.
+// only merges the statements that were found for a digest prefix into one. It returns an error
+// unless they all have the same digest.
 func only(prefix string, found []api.Statement, incomplete []string) (api.Statement, error) {
 	if len(found) == 0 {
 		reason := strings.Join(append([]string{"no recorded statement has the digest " + prefix}, incomplete...), "; ")

@@ -13,7 +13,7 @@ import (
 //	| bucket (1 byte) | count (uvarint) | ...
 type histogram []byte
 
-// pack returns nil if l is nil or empty.
+// pack converts l to a histogram. It returns nil if l is nil or empty.
 func pack(l *sqladmin.Latency) histogram {
 	if l == nil {
 		return nil
@@ -27,7 +27,7 @@ func pack(l *sqladmin.Latency) histogram {
 	return append(histogram(nil), b...) // drop the spare capacity
 }
 
-// unpack ignores everything from the first malformed entry on.
+// unpack converts h to a sqladmin.Latency. It stops at the first malformed entry.
 func (h histogram) unpack() (l sqladmin.Latency) {
 	for len(h) > 0 && int(h[0]) < len(l) {
 		n, size := binary.Uvarint(h[1:])
@@ -65,7 +65,7 @@ func (h histogram) minus(earlier histogram) histogram {
 	return pack(&l)
 }
 
-// percentiles returns nil if the histogram is empty.
+// percentiles returns the latency percentiles, or nil if the histogram is empty.
 func (h histogram) percentiles() *api.Percentiles {
 	l, total := h.unpack(), uint64(0)
 	for _, n := range l {

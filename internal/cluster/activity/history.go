@@ -55,8 +55,9 @@ func (s series[T]) within(r resolution, span api.TimeRange) series[T] {
 	return s[index(span.From.Truncate(r.step)):index(span.To)]
 }
 
-// tidied turns steps from other sources into a valid series. It drops the steps that are outside
-// the retention period, and keeps the first of several steps with the same start.
+// tidied converts time steps from a file or from another member into a valid series. It drops the
+// steps that are outside the retention period. If several steps have the same start time, it keeps
+// the first.
 func (s series[T]) tidied(r resolution, now time.Time) series[T] {
 	s = slices.DeleteFunc(s, func(x slot[T]) bool {
 		return now.Sub(x.Start) > r.length+2*r.step || x.Start.After(now.Add(sampleEvery)) || !x.Start.Equal(x.Start.Truncate(r.step))
@@ -74,7 +75,7 @@ var loadResolutions = []resolution{{sampleEvery, 5 * time.Minute}, {10 * time.Se
 type meanLoad struct {
 	api.MemberLoad
 	Samples int `json:"samples"`
-	// Usage takes the place of MemberLoad.Resources, which is nil.
+	// Usage holds the mean resource usage. It replaces MemberLoad.Resources, which is nil here.
 	Usage meanResources `json:"usage,omitzero"`
 }
 
@@ -100,8 +101,8 @@ func (h *history) add(now time.Time, members []api.MemberLoad) {
 	}
 }
 
-// extend fills in the time steps that this member has missed from another member's history. Of two
-// versions of a step, it keeps the one with more members.
+// extend copies the time steps that this member has missed from another member's history. If both
+// histories have a step, extend keeps the version that covers more members.
 func (h *history) extend(other *history, now time.Time) {
 	for i, r := range loadResolutions {
 		all := slices.Concat(h[i], other[i])

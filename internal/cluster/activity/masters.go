@@ -17,9 +17,9 @@ import (
 // predecessor.
 const copiedMasters = 2
 
-// masterCopies holds the last five minutes of statement statistics of other members, from the time
-// when they were the master. The latest master is first. A copy is used only while its member does
-// not answer, so nothing is counted twice.
+// masterCopies holds copies of the statement statistics of the current and the previous master.
+// Each copy covers the last five minutes in which that member was the master, and the latest master
+// is first. A copy is used only while its member does not respond, so nothing is counted twice.
 type masterCopies []masterCopy
 
 type masterCopy struct {
@@ -27,7 +27,7 @@ type masterCopy struct {
 	steps series[totals]
 }
 
-// add stores a master's answer to a query for one step of the finest resolution.
+// add stores a master's statement statistics for one time step of the finest resolution.
 func (c *masterCopies) add(id paxos.NodeID, start time.Time, list []stats) {
 	m, step := masterCopy{id: id}, totals{}
 	if i := slices.IndexFunc(*c, func(m masterCopy) bool { return m.id == id }); i >= 0 {
@@ -41,7 +41,8 @@ func (c *masterCopies) add(id paxos.NodeID, start time.Time, list []stats) {
 	*c = append(masterCopies{m}, (*c)[:min(len(*c), copiedMasters-1)]...)
 }
 
-// read answers a query in place of a member that has failed to answer.
+// read answers a query from the copy of a member's statistics, after the member itself has failed
+// to respond.
 func (c masterCopies) read(q topQuery, id paxos.NodeID, failure error) topAnswer {
 	a := topAnswer{Incomplete: []string{fmt.Sprintf("member %d: %v", id, failure)}}
 	for _, m := range c {
@@ -55,7 +56,7 @@ func (c masterCopies) read(q topQuery, id paxos.NodeID, failure error) topAnswer
 	return a
 }
 
-// copyMaster fetches each finished step from the master until ctx ends.
+// copyMaster fetches the master's statement statistics after each time step, until ctx ends.
 func (r *Recorder) copyMaster(ctx context.Context) {
 	for end := range finishedSteps(ctx) {
 		members, _ := servers(ctx, r.o) // without a status there is no master to ask
@@ -75,7 +76,8 @@ func (r *Recorder) copyMaster(ctx context.Context) {
 	}
 }
 
-// finishedSteps yields the end of each step of digestsEvery, shortly after that step's last sample.
+// finishedSteps yields the end time of each time step of length digestsEvery, shortly after the
+// last sample of that step has been taken.
 func finishedSteps(ctx context.Context) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {
 		for now := range retry.Every(ctx, digestsEvery) {

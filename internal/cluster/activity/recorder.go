@@ -40,7 +40,8 @@ const (
 	// callTimeout is how long a member may take to respond, so that a hung member does not fail the
 	// whole request.
 	callTimeout = 3 * time.Second
-	// histogramsWithin limits the time that a sample spends on histograms on an overloaded server.
+	// histogramsWithin limits the time that one sample spends reading latency histograms. The limit
+	// matters on an overloaded server.
 	histogramsWithin = time.Second
 
 	callHistory  = "load_history"    // nothing -> history
@@ -87,7 +88,7 @@ type Recorder struct {
 	digestsMu      sync.Mutex // held while the server is queried
 	statements     statements
 	sampled, reset time.Time
-	since          time.Time // the beginning of statements
+	since          time.Time // the time at which the statement statistics begin
 }
 
 // New returns a Recorder, and registers the calls that it answers for other members.
@@ -109,7 +110,8 @@ func New(o Options) *Recorder {
 // Load returns this member's latest load, or nil before the first measurement.
 func (r *Recorder) Load() *api.Load { return r.load.Load() }
 
-// SplitReads returns the latest counts of this member's splitting port, or nil if it has had no read.
+// SplitReads returns the latest read counts of this member's splitting port, or nil if the port has
+// not served any read.
 func (r *Recorder) SplitReads() *api.SplitReads { return r.split.Load() }
 
 // Run samples the load and the statement statistics until ctx ends.
@@ -141,7 +143,7 @@ func (r *Recorder) Run(ctx context.Context) {
 			CommitMS: float64(r.o.CommitTime()) / float64(time.Millisecond),
 		})
 		queries, last = total, now
-		followerReads := r.o.Proxy.FollowerReads() // first, so that it cannot exceed the total
+		followerReads := r.o.Proxy.FollowerReads() // read this count before the total, so that it cannot exceed the total
 		r.split.Store(reads.observe(now, r.o.Proxy.SplitReads(), followerReads))
 		if st, err := r.o.Status(ctx); err == nil {
 			r.addLoad(now, st.Members)
@@ -202,7 +204,7 @@ func (r *Recorder) sampleDigests(ctx context.Context) error {
 	r.sampled = now
 	for _, d := range r.statements.busiest(digests) {
 		if d.Latency, err = r.o.Server.Latency(ctx, d.Schema, d.Digest); err != nil || time.Since(now) > histogramsWithin {
-			break // record the totals anyway; api.Percentiles tells how many executions it covers
+			break // record the totals without histograms; api.Percentiles reports how many executions were measured
 		}
 	}
 	// A periodic sample is taken at the start of a time step, but describes the previous step.

@@ -44,8 +44,8 @@ type resourceSample struct {
 	pool  *sqladmin.BufferPoolUsage // nil if mysqld did not respond
 }
 
-// NewResourceMeter returns a meter for a server. The function returns the server's process ID, or 0
-// if it is not running.
+// NewResourceMeter returns a meter for a server. The function pid returns the server's process ID,
+// or 0 if the server is not running.
 func NewResourceMeter(server *sqladmin.Sessions, pid func() int) *ResourceMeter {
 	return &ResourceMeter{server: server, pid: pid}
 }
@@ -57,8 +57,8 @@ func (m *ResourceMeter) Run(ctx context.Context) {
 	}
 }
 
-// AddTo returns a copy of a load with the latest measurement. It does not block, and may be called
-// concurrently. The load may be nil.
+// AddTo returns a copy of the given load, with the latest resource measurement added. The load may
+// be nil. AddTo does not block, and may be called concurrently.
 func (m *ResourceMeter) AddTo(load *api.Load) *api.Load {
 	latest := m.latest.Load()
 	if load == nil || latest == nil || time.Since(latest.at) > resourcesValidFor {
@@ -81,7 +81,7 @@ func (m *ResourceMeter) measure(ctx context.Context) {
 	m.latest.Store(&measurement{now.at, resourcesBetween(before, now, m.limits)})
 }
 
-// sample returns the zero value if mysqld is not running.
+// sample reads the current resource counters. It returns the zero value if mysqld is not running.
 func (m *ResourceMeter) sample(ctx context.Context) resourceSample {
 	s := resourceSample{at: time.Now(), pid: m.pid()}
 	if s.pid == 0 {
@@ -155,7 +155,7 @@ func (m *meanResources) add(r *api.Resources) {
 	}
 }
 
-// get returns nil if no figure is known.
+// get returns the mean values, or nil if no figure is known.
 func (m *meanResources) get() *api.Resources {
 	if *m == (meanResources{}) {
 		return nil

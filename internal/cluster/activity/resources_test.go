@@ -24,7 +24,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// reference holds the meter's counters as other interfaces of the kernel and the server report them.
+// reference holds the same counters as the meter, but read through different interfaces of the
+// kernel and the server.
 type reference struct{ cpu, memory, read, written, misses, poolUsed, poolSize float64 }
 
 func readReference(t *testing.T, db *sql.DB, pid int) (r reference) {
@@ -82,7 +83,7 @@ func TestResourcesAgreeWithOtherSourcesAndCanBeUnknown(t *testing.T) {
 		m.measure(t.Context())
 		return m.AddTo(&api.Load{}).Resources
 	}
-	// measured returns a complete measurement between two references.
+	// measured returns a complete measurement, and the reference values from before and after it.
 	measured := func() (before, after reference, r *api.Resources) {
 		testenv.Eventually(t, "the counters of the buffer pool", func() bool {
 			before, r = readReference(t, db, pid), measure()

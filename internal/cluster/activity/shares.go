@@ -39,8 +39,8 @@ func (w *readWindow) observe(now time.Time, reads map[uint64]uint64, followerRea
 	return s
 }
 
-// ReadShares returns api.Status.ReadShares. It ignores what unreachable members have announced, which
-// is out of date, and the reads that former members have served.
+// ReadShares computes api.Status.ReadShares. It ignores the announcements of unreachable members,
+// because they are out of date. It also ignores reads that were served by former members.
 func ReadShares(members []api.MemberStatus) []api.ReadShare {
 	var shares []api.ReadShare
 	var total uint64

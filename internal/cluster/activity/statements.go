@@ -45,7 +45,8 @@ var proxyStatement = regexp.MustCompile("^SET (@@SESSION |`session_track_|`colla
 var appliedStatement = regexp.MustCompile(
 	`^(BEGIN|COMMIT|ROLLBACK|SAVEPOINT|XA|CREATE|ALTER|DROP|RENAME|TRUNCATE|GRANT|REVOKE|ANALYZE|OPTIMIZE|REPAIR|FLUSH)\b`)
 
-// temporaryTable matches the matches of appliedStatement that are never replicated.
+// temporaryTable matches DDL for temporary tables. Such statements match appliedStatement too, but
+// are never replicated.
 var temporaryTable = regexp.MustCompile(`^(CREATE|DROP) TEMPORARY `)
 
 // measures holds the statistics of one statement.
@@ -71,8 +72,9 @@ func sum(a, b measures) measures {
 func others(s api.Statement) api.Statement { return api.Statement{System: s.System} }
 
 // trimmed returns totals that list at most n statements individually. The remaining statements are
-// merged into aggregate entries, so the overall sums do not change. System statements then get at
-// most a quarter of the places, so that they do not displace the application's.
+// merged into aggregate entries, so the overall sums do not change. If statements must be merged,
+// at most a quarter of the n entries are system statements, so that they do not displace the
+// application's statements.
 func (t totals) trimmed(n int) totals {
 	if len(t) <= n {
 		return t
@@ -99,8 +101,8 @@ type digestKey struct{ schema, digest string }
 // statements derives statistics for each time step from the cumulative statement digests of one
 // server.
 type statements struct {
-	// started is when this process started. An earlier process may have recorded the executions of
-	// digests that are older.
+	// started is the start time of this process. If the server first saw a digest before that time,
+	// an earlier process may already have recorded the digest's executions.
 	started  time.Time
 	last     map[digestKey]reading // nil before the first sample
 	readOnly bool                  // whether the server was read-only at the last sample
@@ -114,7 +116,8 @@ type reading struct {
 	latency histogram
 }
 
-// before returns the counters from which a digest has grown since the last sample.
+// before returns the baseline for a digest: the counters that must be subtracted from its current
+// counters to get the growth since the last sample.
 func (s *statements) before(d sqladmin.Digest) reading {
 	if s.last == nil && !s.started.IsZero() && d.FirstSeen < float64(s.started.UnixMicro())/1e6 {
 		return reading{Digest: d}
@@ -126,7 +129,7 @@ func (s *statements) before(d sqladmin.Digest) reading {
 }
 
 // busiest returns the application's digests that have taken the most time since the last sample.
-// Only their histograms are read, because each one has 450 rows.
+// Latency histograms are read only for these digests, because each histogram has 450 rows.
 func (s *statements) busiest(digests []sqladmin.Digest) []*sqladmin.Digest {
 	took := map[*sqladmin.Digest]float64{}
 	for i, d := range digests {
@@ -144,7 +147,9 @@ func (s *statements) add(now time.Time, digests []sqladmin.Digest) (full bool) {
 	changed, last, readOnly := totals{}, make(map[digestKey]reading, len(digests)), false
 	for _, d := range digests {
 		before := s.before(d)
-		readOnly, d.ReadOnly = readOnly || d.ReadOnly, d.ReadOnly || s.readOnly // a new master has just applied its backlog
+		// Treat the first sample after a promotion as read-only too, because it includes the
+		// backlog that the server has just applied.
+		readOnly, d.ReadOnly = readOnly || d.ReadOnly, d.ReadOnly || s.readOnly
 		latency := before.latency
 		if d.Count != before.Count {
 			id, m := unique.Make(identify(d)), measures{StatementTotals: difference(d, before.Digest)}
@@ -187,8 +192,9 @@ func identify(d sqladmin.Digest) api.Statement {
 	return s
 }
 
-// truncated reports whether a text fills maxText, apart from an incomplete last character. It needs
-// only the text, so it also applies to the statements of members that run an earlier release.
+// truncated reports whether a statement text appears to be truncated: it has the length maxText,
+// apart from an incomplete last character. The check needs only the text, so it also works for
+// statements from members that run an earlier release.
 func truncated(text string) bool { return len(text) > maxText-utf8.UTFMax }
 
 // difference returns how much a digest's counters have grown. It subtracts modulo 2^64, because the
@@ -226,7 +232,8 @@ func (s *statements) read(q topQuery, member paxos.NodeID) ([]stats, bool) {
 	return rankSteps(s.steps[i].within(statementResolutions[i], q.TimeRange), q, member), true
 }
 
-// rankSteps answers a query from the steps within its range. They may be shorter than the query's.
+// rankSteps answers a query from the given time steps, which lie within the query's time range.
+// These steps may be shorter than the step length that the query requests.
 func rankSteps(steps series[totals], q topQuery, member paxos.NodeID) []stats {
 	all := ranking{}
 	for _, step := range steps {

@@ -27,15 +27,16 @@ const (
 	// maxFile limits the size of a file. Steps that do not fit are not saved. maxDecoded limits the
 	// JSON in a file.
 	maxFile, maxDecoded = 64 << 10, 4 << 20
-	// loadStepsPerFile groups steps, because a step of the load is much smaller than a disk block.
+	// loadStepsPerFile is the number of time steps in one file of the load history. Steps are
+	// grouped because a single step is much smaller than a disk block.
 	loadStepsPerFile = 30
 	savedFormat      = 1
 )
 
 type savedSteps[T any] struct {
 	Format int `json:"format"`
-	// Node keeps a node with a copy of another node's data directory from reporting that node's
-	// statements as its own.
+	// Node is the ID of the node that wrote the file. If a data directory is copied to another
+	// node, the ID prevents that node from reporting the saved statements as its own.
 	Node  paxos.NodeID `json:"node"`
 	Steps series[T]    `json:"steps"`
 }
@@ -60,7 +61,8 @@ func (r ring) name(file int) string {
 	return fmt.Sprintf("%s-%.0fs-%d.json.gz", r.kind, r.step.Seconds(), file)
 }
 
-// encodeSince adds the JSON of each file that has steps from the given time on.
+// encodeSince encodes as JSON each file of the ring that has steps at or after the given time, and
+// adds the results to the map files.
 func encodeSince[T any](files map[string][]byte, r ring, s series[T], node paxos.NodeID, since time.Time) (err error) {
 	for len(s) > 0 && err == nil {
 		from := s[0].Start.Truncate(r.period())
@@ -106,7 +108,7 @@ func readFile(path string, into any) error {
 	return json.Unmarshal(b, into)
 }
 
-// writeFiles compresses and writes files. A failure does not keep it from writing the other files.
+// writeFiles compresses and writes files. If one file fails, the other files are still written.
 func writeFiles(dir string, files map[string][]byte) (failure error) {
 	if err := os.Mkdir(dir, 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
@@ -138,7 +140,7 @@ type savedStatement struct {
 	measures
 }
 
-// MarshalJSON lists the statements as a finished step keeps them.
+// MarshalJSON encodes the statements, trimmed to the number that a finished time step keeps.
 func (t totals) MarshalJSON() ([]byte, error) {
 	list := []savedStatement{}
 	for id, m := range t.trimmed(keptPerStep) {
@@ -199,7 +201,7 @@ func (r *Recorder) Save(ctx context.Context) {
 func (r *Recorder) save(since, now time.Time) (err error) {
 	files := map[string][]byte{}
 	r.digestsMu.Lock()
-	for i, steps := range r.statements.steps { // a sample belongs to the step of an earlier time; see sampleDigests
+	for i, steps := range r.statements.steps { // a sample is recorded in the step before its own time; see sampleDigests
 		err = errors.Join(err, encodeSince(files, statementRing(i), steps, r.o.Self, since.Add(-time.Second)))
 	}
 	r.digestsMu.Unlock()

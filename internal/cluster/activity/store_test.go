@@ -36,7 +36,8 @@ func executions(r *Recorder, last time.Duration, now time.Time) (n uint64) {
 	return n
 }
 
-// The agent and the server crash independently. The model counts what each sample must record.
+// The agent and the server crash independently. A model counts the executions that each sample must
+// record.
 func TestHistorySurvivesCrashesWithoutCountingTwice(t *testing.T) {
 	rng, dir, now := mathrand.New(mathrand.NewPCG(2, 2)), t.TempDir(), start
 	r, load, recorded := restarted(dir, 1, now), history{}, map[time.Time]uint64{}
@@ -90,7 +91,7 @@ func TestHistorySurvivesCrashesWithoutCountingTwice(t *testing.T) {
 	}
 }
 
-func TestDamagedFileLosesOnlyItself(t *testing.T) {
+func TestDamagedHistoryFileDoesNotAffectOtherFiles(t *testing.T) {
 	dir, now := t.TempDir(), start
 	r := restarted(dir, 1, now)
 	for i := range uint64(3) {
@@ -116,7 +117,8 @@ func TestDamagedFileLosesOnlyItself(t *testing.T) {
 	}
 }
 
-// The statements are as long and as incompressible as ASCII text in JSON can be.
+// The test uses the worst case: statements of the maximum length, whose ASCII text compresses as
+// poorly as possible.
 func TestDiskUseIsBounded(t *testing.T) {
 	random := func(n int) string {
 		b := make([]byte, n)
@@ -154,7 +156,7 @@ func TestDiskUseIsBounded(t *testing.T) {
 func TestPercentilesCoverOnlyTheTimeRange(t *testing.T) {
 	var s statements
 	d, total := sqladmin.Digest{Digest: "abcd", Text: "SELECT ?"}, sqladmin.Latency{}
-	// The third step is not measured, so the fourth one has no base.
+	// No histogram is read in the third step, so the fourth step has no baseline for its histogram.
 	for step, c := range []struct {
 		fast, slow uint64
 		measured   bool
@@ -176,7 +178,7 @@ func TestPercentilesCoverOnlyTheTimeRange(t *testing.T) {
 	}
 }
 
-func TestCopyStandsInForFormerMaster(t *testing.T) {
+func TestCopiedStatisticsAreUsedWhenFormerMasterIsDown(t *testing.T) {
 	var c masterCopies
 	one := []stats{{StatementStats: api.StatementStats{Statement: api.Statement{Digest: "abcd"}, StatementTotals: api.StatementTotals{Executions: 1}}}}
 	now := start

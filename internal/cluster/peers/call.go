@@ -111,8 +111,8 @@ func Split[Res any](replies []Reply[Res]) (got []Res, incomplete []string) {
 // AskLimit is how long AskAll and AskOthers wait for a response.
 const AskLimit = 5 * time.Second
 
-// disconnectedTimeout is how long they wait for a node that is not connected. A dead node would
-// otherwise delay operator commands for the whole AskLimit.
+// disconnectedTimeout is how long AskAll and AskOthers wait for a node that is not connected. A
+// dead node would otherwise delay operator commands for the whole AskLimit.
 const disconnectedTimeout = time.Second
 
 // AskAll calls a method on all nodes concurrently, including this node. It returns the responses that

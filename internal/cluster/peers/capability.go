@@ -26,8 +26,8 @@ type DownPolicy uint8
 // The values of DownPolicy.
 const (
 	IgnoreDown    DownPolicy = iota // the member is not checked
-	UseLastKnown                    // its last announcement counts; without one, it lacks the feature
-	AssumeLacking                   // it lacks the feature, because it can return with any release
+	UseLastKnown                    // the member's last announcement decides; without one, the member lacks the feature
+	AssumeLacking                   // the member counts as lacking the feature, because it can restart with any release
 )
 
 // Require returns the error old_release unless all other members have a capability.

@@ -8,7 +8,7 @@ import (
 )
 
 // A killed master that has restarted and reconnected must not be shown with its last announcement.
-func TestAnnouncementDoesNotOutliveAllConnections(t *testing.T) {
+func TestAnnouncementIsOutdatedAfterAllConnectionsAreLost(t *testing.T) {
 	announced := time.Now()
 	before, after := announced.Add(-time.Second), announced.Add(time.Second)
 	for _, c := range []struct {

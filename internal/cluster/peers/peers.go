@@ -97,16 +97,18 @@ func (p *Peers) Disconnected(id paxos.NodeID) bool {
 	return !s.Connected && !s.Accepted
 }
 
-// ConnectedSince reports whether a connection to or from a node has lasted since the given time. If none
-// has, the node may have restarted, and what it announced before that time can be wrong.
+// ConnectedSince reports whether a connection to or from a node has stayed open since the given
+// time. If not, the node may have restarted, so its announcements from before that time may be
+// outdated.
 func (p *Peers) ConnectedSince(id paxos.NodeID, t time.Time) bool { return lastedSince(p.link(id), t) }
 
 func lastedSince(s transport.PeerStatus, t time.Time) bool {
 	return s.Connected && !s.Since.After(t) || s.Accepted && !s.AcceptedSince.After(t)
 }
 
-// LostAt returns the latest time at which a node can have failed, given the time of the last
-// announcement before the failure: when the next announcement was due, or when the connection changed.
+// LostAt returns the latest time at which a node can have failed, given the time of its last
+// announcement before the failure. The result is the time at which the next announcement was due,
+// or the time at which the state of the connection changed.
 func (p *Peers) LostAt(id paxos.NodeID, announced time.Time) time.Time {
 	due := announced.Add(announceEvery)
 	if changed := p.link(id).Since; changed.After(announced) && changed.Before(due) {

@@ -67,9 +67,10 @@ func (p *Peers) findReadServers(now time.Time) (servers []ReadServer) {
 	return servers
 }
 
-// servesReads reports whether the sender is the master, or a healthy follower that knows a leader and
-// whose lag is at most NearLag. The state of a follower implies that its replication is running, and
-// that its data is verified and not known to differ.
+// servesReads reports whether the sender can serve reads. The sender must be the master, or a
+// healthy follower that knows a leader and whose lag is at most NearLag. A member announces the
+// state "follower" only if its replication is running, and its data is verified and not known to
+// differ.
 func (a *Announcement) servesReads() bool {
 	m := &a.Member
 	switch {

@@ -274,7 +274,8 @@ func (k *Kept) onKeep(ctx context.Context, _ paxos.NodeID, req api.ReaderRequest
 	return k.lookup(req.Name), err
 }
 
-// retainsLog is the capability without which a member would ignore a reader's registration.
+// retainsLog is the capability to retain the log for registered readers. A member that lacks it
+// would ignore a reader's registration.
 var retainsLog = peers.Capability{Name: "retaining the log for readers", Has: func(an peers.Announcement) bool { return an.KeepsReaders }}
 
 func (k *Kept) onForget(ctx context.Context, _ paxos.NodeID, req api.ReaderRequest) (api.KeptReader, error) {

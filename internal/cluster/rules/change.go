@@ -39,7 +39,8 @@ func (r *Rules) Remove(ctx context.Context, req api.RuleTarget) (api.RuleResult,
 	return r.request(ctx, callRemove, req)
 }
 
-// request has the leader make a change, and waits briefly until it is in effect on all members.
+// request asks the leader to change a rule, and waits briefly until the change is in effect on all
+// members.
 func (r *Rules) request(ctx context.Context, method string, req any) (api.RuleResult, error) {
 	var c changed
 	if err := r.o.Peers.CallLeader(ctx, method, req, &c); err != nil {
@@ -116,8 +117,8 @@ func noSuchRule(name string) error {
 	return api.NotFound("no_such_rule", "there is no rule named "+name, "'phxsql rule' lists the rules")
 }
 
-// change stores the rule that compute returns for the existing rules, or removes the named rule if the
-// result is nil.
+// change calls compute with the existing rules, and stores the resulting rule. If compute returns
+// nil, change removes the named rule instead.
 func (r *Rules) change(ctx context.Context, name, by string, compute func(all map[string]stored) (*api.Rule, error)) (res changed, err error) {
 	s, err := r.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		all, c := maps.Collect(Keys.All(now)), entry.Change{By: by}

@@ -89,7 +89,8 @@ func (r *Rules) Run(ctx context.Context) {
 	}
 }
 
-// apply passes the current rules to the proxy. The result is closed when the settings change.
+// apply passes the current rules to the proxy. It returns a channel that is closed when the
+// settings change.
 func (r *Rules) apply() <-chan struct{} {
 	r.applying.Lock()
 	defer r.applying.Unlock()

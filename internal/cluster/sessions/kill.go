@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The peer calls behind proxy.Members.
+// These peer calls implement proxy.Members.
 const (
 	callExpectKill = "client_expect_kill" // takes a proxy.Kill and returns []proxy.Client
 	callKnown      = "client_known"       // the form of callExpectKill in earlier releases; takes only the ID
@@ -53,7 +53,8 @@ func (m Members) ExpectKill(ctx context.Context, k proxy.Kill) (all []proxy.Clie
 	return all
 }
 
-// HeldIDs implements proxy.Members. Members of earlier releases skip their clients' IDs themselves.
+// HeldIDs implements proxy.Members. Members that run an earlier release report no IDs. Each of them
+// avoids the connection IDs of its own clients by itself.
 func (m Members) HeldIDs(ctx context.Context, add func(member uint64, ids []uint32)) {
 	m.Peers.EachAlive(func(id paxos.NodeID) {
 		var ids []uint32

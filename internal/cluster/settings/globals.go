@@ -50,8 +50,8 @@ var variableKeys = map[string]string{
 
 const strictFlush = "the replicated log makes commits durable; see engine.strict_flush in each node's configuration file"
 
-// alternatives maps global variables to the hint that a client gets if it tries to set them. It lists
-// only the variables for which 'phxsql config set' is not the alternative.
+// alternatives maps global variables that cannot be set with SET GLOBAL to the hint that the client
+// gets. For a variable that is not listed, the hint recommends 'phxsql config set'.
 var alternatives = map[string]string{
 	"read_only":                      "use 'phxsql read-only'",
 	"super_read_only":                "use 'phxsql read-only'",
@@ -169,8 +169,8 @@ func persistedVariables(values map[string]string) map[string]string {
 	return variables
 }
 
-// followCollation makes a change of collation_server also change character_set_server, and the
-// reverse, as in a running server.
+// followCollation keeps collation_server and character_set_server consistent. If a request changes
+// one of them, it is extended to change the other too, as a running server would.
 func followCollation(req *api.SettingsRequest) {
 	collation, charset := config.OptionKey("collation_server"), config.OptionKey("character_set_server")
 	changes := func(key string) bool { _, set := req.Set[key]; return set || slices.Contains(req.Unset, key) }
@@ -233,8 +233,9 @@ func isTrue(value string) bool {
 	return slices.Contains([]string{"ON", "1", "TRUE"}, strings.ToUpper(value))
 }
 
-// tryOption asks the running server whether it would accept the change of an option. An option file
-// tolerates more than SET GLOBAL does, and a startup option would make the followers restart.
+// tryOption asks the running server whether it would accept the change of an option. The check is
+// needed because an option file accepts more than SET GLOBAL does. In particular, an option that
+// can be set only at startup would make the followers restart.
 func (sh *Shared) tryOption(ctx context.Context, key string, values map[string]string) error {
 	name, isOption := strings.CutPrefix(key, config.OptionKey(""))
 	if !isOption {
@@ -254,7 +255,7 @@ func (sh *Shared) tryOption(ctx context.Context, key string, values map[string]s
 	return serverRefusal(refused)
 }
 
-// serverRefusal returns the error with which a client receives the server's own refusal.
+// serverRefusal wraps an error from the server, so that the client receives that same error.
 func serverRefusal(e *mysql.MySQLError) error {
 	return api.BadRequest("bad_setting", e.Message, "").Because(&wire.Error{Code: e.Number, State: string(e.SQLState[:]), Message: e.Message})
 }

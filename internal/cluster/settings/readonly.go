@@ -74,7 +74,8 @@ func (sh *Shared) ChangeReadOnly(ctx context.Context, req api.ReadOnlyRequest) e
 	return err
 }
 
-// obeysReadOnly is required of every member that could become the master.
+// obeysReadOnly is the capability to obey read-only mode. Every member that could become the master
+// must have it.
 var obeysReadOnly = peers.Capability{
 	Name: "read-only mode", Has: func(an peers.Announcement) bool { return an.ReadOnlyMode }, DataOnly: true, IfDown: peers.UseLastKnown,
 }

@@ -11,13 +11,16 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The result of a logged transaction can depend on the startup options (see mysqld.StartupOptions). For
-// example, the log names the time zone only as SYSTEM. Every server must therefore apply a transaction
-// with the values that the master had. These are the configured values, unless RunningKey has others.
-// A change takes effect when the next master is promoted, which restarts its server for that purpose.
+// The result of a logged transaction can depend on mysqld's startup options (see
+// mysqld.StartupOptions). For example, the log names the time zone only as SYSTEM. Every server
+// must therefore apply a transaction with the option values that the master had when it ran the
+// transaction. These are the configured values, unless the setting RunningKey overrides them. A
+// changed startup option takes effect at the next promotion, during which the new master restarts
+// its server.
 
-// RunningKey is the key of the setting that holds the master's startup options when they are not the
-// configured ones. It is valid for the rest of the epoch in which it was set.
+// RunningKey is the key of the setting that holds the master's actual startup options, if they
+// differ from the configured options. The value is valid for the rest of the epoch in which it was
+// set.
 const RunningKey journal.Key[mysqld.Startup] = "engine.running"
 
 // RestartReason is the reason given for restarting a server to change its options.
@@ -31,7 +34,8 @@ func Recorded(at journal.Point) (mysqld.Startup, bool) {
 	return RunningKey.Lookup(at.Settings)
 }
 
-// inForce returns the startup options of the transactions at a position.
+// inForce returns the startup options with which the transactions at a log position must be
+// applied.
 func (sh *Shared) inForce(at journal.Point) mysqld.Startup {
 	if recorded, ok := Recorded(at); ok {
 		return recorded
@@ -53,7 +57,8 @@ func (sh *Shared) awaitsPromotion() bool {
 	return !maps.Equal(sh.inForce(at), sh.configured(at.Settings))
 }
 
-// keepRunning extends a change so that it leaves the startup options of the current epoch as they are.
+// keepRunning ensures that a change of settings does not affect the startup options of the current
+// epoch. If necessary, it extends the change to store the current options in RunningKey.
 func (sh *Shared) keepRunning(c *entry.Change) error {
 	if _, set := c.Set[string(RunningKey)]; set {
 		return nil
@@ -67,8 +72,9 @@ func (sh *Shared) keepRunning(c *entry.Change) error {
 	return RunningKey.Set(c, running)
 }
 
-// RecordRunning makes the log state the startup options of this node's server. It must precede the
-// first transaction of an epoch, because the settings can change during a promotion.
+// RecordRunning stores the startup options of this node's server in RunningKey, if the log implies
+// different options. It must be called before the first transaction of an epoch, because the
+// settings can change during a promotion.
 func (sh *Shared) RecordRunning(ctx context.Context) error {
 	running := sh.o.Server.Options.Running()
 	if maps.Equal(running, sh.inForce(sh.o.Journal.Point())) {
@@ -84,14 +90,16 @@ type replicaOptions struct {
 	// The running server needs no restart for the transactions of this epoch with these settings.
 	epoch    paxos.Instance
 	settings *journal.Settings
-	// since is the instance for which the running server was restarted, or 0. It never goes back to the
-	// options of an earlier instance: each restart loses the prepared XA transactions, so that would not end.
+	// since is the log position for whose options the running server was restarted, or 0. The
+	// server is never restarted again for the options of an earlier position. Each restart loses
+	// the prepared XA transactions, so such restarts would repeat forever.
 	since     paxos.Instance
 	requested journal.Point // set by PrepareRestart, until the next start
 }
 
-// pinForStart selects the startup options for the next start: those that PrepareRestart has requested,
-// or else those of the current master. The only member of a cluster is about to be promoted instead.
+// pinForStart selects the startup options for the server's next start. It uses the options that
+// PrepareRestart has requested, or else those of the current master. In a cluster with one member,
+// it uses the configured options, because that member is about to be promoted.
 func (sh *Shared) pinForStart() {
 	r := &sh.replica
 	r.mu.Lock()
@@ -108,7 +116,8 @@ func (sh *Shared) pinForStart() {
 	}
 }
 
-// Differ reports whether the server must restart before it applies the transactions at a position.
+// Differ reports whether the server's startup options differ from those that the transactions at a
+// log position need. If so, the server must restart before it applies these transactions.
 func (sh *Shared) Differ(_ context.Context, at journal.Point) (bool, error) {
 	r := &sh.replica
 	r.mu.Lock()
@@ -123,8 +132,9 @@ func (sh *Shared) Differ(_ context.Context, at journal.Point) (bool, error) {
 	return false, nil
 }
 
-// PrepareRestart waits until the server has durably executed a GTID set, which holds the transactions
-// before a position. The server can then be killed, and starts with the options of that position.
+// PrepareRestart prepares a restart of the server with the startup options of a log position. It
+// waits until the server has durably executed the given GTID set, which holds the transactions
+// before that position. The server can then be killed.
 func (sh *Shared) PrepareRestart(ctx context.Context, executed string, at journal.Point) error {
 	if executed != "" {
 		if err := sh.o.Server.Replica.AwaitExecuted(ctx, executed); err != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 )
 
-// readsSettings is required for every change. A member without it would be unable to read the log beyond
-// the new entry.
+// readsSettings is the capability that every change of settings requires. A member that lacks it
+// could not read the log beyond the entry that holds the change.
 var readsSettings = peers.Capability{Name: "cluster settings", Has: func(an peers.Announcement) bool { return an.Member.SettingsAt != nil }}
 
 // checkSupport rejects a change that a member of an earlier release would ignore.

@@ -37,14 +37,14 @@ type Index struct {
 
 	mu       sync.Mutex
 	tables   map[statement.Name]uint64 // the position of each table's last change
-	all      uint64                    // the position of the last change that may concern any table
-	children map[statement.Name]bool   // the result of cascades
+	all      uint64                    // the position of the last change that may affect any table
+	children map[statement.Name]bool   // the tables that foreign key actions can change; see Cascades
 	listedAt uint64                    // the generation for which children is valid
 	listing  bool
 }
 
-// New returns an empty index. The first call of Record must be for a statement, and stands for the
-// earlier log.
+// New returns an empty index. The first call of Record must have isStatement set. That call marks
+// all tables as changed, and thereby covers the part of the log that the index has not seen.
 func New(cascades Cascades) *Index {
 	return &Index{cascades: cascades, tables: map[statement.Name]uint64{}}
 }
@@ -88,8 +88,8 @@ func (x *Index) Unchanged(names []statement.Name, after uint64) bool {
 	return x.all <= after && !slices.ContainsFunc(names, func(n statement.Name) bool { return x.tables[n] > after || x.children[n] })
 }
 
-// listChildren reads the tables that can change without a trace in the log. After a failure, the next
-// call of Unchanged tries again.
+// listChildren loads the child tables, whose changes by foreign key actions are not logged. After a
+// failure, the next call of Unchanged tries again.
 func (x *Index) listChildren(generation uint64) {
 	ctx, cancel := context.WithTimeout(context.Background(), loadTimeout)
 	defer cancel()

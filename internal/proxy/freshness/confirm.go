@@ -11,12 +11,12 @@ import (
 // such a transaction could miss it in a later read on the master. The result of a read on a follower is
 // therefore withheld until the master has confirmed everything that the read can have seen.
 
-// Confirmation is the master's statement that its server has committed the log through a position.
+// Confirmation is the master's assurance that its server has committed the log through a position.
 type Confirmation struct {
 	Through uint64 `json:"through"`
-	// LockedUntil is the last log position at which a session of the master held write locks from LOCK
-	// TABLES, or math.MaxUint64 while one does. Until then, the master hid committed rows from other
-	// sessions.
+	// LockedUntil is the last log position at which a session on the master held write locks from
+	// LOCK TABLES. It is math.MaxUint64 while a session holds such locks. Up to that position, the
+	// locks may have hidden committed rows from the master's other sessions.
 	LockedUntil uint64 `json:"locked_until"`
 }
 
@@ -36,9 +36,9 @@ type Confirmer struct {
 	pending *round // the request in progress
 }
 
-// Confirm waits until the master has committed everything that this node's server can have applied, and
-// returns a log position that covers it. The parameter applied is a position that this node's server had
-// applied when the read began.
+// Confirm waits until the master has committed every transaction that this node's server may have
+// applied. It returns a log position that covers those transactions. The parameter applied is a
+// position that this node's server had already applied when the read began.
 func (c *Confirmer) Confirm(ctx context.Context, applied uint64) (through uint64, err error) {
 	through = c.Chosen()
 	for asked := false; ; asked = true {

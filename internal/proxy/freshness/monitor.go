@@ -11,14 +11,15 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Unknown is the staleness of a server that is not known to have been current at any time.
+// Unknown is the staleness of a server that has never been seen to be up to date.
 const Unknown = time.Duration(math.MaxInt64)
 
 const (
 	// sampleEvery is how often a Monitor asks for the read index.
 	sampleEvery = 500 * time.Millisecond
-	// maxSamples limits the samples that the server has not reached, to those of one hour. At the
-	// limit, the oldest is dropped, which can only overstate the staleness.
+	// maxSamples limits the number of pending samples, whose log positions the server has not
+	// reached yet. It corresponds to one hour. At the limit, the oldest sample is dropped, which
+	// can only overstate the staleness.
 	maxSamples = int(time.Hour / sampleEvery)
 )
 
@@ -33,7 +34,8 @@ type Monitor struct {
 	reached atomic.Pointer[sample]
 }
 
-// sample states that every write that was acknowledged before a time is at or before a log position.
+// sample pairs a time with a log position. Every write that was acknowledged before that time is at
+// or before that position.
 type sample struct {
 	at      time.Time
 	through paxos.Instance

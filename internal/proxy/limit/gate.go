@@ -17,8 +17,9 @@ var (
 // pollInterval is how often a waiting statement checks whether it should stop waiting.
 const pollInterval = 50 * time.Millisecond
 
-// minWait is how long a statement waits for a concurrency limit even if its rule has no wait. Another node
-// returns a permit shortly after its client has got the response.
+// minWait is the minimum time that a statement waits for a permit under a concurrency limit, even
+// if its rule allows no wait. It is needed because a forwarding node returns a permit only shortly
+// after its client has received the response.
 const minWait = 20 * time.Millisecond
 
 // gate admits the statements of one rule, in the order of their arrival.
@@ -27,7 +28,8 @@ type gate struct {
 	limit   int // 0 admits everything
 	running int
 	queue   []chan struct{} // limited by the number of sessions
-	// due is when the statements that have been admitted would all have begun at exactly the rule's rate.
+	// due is the time until which the admitted statements have used up the rule's rate. Each
+	// admitted statement advances it by one interval of that rate.
 	due time.Time
 }
 
@@ -55,8 +57,9 @@ func (a *Active) Running() (running, waiting int) {
 	return a.gate.running, len(a.gate.queue)
 }
 
-// Acquire waits for at most Rule.Wait until a statement may begin. It calls canceled before it blocks,
-// and regularly afterward. After a success with a concurrency limit, the caller must call Release.
+// Acquire waits until a statement may begin, for at most Rule.Wait. It calls the function canceled
+// before it blocks, and periodically while it waits. If Acquire succeeds and the rule has a
+// concurrency limit, the caller must call Release.
 func (a *Active) Acquire(canceled func() bool) error {
 	deadline := time.Now().Add(max(a.Wait, minWait))
 	delay, err := a.reserve()
@@ -82,8 +85,8 @@ func (a *Active) Acquire(canceled func() bool) error {
 
 func (r *Rule) interval() time.Duration { return time.Duration(float64(time.Second) / r.Rate) }
 
-// reserve returns how long a statement must wait for the rule's rate. The statements of one second
-// may begin at once.
+// reserve returns how long a statement must wait so that the rule's rate is not exceeded. It allows
+// a burst of as many statements as the rate permits in one second.
 func (a *Active) reserve() (time.Duration, error) {
 	if a.Rate == 0 {
 		return 0, nil
@@ -109,7 +112,7 @@ func (a *Active) reserve() (time.Duration, error) {
 	return delay, nil
 }
 
-// enter takes one of the rule's permits, and reports whether none was free at first.
+// enter takes one of the rule's permits, and reports whether it had to wait for one.
 func (a *Active) enter(deadline time.Time, canceled func() bool) (queued bool, err error) {
 	g, admitted := a.gate, make(chan struct{})
 	g.mu.Lock()
@@ -139,7 +142,8 @@ func (a *Active) Release() {
 	a.gate.admitQueued()
 }
 
-// wait returns nil when admitted is closed, and ErrConcurrency at the deadline.
+// wait blocks until the channel admitted is closed, and then returns nil. It returns ErrConcurrency
+// if the deadline passes first.
 func wait(admitted <-chan struct{}, deadline time.Time, canceled func() bool) error {
 	select {
 	case <-admitted:

@@ -24,10 +24,11 @@ type Rule struct {
 	Concurrency int
 	Rate        float64       // statements per second
 	Wait        time.Duration // how long a statement above Concurrency or Rate may wait
-	// Timeout limits the duration of a statement, and IdleTransaction that of a pause in a transaction
-	// that holds locks.
+	// Timeout limits the duration of a statement. IdleTransaction limits how long a transaction
+	// that holds locks may be idle.
 	Timeout, IdleTransaction time.Duration
-	// CountOnly is set if the rule only counts what it would do.
+	// CountOnly is set if the rule is not enforced, and only counts the statements that it would
+	// affect.
 	CountOnly bool
 }
 
@@ -37,7 +38,7 @@ func (r *Rule) Throttles() bool { return r.Concurrency > 0 || r.Rate > 0 }
 // Active is a rule in effect on this node.
 type Active struct {
 	Rule
-	// These fields count since the rule was last changed; see api.RuleCounts.
+	// These counters start at zero whenever the rule is changed; see api.RuleCounts.
 	Matched, Delayed, Refused, Ended atomic.Uint64
 
 	gate *gate // shared with earlier versions of the rule, whose statements may still be running
@@ -56,8 +57,8 @@ type Current struct {
 // Load returns the rules, or nil if there are none.
 func (c *Current) Load() *Set { return c.set.Load() }
 
-// Replace puts other rules into effect. A waiting statement that it admits already sees the new rules.
-// Replace must not be called concurrently.
+// Replace puts new rules into effect. If the new limits admit a waiting statement, that statement
+// already gets the new rules from Load. Replace must not be called concurrently.
 func (c *Current) Replace(rules []Rule) {
 	before := c.set.Load()
 	next := before.with(rules)
@@ -171,8 +172,9 @@ func Releases(statement string) bool {
 	return slices.Contains([]string{"commit", "rollback", "release", "xa", "unlock", "kill"}, first)
 }
 
-// isControl reports whether a fingerprint is that of a statement to which only a rule for that very
-// statement applies. Drivers send such statements by themselves, and administrators need them.
+// isControl reports whether a fingerprint belongs to a control statement, such as BEGIN, USE or
+// SHOW. Only a rule that names such a statement explicitly applies to it, because drivers send
+// these statements automatically, and administrators need them.
 func isControl(statement string) bool {
 	switch first, _, _ := strings.Cut(statement, " "); first {
 	case "begin", "start", "savepoint", "use", "show", "prepare", "deallocate":

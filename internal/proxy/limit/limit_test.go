@@ -93,7 +93,7 @@ func TestLimitsHoldUnderRandomLoad(t *testing.T) {
 	}
 }
 
-func TestRateIsReached(t *testing.T) {
+func TestRateLimitAdmitsStatementsAtConfiguredRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, r := one(Rule{Rate: 10, Wait: time.Second})
 		start := time.Now()
@@ -108,7 +108,7 @@ func TestRateIsReached(t *testing.T) {
 	})
 }
 
-func TestChangedRuleKeepsPermitsAndRemovedRuleAdmitsItsQueue(t *testing.T) {
+func TestChangedRuleKeepsPermitsAndRemovedRuleAdmitsWaitingStatements(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set, counting := one(Rule{Concurrency: 1, Wait: time.Second, CountOnly: true})
 		if err := errors.Join(counting.Acquire(never), counting.Acquire(never)); err != nil || counting.Delayed.Load() != 1 {

@@ -66,7 +66,7 @@ func TestRoutineNamesIgnoreAccents(t *testing.T) {
 	}
 }
 
-func TestOnlyUsesOfWritingProgramsMayWrite(t *testing.T) {
+func TestStatementMayWriteOnlyIfItUsesProgramThatWrites(t *testing.T) {
 	catalog := New(Source{})
 	for _, definition := range []string{
 		"CREATE FUNCTION total() RETURNS INT BEGIN DELETE FROM t; RETURN 1; END",

@@ -19,8 +19,9 @@ const (
 	ComConfirm = 0xf3
 )
 
-// ComPermit asks the master's proxy for the permits of rules that limit a forwarded session's next
-// command, and returns those of the previous one; see docs/internals/proxy.md.
+// ComPermit is a command code that only proxies use. It asks the master's proxy for the permits
+// that a forwarded session's next command needs under the statement rules. It also releases the
+// permits of the previous command; see docs/internals/proxy.md.
 const ComPermit = 0xf4
 
 // HasResponse reports whether the server responds to a command.

@@ -199,9 +199,10 @@ func (c *Conversation) control(b []byte) (used int, kept []byte, err error) {
 	return size, kept, nil
 }
 
-// Interrupted announces a KILL QUERY of the current command, whose client must get e in place of the
-// server's error. If always is set, e also replaces a successful end of the response: functions such as
-// SLEEP() and BENCHMARK() return early without an error.
+// Interrupted records that the current command is being killed with KILL QUERY. The client then
+// gets e in place of the server's error. If the parameter always is true, e also replaces a
+// successful end of the response. That is needed because functions such as SLEEP() and BENCHMARK()
+// return early without an error when they are killed.
 func (c *Conversation) Interrupted(e *wire.Error, always bool) {
 	c.parser.interruption, c.parser.failsAnyway = e, always
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// schemaPattern refuses a GRANT or REVOKE on a schema pattern that would have no effect, because the
-// cluster still runs with partial_revokes; see account.Clients.Convert. It accepts a REVOKE of a
-// pattern with a percent sign, which the master extends to the grants that an earlier release
-// derived from the pattern.
+// schemaPattern refuses a GRANT or REVOKE on a schema name pattern while the cluster still runs
+// with partial_revokes, because the statement would have no effect; see account.Clients.Convert. A
+// REVOKE of a pattern with a percent sign is accepted. An earlier release may have derived grants
+// from that pattern, and the master extends the REVOKE to those grants.
 func (r *review) schemaPattern(t sqltext.Tokens) error {
 	level := t.Skip(t.Find(1, "on")+1, "table")
 	name := t.At(level).Value()

@@ -33,8 +33,8 @@ type Command struct {
 	recorded int      // number of statements that have been recorded in the session so far
 	late     bool     // the statement that is being recorded may not be the last statement that the server has executed
 	warnings uint16   // warning count of the last result
-	// preparedVariable is the value, in UTF-8, of the user variable that the first statement prepares.
-	// Admit reads it.
+	// preparedVariable is set if the command's first statement is PREPARE ... FROM @variable. It
+	// holds the value of that variable in UTF-8, which Admit reads from the server.
 	preparedVariable string
 	// rolledBack is set after a silent rollback: the server has rolled back the transaction during
 	// a statement, but has reported no error.

@@ -93,7 +93,7 @@ const (
 )
 
 // inexactPart describes the part of a column definition that SHOW CREATE TABLE would print
-// inexactly. It returns "" if the whole definition is printed exactly. It takes REAL for FLOAT.
+// inexactly. It returns "" if the whole definition is printed exactly. It treats REAL as FLOAT.
 func inexactPart(c sqltext.Tokens, mode sqltext.Mode) string {
 	if definesWideMember(c, mode) {
 		return wideMembers

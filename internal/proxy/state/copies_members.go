@@ -25,7 +25,8 @@ func members(column sqltext.Tokens) []sqltext.Tokens {
 	return nil
 }
 
-// definesWideMember reports whether a client's column definition has a wide member.
+// definesWideMember reports whether a client's ENUM or SET column definition has a member with a
+// 4-byte character.
 func definesWideMember(column sqltext.Tokens, mode sqltext.Mode) bool {
 	return slices.ContainsFunc(members(column), func(m sqltext.Tokens) bool {
 		text := m.At(0).Text
@@ -41,7 +42,8 @@ func definesWideMember(column sqltext.Tokens, mode sqltext.Mode) bool {
 
 const gb18030 = 248 // the ID of gb18030_chinese_ci
 
-// wideSource returns a column with a wide member that a query may copy, or "".
+// wideSource returns the name of an ENUM or SET column that the query may copy, and that has a
+// member with a 4-byte character. It returns "" if there is no such column.
 func (r *review) wideSource(query sqltext.Tokens) (column string, err error) {
 	var names []string
 	for _, t := range query {
@@ -118,8 +120,9 @@ func (r *review) temporaryDefinition(source sqltext.Tokens) (string, error) {
 	return rows[0][1], nil
 }
 
-// wideTemporary returns a copied column of a temporary table that has a wide member, or "". The table either
-// has the given definition, or is created by an earlier statement of the command.
+// wideTemporary is like wideSource for one temporary table, and considers only the columns that the
+// callback reports as copied. The table either has the given definition, or is created by an
+// earlier statement of the command.
 func (r *review) wideTemporary(source sqltext.Tokens, definition string, copied func(column sqltext.Token) bool) (string, error) {
 	_, table, _ := source.QualifiedName(0)
 	if planned, ok := r.temporaries[table]; ok {
@@ -128,7 +131,7 @@ func (r *review) wideTemporary(source sqltext.Tokens, definition string, copied 
 				return c[0].Value(), nil
 			}
 		}
-		delete(r.temporaries, table) // its query can name a table of the same name
+		delete(r.temporaries, table) // avoid endless recursion: the table's query can name a table of the same name
 		defer func() { r.temporaries[table] = planned }()
 		return r.wideSource(planned)
 	}
@@ -137,8 +140,9 @@ func (r *review) wideTemporary(source sqltext.Tokens, definition string, copied 
 		if len(numbers) == 0 || !copied(c[0]) {
 			continue
 		}
-		// A recursive query converts its rows to the types of its first row. Numbers thus become members,
-		// even if the table is empty.
+		// Read the real text of the members. A recursive query converts its rows to the types of
+		// its first row, so it converts each number to the ENUM or SET member with that value. This
+		// works even if the table is empty.
 		rows, err := r.query(fmt.Sprintf(`WITH RECURSIVE phxsql_members (seed, v) AS (
 			SELECT 1, t.%s FROM (SELECT 1) d LEFT JOIN %s t ON FALSE
 			UNION ALL SELECT 0, n FROM phxsql_members, (VALUES %s) j (n) WHERE seed)

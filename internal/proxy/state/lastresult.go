@@ -24,8 +24,8 @@ type lastResult struct {
 	// found. FOUND_ROWS() does not return this count yet, but may return it after a later
 	// statement.
 	strayRows bool
-	// elsewhere is set if the last statement ran on a follower, and the server does not have its values
-	// yet; see Session.CatchUp.
+	// elsewhere is set if the last statement ran on a follower, and the master's session does not
+	// have that statement's FOUND_ROWS() and ROW_COUNT() yet; see Session.CatchUp.
 	elsewhere bool
 
 	// conditions holds the rows that the proxy adds to the result of SHOW WARNINGS. These rows are
@@ -38,8 +38,8 @@ type lastResult struct {
 	// flag repeat is true, and the proxy puts the recorded count into those responses.
 	warnings uint16
 	repeat   bool
-	// replacement is the error that the client got for the last statement, as long as the server's
-	// diagnostics area holds another one.
+	// replacement is the error that the client got for the last statement in place of the server's
+	// error. It is set only while the server's diagnostics area still holds a different error.
 	replacement *wire.Error
 }
 

@@ -45,8 +45,9 @@ func (c *Command) Schemas() []string {
 	return schemas
 }
 
-// HidesInterruption reports whether the command calls a function that turns KILL QUERY into another result,
-// and then goes on to change something. A single statement with autocommit does not, because its commit fails.
+// HidesInterruption reports whether the command could still change data after a KILL QUERY. This
+// can happen if it calls a function such as SLEEP(), which returns a value instead of failing when
+// it is killed. A single DML statement with autocommit is safe, because its commit fails.
 func (c *Command) HidesInterruption(programs Programs) bool {
 	if tx := &c.session.tx; c.OnlyReads(programs) || len(c.Analysis.Statements) == 1 && tx.autocommit() && !tx.active() &&
 		c.Analysis.Has(statement.Insert, statement.Update) {
@@ -70,8 +71,9 @@ func (c *Command) OnlyReads(programs Programs) bool {
 // Schema returns the session's default schema.
 func (s *Session) Schema() string { return s.settings.schema }
 
-// HoldsTransactionLocks reports whether the session has an open transaction that has used a table. Such a
-// transaction holds at least a metadata lock. If certain is false, Refresh can tell.
+// HoldsTransactionLocks reports whether the session has an open transaction that has used a table.
+// Such a transaction holds at least a metadata lock. If the second result is false, the answer is
+// uncertain, and the caller can call Refresh to get a certain one.
 func (s *Session) HoldsTransactionLocks() (holds, certain bool) {
 	if s.tx.aborted || !s.tx.active() && !s.tx.mayHaveBegun {
 		return false, true

@@ -22,8 +22,9 @@ type profile struct {
 	assignments, key string
 }
 
-// followerSettings are the assignments that make a follower run each query as a transaction of its own.
-// A query does not wait long for a lock there, because the master may not have that lock.
+// followerSettings are the assignments that make a follower run each query as a transaction of its
+// own. The lock wait timeout is short, because the query might not have to wait for that lock on
+// the master.
 const followerSettings = "autocommit = ON, transaction_read_only = ON, transaction_isolation = 'REPEATABLE-READ', lock_wait_timeout = 1, " +
 	trackVariables + " = '', " + trackTransaction + " = OFF"
 
@@ -62,8 +63,8 @@ type Mirror struct {
 // is closed.
 const maxMirroredStatements = 128
 
-// Serves reports whether assignments can bring the connection into the state that a query needs.
-// Otherwise the query needs a new connection.
+// Serves reports whether SET statements can bring the follower connection into the state that a
+// query needs. If not, the query needs a new connection.
 func (m *Mirror) Serves(o *Offload) bool {
 	old, p := m.profile, o.profile
 	return old == nil || old == p || old.wasReset == p.wasReset && (old.role == "" || p.role != "") && (m.schema == "" || p.settings.schema != "") &&
@@ -100,8 +101,9 @@ func (m *Mirror) Update(follower, master Conn, o *Offload) error {
 	return nil
 }
 
-// checkIdentity compares what the logins at the master and at a follower have determined. They can match
-// different accounts and activate different roles, and a server's own options can set the character set.
+// checkIdentity checks that the login at the follower had the same result as the login at the
+// master. The two logins can match different accounts and activate different roles. A server's own
+// options can also set a different character set.
 func (s *Session) checkIdentity(follower server, master Conn) error {
 	identity := []string{"CURRENT_USER()", "CURRENT_ROLE()", "@@character_set_results"}
 	in := inspection{session: s, server: server{master, s.caps}}

@@ -13,9 +13,10 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// A session of the splitting port lives on the master. A query is offloaded to a follower only if it
-// changes nothing but ROW_COUNT(), FOUND_ROWS() and the diagnostics area. It runs there in autocommit
-// mode, even as a part of a read-only transaction. The master can therefore always run it instead.
+// A session of the splitting port keeps its state on the master. A query is offloaded to a follower
+// only if it changes nothing but ROW_COUNT(), FOUND_ROWS() and the diagnostics area. On the
+// follower, the query runs in autocommit mode, even if it is part of a read-only transaction. The
+// master can therefore always run the query instead.
 
 // reportQuerySettings extends reportSettings by the variables that affect the result of a portable
 // query. Their global values can change between the logins at the master and at a follower.
@@ -38,12 +39,14 @@ type Catalog interface {
 type splitting struct {
 	generation uint64 // see Command.Offload
 	snapshot   snapshot
-	// called caches the effects of the stored programs that the session may have run. It is valid for
-	// one generation and one size of Session.used.
+	// called caches the effects of the stored programs that the session may have run. The cache is
+	// valid while the generation of definitions and the size of Session.used equal the two fields
+	// below.
 	called           statement.Effects
 	calledGeneration uint64
 	calledNames      int
-	// profile caches the result of profileOf for the settings that it names.
+	// profile caches the result of profileOf. The profile records the settings for which it is
+	// valid.
 	profile *profile
 }
 
@@ -52,7 +55,8 @@ type snapshot struct {
 	// floor is a log position through which the snapshot contains all transactions. It is 0 unless
 	// Offload.Join has established the snapshot.
 	floor uint64
-	// uncertain is set if a statement may have established the snapshot instead.
+	// uncertain is set if a client's statement, rather than Offload.Join, may have established the
+	// snapshot.
 	uncertain bool
 }
 
@@ -74,8 +78,9 @@ func (n *snapshot) apply(st *statement.Statement, result outcome, inTransaction 
 type portability struct {
 	read     *statement.Read
 	analyzed bool
-	// generation is that of the statement's last preparation or execution on the master. After a change
-	// of definitions, only the master knows whether to tell the client that the columns have changed.
+	// generation is the generation of definitions (see Command.Offload) in which the master last
+	// prepared or executed the statement. After a change of definitions, only the master knows
+	// whether to tell the client that the columns have changed.
 	generation uint64
 	agrees     *settings // session settings under which the statement would be prepared in the same way
 }
@@ -92,9 +97,12 @@ type Offload struct {
 	types   []byte // the parameter types of a prepared statement
 }
 
-// Offload returns nil unless the command may run on a follower. It must be called for every command of
-// a session of the splitting port. The generation must increase with each statement in the log that can
-// change definitions, and only after the catalog has observed that statement.
+// Offload returns an Offload if the command may run on a follower, and nil otherwise. It must be
+// called for every command of a session of the splitting port.
+//
+// The parameter generation identifies the current state of all definitions. It must increase with
+// each statement in the log that can change definitions, but only after the catalog has observed
+// that statement.
 func (c *Command) Offload(catalog Catalog, generation uint64) *Offload {
 	s := c.session
 	s.split.generation = generation
@@ -205,7 +213,8 @@ func (o *Offload) InTransaction() bool {
 	return t.active() || !t.autocommit()
 }
 
-// Floor returns the argument of the call of Join that has established the transaction's snapshot, or 0.
+// Floor returns a log position through which the transaction's snapshot contains all transactions.
+// It returns 0 unless Join has established the snapshot.
 func (o *Offload) Floor() uint64 {
 	if s := o.command.session; s.tx.active() {
 		return s.split.snapshot.floor
@@ -288,9 +297,9 @@ func (o *Offload) Finish(r *protocol.Response, foundRows uint64) []byte {
 	return r.Packets()
 }
 
-// CatchUp gives the master's session the values of FOUND_ROWS() and ROW_COUNT(), and the empty diagnostics
-// area, that the last query has left on a follower. It must be called before any command that has a
-// response is sent to the master.
+// CatchUp updates the master's session after a query has run on a follower. It sets FOUND_ROWS()
+// and ROW_COUNT() to the values of that query, and clears the diagnostics area. It must be called
+// before the master is sent any command that has a response.
 func (s *Session) CatchUp(conn Conn) error {
 	l, server := &s.last, server{conn, s.caps}
 	if !l.elsewhere {
@@ -310,9 +319,10 @@ func (s *Session) CatchUp(conn Conn) error {
 	return restoreFailed(err)
 }
 
-// KeepAlive tells the master that the session is in use, if idle, the time since the master's last
-// response, has reached a hundredth of wait_timeout. It reports whether it has done so. Only an offloaded
-// query may follow.
+// KeepAlive prevents the master from closing the session for being idle, while its queries run on
+// followers. The parameter idle is the time since the master's last response. If that time has
+// reached a hundredth of wait_timeout, KeepAlive pings the master and returns true. It may be
+// called only for a query that is being offloaded.
 func (s *Session) KeepAlive(conn Conn, idle time.Duration) (bool, error) {
 	value, _ := s.Variable("wait_timeout")
 	if seconds, _ := strconv.Atoi(value); idle < time.Duration(seconds)*time.Second/100 {

@@ -65,7 +65,9 @@ func (c *Command) writes(inventory func() *Inventory) statement.Writes {
 	if c.Analysis.Kind() == statement.Execute {
 		if listed := inventory(); listed != nil {
 			if text := listed.Prepared[c.Analysis.Statements[0].Name]; text != "" && len(text) < maxInspectedText {
-				if w := statement.WritesOf(text, c.Mode); len(w.Tables) == 0 { // otherwise the server must decide, because the default schema may have changed
+				// If the text writes to tables, let the server decide, because the default schema
+				// may have changed since the statement was prepared.
+				if w := statement.WritesOf(text, c.Mode); len(w.Tables) == 0 {
 					return w
 				}
 			}

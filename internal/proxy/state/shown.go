@@ -52,5 +52,5 @@ func (c *Command) ShowsCreateTable() bool {
 	return shows && len(tokens) < maxTokens
 }
 
-// Warn adds a warning of the proxy to a command that is done.
+// Warn adds a warning from the proxy to a command that has completed.
 func (c *Command) Warn(notice string) { c.session.last.setDiagnostics(c.warnings, []string{notice}) }

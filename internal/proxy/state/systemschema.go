@@ -66,9 +66,11 @@ func (c *Command) protectSystemSchema(server server, programs Programs) error {
 // codeTableDenied is ER_TABLEACCESS_DENIED_ERROR.
 const codeTableDenied = 1142
 
-// preferServerError gives MySQL's own errors precedence over the refusal of DML at an offset in the
-// command's text. It prepares the statement to find such an error. The result is nil if the command can be
-// sent, because the server will refuse its first statement.
+// preferServerError checks whether MySQL itself would reject a DML statement that the proxy is
+// about to refuse, so that the client gets MySQL's own error. The statement begins at the given
+// offset in the command's text. preferServerError prepares the statement to find such an error. It
+// returns nil if the command can safely be sent, because the server will reject its first
+// statement.
 func (c *Command) preferServerError(in *inspection, offset int, refusal *wire.Error) (*wire.Error, error) {
 	text := c.Text[offset:]
 	lexer := sqltext.NewLexer(text, c.Mode)
@@ -81,7 +83,7 @@ func (c *Command) preferServerError(in *inspection, offset int, refusal *wire.Er
 	case len(text) >= wire.MaxPayload/2:
 		return refusal, nil
 	case !c.session.multi && lexer.Next().Kind != sqltext.End: // several statements are a syntax error in this session
-	case !dml, t.Is(";") && inComment: // a part of such a comment would have a syntax error that the whole lacks
+	case !dml, t.Is(";") && inComment: // cutting the text inside an executable comment would introduce a syntax error
 		return refusal, nil
 	case t.Is(";"):
 		text = text[:t.From]
@@ -123,8 +125,9 @@ type Shortened struct{ Payload []byte }
 
 func (*Shortened) Error() string { return "a later statement of the command is refused" }
 
-// allowedPrefix finds the first statement that check refuses in a refused text. It returns the length
-// of the text before that statement, and the refusal.
+// allowedPrefix finds the first statement in a text that the function check refuses. It returns the
+// length of the text before that statement, and the refusal. The text as a whole is already known
+// to be refused.
 func allowedPrefix(text string, mode sqltext.Mode, check func(string) (*wire.Error, error)) (length int, refusal *wire.Error, err error) {
 	tokens := sqltext.Tokenize(text, mode)
 	var ends []int // the offset after each statement and its semicolon

@@ -79,9 +79,10 @@ type trackers struct {
 	failure  string          // if not empty, explains why the proxy may have missed state changes that it cannot read later
 	// staleSchema is set if a change of the default schema may not have been reported.
 	staleSchema bool
-	// unsettled is a statement that PREPARE has created while variables were stale, as after SET CHARACTER SET
-	// in the same command. If the recorded settings are still unsettledIn when those variables are read, the
-	// result applies to the statement.
+	// unsettled is a prepared statement whose settings are not known yet. PREPARE created it while
+	// variables were stale, for example after SET CHARACTER SET in the same command. unsettledIn
+	// holds the settings that were recorded at that time. If they are unchanged when the stale
+	// variables are read, the values that are read also apply to the statement.
 	unsettled   *prepared
 	unsettledIn *settings
 }

@@ -186,9 +186,9 @@ func (r *review) checkDefiner(t sqltext.Tokens, d ddl.Statement) error {
 	return unreplicable("the definer's name cannot be replicated in the character set "+values[1], "use SET NAMES utf8mb4")
 }
 
-// checkAddedColumns refuses a new column whose default describes the session. Each server, and each
-// restore, would fill the existing rows from the session of its own applier. MySQL itself refuses
-// other such functions, like USER().
+// checkAddedColumns refuses a new column whose default value depends on the session. Each server,
+// and each restore, would fill the existing rows with the value from its own applier's session.
+// MySQL itself already refuses some functions of this kind, such as USER().
 func checkAddedColumns(clauses []ddl.Clause) error {
 	for _, clause := range clauses {
 		for i, t := 1, clause.Definition; clause.Op == ddl.AddColumn && i < len(t); i++ {

@@ -17,8 +17,9 @@ type Read struct {
 	SkipsRows bool
 }
 
-// ReadOf analyzes one statement. It returns nil unless the statement is a portable query that reads a
-// table or a view. Unlike Analyze, it accepts only what it knows.
+// ReadOf analyzes one statement. It returns nil unless the statement is a portable query (see Read)
+// that reads a table or a view. Unlike Analyze, it uses an allowlist: a call of a function that it
+// does not know makes the query nonportable.
 func ReadOf(text string, mode sqltext.Mode) *Read {
 	lexer := sqltext.NewLexer(text, mode)
 	if ahead := lexer; !ahead.Next().Is("select", "with", "table", "(") || hasServerHint(text) {
@@ -31,8 +32,9 @@ func ReadOf(text string, mode sqltext.Mode) *Read {
 	return &r
 }
 
-// AsSubquery returns a portable query in a form that opens the same tables inside another statement, but
-// that is not meant to be evaluated: it has constants in place of its parameters.
+// AsSubquery rewrites a portable query as a subquery, with constants in place of its parameters.
+// The subquery only serves to open the query's tables inside another statement, and is not meant to
+// be evaluated.
 func AsSubquery(text string, mode sqltext.Mode) string {
 	lexer := sqltext.NewLexer(text, mode)
 	var out []byte
@@ -59,7 +61,7 @@ func hasServerHint(text string) bool {
 // scanRead examines the remaining tokens of a query or of a view's definition.
 func scanRead(lexer sqltext.Lexer) (r Read, portable, hasTables bool) {
 	var second, previous sqltext.Token // the two tokens before the current one
-	var sources, common []Name         // the names in the place of a table, and those of common table expressions
+	var sources, common []Name         // the names that appear where a table is expected, and the names of common table expressions
 	for t := lexer.Next(); t.Kind != sqltext.End; second, previous, t = previous, t, lexer.Next() {
 		switch {
 		case t.Is("@", "@@"), previous.Is(";"), previous.Is("for") && t.Is("share"):
@@ -145,8 +147,9 @@ var portableCalls = wordsByName(func(w string) Name { return CallName(false, w) 
 	point st_asbinary st_asgeojson st_astext st_contains st_distance st_distance_sphere st_geomfromtext st_intersects
 	st_latitude st_longitude st_srid st_within st_x st_y mbrcontains mbrintersects mbrwithin`)
 
-// portabilityOf returns the effects by which a view or a function keeps a query on the master. The
-// parameter head is the number of tokens up to the end of the program's name.
+// portabilityOf returns the effects of a view or a stored function that determine whether a query
+// that uses it must run on the master. The parameter head is the number of tokens up to the end of
+// the program's name.
 func portabilityOf(view bool, text string, mode sqltext.Mode, head int) Effects {
 	if !view {
 		return NeedsMaster

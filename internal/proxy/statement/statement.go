@@ -49,8 +49,8 @@ const (
 	// effects of the programs that Writes.Names refers to.
 	MayWrite
 	EnablesWrites
-	// Kills marks a stored program that contains a KILL statement. QuotesKill marks one that has a
-	// string that begins with that word.
+	// Kills marks a stored program that contains a KILL statement. QuotesKill marks a stored
+	// program with a string literal that begins with KILL, and that could be run as dynamic SQL.
 	Kills
 	QuotesKill
 	// NeedsMaster marks a stored function, and a view that is not portable; see Read. HidesTables

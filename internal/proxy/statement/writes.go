@@ -93,7 +93,7 @@ func (w *writeScanner) scan(lexer sqltext.Lexer) {
 	}
 }
 
-// verbs are the keywords at which the classification of a statement begins.
+// verbs are the keywords that can begin a statement that the scanner classifies.
 var verbs = []string{
 	"select", "call", "insert", "replace", "update", "delete", "load", "create", "alter", "drop", "rename", "truncate", "analyze", "optimize",
 	"repair", "grant", "revoke", "install", "uninstall", "import", "lock", "execute", "show", "explain", "describe",
@@ -164,8 +164,9 @@ func enablesWrites(text string) bool {
 	return strings.Contains(text, "transaction_read_only") || strings.Contains(text, "transaction read write")
 }
 
-// nest follows the structure of a compound statement, given the tokens that precede a simple
-// statement. A table that was created in a block or branch is forgotten at the end of it.
+// nest tracks the blocks and branches of a compound statement, given the tokens that precede a
+// simple statement. A temporary table that was created in a block or branch is forgotten when that
+// block or branch ends.
 func (w *writeScanner) nest(s sqltext.Tokens) {
 	if last := len(w.blocks) - 1; s.Is(0, "end", "until", "else", "elseif", "when") {
 		if w.blocks[last] = nil; last > 0 {
@@ -202,8 +203,9 @@ func (w *writeScanner) change(t Table) {
 	}
 }
 
-// update handles an UPDATE statement, from its first table on. In a join, it determines the target
-// only if all assigned columns are qualified with the first table.
+// update records the table that an UPDATE statement changes. The tokens begin at the statement's
+// first table. In a join, the target is known only if all assigned columns are qualified with the
+// first table. Otherwise the statement gets the effect MayWrite.
 func (w *writeScanner) update(s sqltext.Tokens) {
 	set := s.Find(0, "set")
 	if join := s.Find(0, ",", "join", "straight_join"); join >= 0 && join < set {
@@ -216,8 +218,9 @@ func (w *writeScanner) update(s sqltext.Tokens) {
 	w.table(s, 0)
 }
 
-// delete handles a DELETE statement, after its modifiers. In a join, it determines the target only
-// if that is the first table.
+// delete records the table that a DELETE statement changes. The tokens begin after the statement's
+// modifiers. In a join, the target is known only if it is the first table. Otherwise the statement
+// gets the effect MayWrite.
 func (w *writeScanner) delete(s sqltext.Tokens) {
 	switch {
 	case s.Is(0, "from") && s.Find(1, "using") < 0:
