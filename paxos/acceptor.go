@@ -58,9 +58,9 @@ func (a *acceptor) follow(b Ballot) {
 // lead switches the acceptor to this member's own ballot, when the member becomes the leader.
 func (a *acceptor) lead(b Ballot) { a.ballot, a.held = b, a.log.chosen }
 
-// accept stores the entries of m that come after instance a.held. The first result is true if
-// entries before m.First are missing, or if the entries of m are not contiguous. The second result
-// is true if at least one entry was stored.
+// accept stores the entries of m that this member does not have yet, which are those after instance
+// a.held. The result gap is true if entries before m.First are missing, or if the entries of m are
+// not contiguous. The result fresh is true if at least one entry was stored.
 func (a *acceptor) accept(m *Message) (gap, fresh bool) {
 	if m.First > a.held+1 {
 		return true, false
@@ -90,8 +90,8 @@ func (a *acceptor) acceptOwn(e Entry) {
 	a.ackDue = true
 }
 
-// acknowledged reports whether all entries through a.held were acknowledged under the current
-// ballot.
+// acknowledged reports whether this member has acknowledged all entries that it has accepted under
+// the current ballot.
 func (a *acceptor) acknowledged() bool { return a.durableAt == a.ballot && a.acked >= a.held }
 
 // acknowledge schedules m to be sent once the entries it covers are durable. It replaces any
@@ -146,9 +146,9 @@ func (a *acceptor) onDurable(m *Message) bool {
 // noteLeaderChosen records a leader's announcement that everything through i is chosen.
 func (a *acceptor) noteLeaderChosen(i Instance) { a.leaderChosen = max(a.leaderChosen, i) }
 
-// provenChosen returns the last instance that this member may treat as chosen, based on the
-// announcements of leaders. An announcement applies only to entries that this member has durably
-// accepted under the same ballot as the announcement.
+// provenChosen returns the last instance that this member may treat as chosen because a leader has
+// announced it. An announcement names only an instance, not its value. It therefore applies only to
+// entries that this member has durably accepted under the announcing leader's ballot.
 func (a *acceptor) provenChosen() Instance {
 	if a.durableAt != a.ballot {
 		return 0
@@ -156,12 +156,13 @@ func (a *acceptor) provenChosen() Instance {
 	return min(a.leaderChosen, a.durable)
 }
 
-// learned advances a.held to include all chosen entries. It is called after entries become chosen.
+// learned records that entries have become chosen. Chosen entries need not be accepted again, so it
+// advances a.held past them.
 func (a *acceptor) learned() { a.held = max(a.held, a.log.chosen) }
 
-// preempted reports whether another leader may have superseded this leader's proposals. It looks
-// among the given entries for an entry that is not known to be chosen and has a higher ballot than
-// this leader's ballot.
+// preempted reports whether another leader may have superseded this leader's proposals. That is the
+// case if any of the given entries has a higher ballot than this leader's, and is not yet known to
+// be chosen.
 func (a *acceptor) preempted(es []Entry) bool {
 	for i := range es {
 		if es[i].Instance > a.log.chosen && a.ballot.Less(es[i].Ballot) {

@@ -66,8 +66,8 @@ func (d *candidate) mayLead() bool {
 	return ok && me.Role == Voter && d.able && !d.abstains
 }
 
-// postpone schedules the next campaign for time t plus a delay. The delay has a random part, and a
-// part that lets better candidates campaign first.
+// postpone schedules this member's next election attempt for time t plus a delay. One part of the
+// delay is random. The other part lets better candidates start first.
 func (d *candidate) postpone(t Time) {
 	d.at = t.Add(d.delay + time.Duration(d.env.cfg.Rand(int64(d.env.cfg.Spread)+1)))
 }
@@ -85,7 +85,8 @@ func (d *candidate) startTimeout() {
 	d.postpone(d.env.now.Add(d.timeout))
 }
 
-// backOff doubles the timeout if less than a majority responded to the attempt that timed out.
+// backOff is called when an election attempt has timed out. It doubles the timeout if fewer than a
+// majority of the voters responded to that attempt.
 func (d *candidate) backOff() {
 	if d.try.stage != idle && len(d.try.votes)+len(d.try.rejections) < d.log.members.Quorum() {
 		d.timeout *= 2
@@ -144,7 +145,8 @@ func (d *candidate) request(k MessageKind, to NodeID) Message {
 
 // recordVote counts a vote and reports whether this member has won the current election stage.
 // Winning requires a majority. In phase 1, the majority must include this member's own promise.
-// That promise is durable, so a restarted candidate cannot lead twice with the same ballot.
+// This ensures that the ballot is on this member's disk before it leads, so it cannot lead again
+// with the same ballot after a restart.
 func (d *candidate) recordVote(from NodeID) bool {
 	if m, ok := d.log.members.Find(from); !ok || !m.Votes() || slices.Contains(d.try.votes, from) {
 		return false
@@ -211,9 +213,9 @@ func (d *candidate) onRejection(m *Message) {
 	}
 }
 
-// retryIfCaughtUp restarts an election attempt that was rejected because this member lacked
-// entries, once the member has those entries. A MsgLearn normally triggers the retry, but no
-// MsgLearn arrives if the member finds the entries on its own disk.
+// retryIfCaughtUp restarts the election if this member was rejected for lacking entries, and now
+// has those entries. Normally the entries arrive in a MsgLearn, which triggers the retry. This
+// method covers the case in which the member finds the entries on its own disk instead.
 func (d *candidate) retryIfCaughtUp() {
 	if d.try.behind != 0 && d.try.behind <= d.log.chosen && !d.try.raising {
 		d.abandon()
@@ -246,6 +248,6 @@ func (d *candidate) finish() attempt {
 	return try
 }
 
-// setConsent records the ballot that a leader renounced, so that the old leader's lease does not
-// block this member's campaign.
+// setConsent records the ballot that the previous leader renounced when it gave up leadership. The
+// lease under that ballot then no longer keeps this member from being elected.
 func (d *candidate) setConsent(renounced Ballot) { d.consent = renounced }

@@ -251,7 +251,7 @@ func TestQuorumsIntersect(t *testing.T) {
 	})
 }
 
-func TestMembersRoundTrip(t *testing.T) {
+func TestMembershipEncodingRoundTrips(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		ms := drawMembers(t)
 		got, err := DecodeMembers(ms.Encode())

@@ -85,10 +85,10 @@ type Fetch struct {
 	Limit   int64
 }
 
-// Effects is the work that a Core has produced since the last Take. The caller must append Records
-// to the log in order, serve Fetches, and apply the Chosen entries in order. The messages in the
-// field Free may be sent at any time. The acknowledgments in the field Vows may be sent only after
-// the records are synced.
+// Effects is the work that a Core has produced since the last Take. The caller must do the
+// following: append Records to the log in order; serve Fetches, which are requests to send entries
+// from disk; and apply the Chosen entries in order. The messages in the field Free may be sent at
+// any time. The acknowledgments in the field Vows may be sent only after the records are synced.
 type Effects struct {
 	Records []Record
 	// Lazy reports that no message depends on Records, so the caller need not sync them now.
@@ -368,9 +368,9 @@ func (c *Core) onAccept(m *Message) {
 	c.env.send(a)
 }
 
-// follow accepts the sender of m as the leader, grants that leader a lease, and returns the lease
-// duration. The caller must not send the duration to the leader until all records so far are
-// durable.
+// follow accepts the sender of m as the leader, and grants it a lease. It returns the lease
+// duration. The caller may report this grant to the leader only after all log records produced so
+// far are durable.
 func (c *Core) follow(m *Message) time.Duration {
 	c.stepDown()
 	c.candidate.abandon()
@@ -387,9 +387,9 @@ func (c *Core) grant(m *Message) time.Duration {
 	return length
 }
 
-// onRenew renews the lease of the current leader. It ignores the request if this member has not yet
-// granted a lease under the ballot. The first grant must wait for a sync, and is therefore sent in
-// a MsgAccepted.
+// onRenew handles the current leader's request to renew its lease. It ignores the request unless
+// this member has already granted a lease under the same ballot. The first grant under a ballot
+// must wait for a sync, so it is sent in a MsgAccepted instead.
 func (c *Core) onRenew(m *Message) {
 	a := &c.acceptor
 	if c.lead.active() || m.Ballot != a.ballot || a.durableAt != a.ballot || m.Ballot.Less(a.promised) {
@@ -400,8 +400,9 @@ func (c *Core) onRenew(m *Message) {
 	c.env.send(Message{Kind: MsgRenewed, To: m.From, Ballot: m.Ballot, Able: c.candidate.able, Sent: m.Sent, Lease: length})
 }
 
-// onAccepted counts the entries that a member has made durable. A message from this member itself
-// reports a completed sync.
+// onAccepted handles a member's report of the entries that it has made durable, and counts the
+// report as a vote for those entries. This member also sends such a report to itself when its own
+// sync completes.
 func (c *Core) onAccepted(m *Message) {
 	if m.From == c.env.cfg.Self && c.acceptor.onDurable(m) && !c.lead.active() {
 		c.learnChosen(c.acceptor.provenChosen())
@@ -421,9 +422,9 @@ func (c *Core) onAccepted(m *Message) {
 	}
 }
 
-// onHigherBallot handles a rejection by a member that promised a higher ballot. If this leader's
-// lease is still valid, no other member can lead, so this leader raises its ballot. If the lease
-// has expired, this leader steps down.
+// onHigherBallot handles a rejection by a member that has promised a higher ballot than this
+// leader's. If this leader's lease is still valid, no other member can lead, so this leader repeats
+// phase 1 with a still higher ballot. If the lease has expired, this leader steps down.
 func (c *Core) onHigherBallot(m *Message) {
 	c.env.sawRound(m.Promised)
 	switch {
@@ -482,9 +483,9 @@ func (c *Core) prepare(raising bool) {
 	c.onPrepare(&own)
 }
 
-// win completes phase 1. If this member was already the leader and was raising its ballot, phase 1
-// can reveal that another leader has proposed values for the same instances. In that case, this
-// member's term is already over, and the member steps down.
+// win completes phase 1. A member that is already the leader also runs phase 1, to get a higher
+// ballot. It can then discover that another leader has proposed values for the same instances. In
+// that case, this member's term is already over, and the member steps down.
 func (c *Core) win() {
 	if try := &c.candidate.try; try.raising && c.acceptor.preempted(try.found) {
 		c.stepDown()
@@ -512,12 +513,13 @@ func (c *Core) stepDown() {
 	c.candidate.postpone(c.env.now.Add(c.grants.grace()))
 }
 
-// transfer renounces leadership immediately, and then names a successor. The successor need not
-// wait for the lease to expire. If the argument is 0, transfer picks the best eligible member.
+// transfer gives up leadership immediately, and then names a successor. The successor need not wait
+// for the lease to expire. If the argument is 0, transfer picks the best eligible member.
 //
-// The leader always renounces the ballot under which its leases were granted, even while it is
-// raising its ballot. It must not renounce the new, higher ballot: that ballot might not be durable
-// yet, so this member could win with that ballot again after a restart.
+// The leader announces this by renouncing the ballot under which its leases were granted. It does
+// so even while it is trying to get a higher ballot promised. It must not renounce that higher
+// ballot, which might not be on disk yet. After a restart, this member could otherwise win an
+// election with a ballot that it has renounced.
 func (c *Core) transfer(to NodeID) {
 	if to == 0 {
 		to = c.lead.successor()

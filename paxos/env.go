@@ -55,8 +55,9 @@ func (e *env) take() Effects {
 	return now
 }
 
-// reset returns an empty Effects that reuses the slices of the receiver, whose effects must already
-// have been executed. The Vows slice is not reused, because the caller of Take retains it.
+// reset returns an empty Effects that reuses the slices of e. The effects in e must already have
+// been executed. The slice of pending acknowledgments (Vows) is not reused, because the caller of
+// Take retains it.
 func (e *Effects) reset() Effects {
 	return Effects{Records: reuse(e.Records), Free: reuse(e.Free), Chosen: reuse(e.Chosen)}
 }

@@ -13,9 +13,11 @@ import (
 )
 
 // TestTransferDoesNotWaitForLease rotates leadership among three members whose messages are
-// delayed, but not lost or reordered. A lagging member may reject the successor's request, but must
-// still record that the old leader renounced its lease. Otherwise the old lease later blocks the
-// lagging member's own campaign.
+// delayed, but not lost or reordered.
+//
+// The successor's election request also announces that the old leader has renounced its lease. A
+// lagging member may reject that request, but must still record the announcement. Otherwise the old
+// lease later delays the lagging member's own election.
 func TestTransferDoesNotWaitForLease(t *testing.T) {
 	base, count := testenv.Seed(t, 0), uint64(500)
 	if testing.Short() {

@@ -42,8 +42,9 @@ type leadership struct {
 type term struct {
 	won   Ballot // the ballot with which the term began
 	since Time
-	// start is the first instance of the term. It is 0 until phase 1 completes without finding an unchosen
-	// membership change. Once this instance is chosen, the leader knows all earlier instances.
+	// start is the first instance of this leader's term. Once it is chosen, the leader knows all
+	// earlier instances. It is set when phase 1 completes, and is 0 until then. If phase 1 finds a
+	// membership change that is not chosen yet, start stays 0 until a later phase 1.
 	start          Instance
 	last           Instance // newest proposal
 	peers          []peer
@@ -130,8 +131,8 @@ func (l *leadership) restart(positions []position) {
 	}
 }
 
-// raise stops proposals until a higher ballot is won. It returns true if the caller must start
-// phase 1, and false if phase 1 is already running.
+// raise stops proposals until this leader has completed phase 1 with a higher ballot. It returns
+// true if the caller must start phase 1, and false if phase 1 is already running.
 func (l *leadership) raise() (begin bool) {
 	begin = !l.raising
 	l.raising = true
@@ -180,15 +181,16 @@ func (l *leadership) append(k EntryKind, data []byte) {
 }
 
 // requestMembers schedules the membership ms to be proposed once all earlier proposals are chosen.
-// The second argument is the membership from which ms was derived. The request is dropped if that
-// membership is no longer current.
+// The parameter was is the membership from which ms was derived. If the membership has changed by
+// then, the request is dropped.
 func (l *leadership) requestMembers(ms, was *Members) {
 	if l.active() && ms.Check() == nil && l.stillValid(was) {
 		l.pendingMembers, l.baseMembers = ms, was
 	}
 }
 
-// proposeMembers proposes the pending membership once the pipeline is drained.
+// proposeMembers proposes the requested membership change, if there is one, once all earlier
+// proposals are chosen.
 func (l *leadership) proposeMembers() {
 	if l.pendingMembers == nil || l.raising || l.barrier != 0 || l.log.chosen < l.last {
 		return
@@ -266,8 +268,8 @@ func (l *leadership) sendAccept(p *peer, es []Entry) {
 	p.chosenSent, p.lastSend = l.log.chosen, l.env.now
 }
 
-// fetched resumes replication to a member after the Core's caller has served a Fetch for that
-// member.
+// fetched resumes replication to a lagging member. Replication was paused while the Core's caller
+// served a Fetch, that is, read older entries from disk and sent them to that member.
 func (l *leadership) fetched(to NodeID, through Instance) {
 	p := l.peer(to)
 	if p == nil || !p.fetching {
@@ -298,8 +300,8 @@ func (l *leadership) onAccepted(m *Message) bool {
 	return true
 }
 
-// adjustNext corrects p.next from a response. In particular, it rewinds p.next if messages were
-// lost.
+// adjustNext uses a member's response to correct p.next, the next instance to send to that member.
+// In particular, it moves p.next back if messages were lost.
 func (l *leadership) adjustNext(p *peer, m *Message) {
 	switch {
 	case m.From == l.env.cfg.Self:

@@ -42,20 +42,22 @@ type grants struct {
 	barred Time   // no promises are made before this time, because a lease granted before the restart may still be valid
 	to     Ballot // newest ballot of the member that holds the current lease
 	end    Time
-	// earlierTo and earlierEnd describe an earlier lease, which was still valid when this member
-	// granted a lease to another leader; see grant. earlierTo is the ballot of the earlier lease's
-	// holder, and earlierEnd is when that lease expires.
+	// earlierTo and earlierEnd describe a lease that was still valid when this member granted a new
+	// lease to another leader. The earlier lease must be honored too; see grant. earlierTo is the
+	// ballot of its holder, and earlierEnd is the time at which it expires.
 	earlierTo  Ballot // zero if there are several holders
 	earlierEnd Time
 	renounced  Ballot // the holder renounced its leases up to and including this ballot
 
 	length time.Duration // duration of the next lease
-	// bound is the duration in the newest RecordLease, or 0 if there is no such record yet. It is
-	// an upper bound on the duration of every lease that may still be valid.
+	// bound is an upper bound on the duration of every lease that this member has granted and that
+	// may still be valid. It is stored in the newest RecordLease, and is 0 if there is no such
+	// record yet.
 	bound time.Duration
-	// durableBound is the shortest duration that the newest surviving RecordLease could hold after
-	// a crash. A response that is sent without waiting for a sync must not grant a lease longer
-	// than durableBound.
+	// durableBound is the lease duration that is certain to be covered on disk. Recent RecordLease
+	// records may be lost in a crash, so durableBound is the shortest duration that this member
+	// could find after a restart. A response that is sent without waiting for a sync must not grant
+	// a longer lease.
 	durableBound time.Duration
 	records      uint64 // sequence number of the newest RecordLease since the start
 	// longUntil is the time by which all leases that are longer than the current duration have
@@ -100,8 +102,9 @@ func (g *grants) setLength(d time.Duration) {
 	}
 }
 
-// persistBound writes a RecordLease if the lease duration exceeds the recorded bound. It must be
-// called before a lease of that duration is granted.
+// persistBound writes the current lease duration to disk, in a RecordLease, if it exceeds the
+// duration that was last recorded. It must be called before a lease of the new duration is granted,
+// so that this member waits long enough after a restart.
 func (g *grants) persistBound() {
 	if d := g.longest(); g.bound < d {
 		g.recordBound(d)
@@ -109,8 +112,9 @@ func (g *grants) persistBound() {
 	}
 }
 
-// relaxBound writes a RecordLease with a shorter duration, once all longer leases have expired.
-// Until that record is durable, a restarted member waits longer than necessary.
+// relaxBound lowers the lease duration that is recorded on disk, once all longer leases have
+// expired. A restarted member waits for the recorded duration, so it waits longer than necessary
+// until the new RecordLease is durable.
 func (g *grants) relaxBound() {
 	if d := g.longest(); g.bound > d && g.env.now >= g.longUntil {
 		g.recordBound(d)
@@ -154,9 +158,9 @@ func (g *grants) grant(m *Message) time.Duration {
 	return d
 }
 
-// keepEarlier remembers the current lease before a new lease is granted to another member. If
-// several members hold earlier leases, this member rejects all candidates until the last of those
-// leases expires.
+// keepEarlier remembers the lease that this member last granted, before it grants a new lease to
+// another member. The earlier lease must be honored until it expires. If several members hold such
+// earlier leases, this member rejects all candidates until the last of those leases expires.
 func (g *grants) keepEarlier() {
 	if g.env.now >= g.end || isRenounced(g.to, g.renounced) {
 		return
@@ -182,9 +186,10 @@ func leaseBlocks(lease Ballot, m *Message) bool {
 	return lease.Node != m.From && !isRenounced(lease, m.Consent)
 }
 
-// isRenounced reports whether the lease granted under the first ballot has been renounced. The
-// second ballot is the one that a leader renounced. A renunciation covers all leases of that leader
-// up to and including the renounced ballot.
+// isRenounced reports whether a leader has given up a lease. The parameter lease is the ballot
+// under which the lease was granted. The parameter consent is the ballot that a leader has
+// renounced. By renouncing a ballot, a leader gives up its leases under that ballot and under all
+// its lower ballots.
 func isRenounced(lease, consent Ballot) bool {
 	return consent.Node != 0 && consent.Node == lease.Node && !consent.Less(lease)
 }
@@ -196,12 +201,12 @@ func (g *grants) renounce(b Ballot) {
 	}
 }
 
-// reserve makes this member reject all candidates for the grace period. The only exception is the
-// successor to which this member has transferred leadership. The argument b is the ballot under
-// which this member led.
+// reserve makes this member reject all candidates except the successor to which it has transferred
+// leadership. The restriction lasts for g.grace(), which gives the successor time to win. The
+// argument b is the ballot under which this member led.
 func (g *grants) reserve(b Ballot) { g.to, g.end = b, g.env.now.Add(g.grace()) }
 
-// release ends the newest lease if the given member holds it.
+// release ends the lease that this member granted most recently, if the given member holds it.
 func (g *grants) release(of NodeID) {
 	if g.to.Node == of {
 		g.end = g.env.now
@@ -249,9 +254,11 @@ func (l *leadership) safeDuration(length time.Duration) time.Duration {
 	return time.Duration(float64(length) * (1 - l.env.cfg.ClockError) / (1 + l.env.cfg.ClockError))
 }
 
-// countGrants computes when the leader's lease expires: the latest time at which a majority of the
-// grants is still valid. The leader's own grant always counts as a full lease that starts now,
-// because the leader makes no promise to other members while it holds the lease.
+// countGrants computes when the leader's lease expires. Each voter grants the lease for a limited
+// time, and the lease lasts as long as a majority of these grants is valid.
+//
+// The leader's own grant always counts as a full lease that starts now, because the leader makes no
+// promise to other members while it holds the lease.
 func (l *leadership) countGrants() {
 	var buf [MaxMembers]Time
 	n := 0
@@ -271,8 +278,8 @@ func (l *leadership) countGrants() {
 	l.lease = ends[n-l.log.members.Quorum()]
 }
 
-// leaseEnd returns when the leader's lease expires. It returns 0 until the leader has completed a
-// phase 1 that found no unchosen membership change.
+// leaseEnd returns when the leader's lease expires, or 0 if its term has not started yet. A term
+// starts when phase 1 completes without finding a membership change that is still to be chosen.
 func (l *leadership) leaseEnd() Time {
 	if l.start == 0 {
 		return 0

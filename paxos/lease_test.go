@@ -5,10 +5,11 @@ import (
 	"time"
 )
 
-// TestLeaseGrantNeverExceedsPersistedDuration raises the lease duration, lowers it, and raises it
-// again. Each change writes a record, but only the first record is synced. A crash could leave the
-// second record, with the short duration, on disk. No grant may therefore exceed the short
-// duration.
+// TestLeaseGrantNeverExceedsPersistedDuration checks that a member grants no lease that is longer
+// than the duration that it could find on disk after a crash. The test raises the lease duration,
+// lowers it, and raises it again. Each change writes a record, but only the first record is synced.
+// A crash could leave the second record, with the short duration, as the newest one. No grant may
+// therefore exceed the short duration.
 func TestLeaseGrantNeverExceedsPersistedDuration(t *testing.T) {
 	const short, long = time.Second, 10 * time.Second
 	now := Time(time.Minute)

@@ -97,19 +97,23 @@ type Message struct {
 	Ballot   Ballot // the ballot that the message refers to
 	Promised Ballot // in a rejection: the ballot that the sender has promised
 	Consent  Ballot // in MsgPreVote and MsgPrepare: the ballot that a leader renounced with MsgHandover; leases granted under that ballot are ignored
-	// First is the start of the range in MsgPrepare, MsgPromise, MsgLearn and MsgAsk. In MsgAccept, it is the
-	// instance of Entries[0], or the next instance to send. In MsgAccepted, it is the leader's next instance to
-	// send.
+	// First is an instance whose meaning depends on the kind of message. In MsgPrepare, MsgPromise,
+	// MsgLearn and MsgAsk, it is the start of the range. In MsgAccept, it is the instance of
+	// Entries[0], or the next instance to send if there are no entries. In MsgAccepted, it is the
+	// leader's next instance to send.
 	First    Instance
 	Through  Instance // in MsgAccepted: all entries up to this instance are durable under Ballot
 	Received Instance // in MsgAccepted: all entries up to this instance were received under Ballot, but might not be durable yet
 	Chosen   Instance // all entries up to this instance are chosen, as far as the sender knows
 	Sent     Time     // in MsgAccept: the leader's send time, which MsgAccepted echoes; in MsgReadIndex and MsgReadAt: a token
-	// Lease is a lease duration. In MsgAccepted and MsgRenewed, it is the duration that the sender
-	// grants. The duration counts from when the sender received the request, on the sender's clock.
-	// In MsgAccept and MsgRenew, a nonzero value signals that the leader honors the durations
-	// stated in grants. An older release sends zero and always uses Config.Lease, which must then
-	// be the same on all members.
+	// Lease is a lease duration, whose meaning depends on the kind of message.
+	//
+	// In MsgAccepted and MsgRenewed, it is the duration that the sender grants. The duration counts
+	// from when the sender received the request, on the sender's clock.
+	//
+	// In MsgAccept and MsgRenew, a nonzero value signals that the leader honors the durations that
+	// members grant. An older release sends zero and always uses Config.Lease, which must then be
+	// the same on all members.
 	Lease   time.Duration
 	Entries []Entry
 }

@@ -34,7 +34,7 @@ func (c *Core) tickFollower() {
 		}
 	default:
 		// This member hears from no leader, so ask the other members for chosen entries. It may
-		// have missed a membership change that removed all the possible leaders that it knows.
+		// have missed a membership change, after which none of the members that it knows can lead.
 		c.candidate.postpone(now.Add(c.grants.grace()))
 		c.log.askAll(0)
 	}

@@ -77,9 +77,9 @@ type Entry struct {
 
 func (e Entry) size() int { return len(e.Data) + entryOverhead }
 
-// entryOverhead is the number of bytes added to each entry's size for memory and message limits.
-// With the default Config.MaxInflight, the overhead ensures that a MsgPromise has at most
-// MaxMessageEntries entries, even if the entries are tiny.
+// entryOverhead is the number of bytes that are added to each entry's size when memory and message
+// limits are checked. It makes a limit in bytes also limit the number of tiny entries. With the
+// default Config.MaxInflight, a MsgPromise therefore has at most MaxMessageEntries entries.
 const entryOverhead = 64
 
 // RecordKind is the type of a Record.

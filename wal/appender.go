@@ -199,9 +199,10 @@ func (a *appender) takeOldest() *segment {
 	return seg
 }
 
-// resume prepares to append to the existing log that Open found. The first argument is the index of
-// the segment with the last batch. The second argument is the next batch's sequence number, or 0 if
-// unknown. resume returns the unused segments that follow the active segment.
+// resume prepares to append to the existing log that Open found. The parameter active is the
+// position, in a.segments, of the segment that holds the last batch. The parameter next is the next
+// batch's sequence number, or 0 if it is unknown. resume returns the unused segments that follow
+// the active segment.
 func (a *appender) resume(active int, next uint64) (rest []*segment) {
 	rest = a.segments[active+1:]
 	a.segments = a.segments[:active+1]
@@ -213,7 +214,8 @@ func (a *appender) resume(active int, next uint64) (rest []*segment) {
 	return rest
 }
 
-// foundEnd records whether the log ends with a close marker.
+// foundEnd records whether Open found the log cleanly closed, that is, ending with the empty batch
+// that Close writes.
 func (a *appender) foundEnd(clean bool) { a.cleanEnd = clean }
 
 func (a *appender) bytes() (n int64) {

@@ -29,9 +29,10 @@ func (c *pageCache) noteRead(number, newest uint64) {
 	}
 }
 
-// dropRange returns the range (from, through] of segments to drop from the page cache. The
+// dropRange selects the segments to drop from the page cache, as the range (from, through]. The
 // parameter newest is the last segment with synced batches. The parameter bulk is true if each sync
-// currently writes a lot of data.
+// currently writes a lot of data. The range is empty unless bulk is true and no old segment has
+// been read since the previous decision.
 func (c *pageCache) dropRange(newest uint64, bulk bool) (from, through uint64) {
 	if newest <= c.decided+cachedSegments+1 {
 		return 0, 0

@@ -323,9 +323,9 @@ func TestMissingSegmentOrBatchIsReported(t *testing.T) {
 	want(fs, "belongs to another log")
 }
 
-// TestUnreadableSectorAtOpen checks that an unreadable sector is treated as local damage, not as
-// the end of the log.
-func TestUnreadableSectorAtOpen(t *testing.T) {
+// TestOpenTreatsUnreadableSectorAsDamage checks that an unreadable sector is treated as local
+// damage, not as the end of the log.
+func TestOpenTreatsUnreadableSectorAsDamage(t *testing.T) {
 	mem := vfs.NewMem()
 	var bad int64 = -1
 	fs := &vfs.Faulty{FS: mem, Inject: func(op vfs.Op) vfs.Fault {

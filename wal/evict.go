@@ -9,8 +9,9 @@ import (
 // With Options.Index, a log's memory use barely grows with its length: the locations of the entries
 // in complete segments are evicted, and Read loads them from the index files.
 
-// evictable lists the pages of the in-memory index whose first entry is stored in a particular
-// segment. These pages can be evicted once that segment has an index file.
+// evictable lists the pages of the in-memory index whose first entry is stored in one particular
+// segment. Each page is identified by the record header of that entry. The pages can be freed once
+// the segment has an index file.
 type evictable []recordHead
 
 func (e *evictable) add(r foundRecord) {

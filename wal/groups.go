@@ -63,8 +63,8 @@ func (x *groups) admit(recs []Record) (bytes int64, err error) {
 	return bytes, nil
 }
 
-// admitRecovered validates a record that Open found on disk, in the way that admit validates new
-// records.
+// admitRecovered checks a record that Open found on disk against the limits of the in-memory index.
+// The method admit does the same for new records.
 func (x *groups) admitRecovered(r *Record) error {
 	g, err := x.ensure(r.Group)
 	if err != nil || r.Kind != KindEntry {
@@ -74,7 +74,8 @@ func (x *groups) admitRecovered(r *Record) error {
 	return g.plan(x.call, r.Index, recoverGap)
 }
 
-// note updates the index for a record at a location in a segment.
+// note adds a record to the in-memory index, and to the data for its segment's index file. The
+// parameter at is the record's location in that segment.
 func (x *groups) note(seg *segment, r *Record, at location) {
 	g := x.byID[r.Group]
 	seg.index.addRecord(r, at)

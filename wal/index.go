@@ -6,9 +6,11 @@ import (
 )
 
 // location is the disk address of the latest record of an entry. The zero value means that there is
-// no entry. If the segment number is set but the position is 0, the real position and length must
-// be read from the segment's index file. Position 0 can serve as this marker because the segment
-// header occupies that position.
+// no entry.
+//
+// A location with a segment number and position 0 is incomplete: the real position and length must
+// be read from the segment's index file. No record has position 0, because the segment header is
+// there.
 type location struct {
 	segment  uint32
 	position uint32 // offset in the file divided by 8
@@ -42,9 +44,9 @@ func (s *segment) locationAt(offset int64, length int) location {
 // page holds the locations of consecutive entries.
 type page struct {
 	locations *[pageSize]location // nil if all locations in the page are zero
-	// evictedTo determines the meaning of a zero location in this page. If evictedTo is 0, the
-	// entry does not exist. Otherwise the entry's location was evicted from memory, and evictedTo
-	// is the number of the segment that holds the entry.
+	// evictedTo tells why an entry of this index page has no location. If evictedTo is 0, the entry
+	// does not exist. Otherwise the entry's location was evicted from memory, and evictedTo is the
+	// number of the segment that holds the entry.
 	evictedTo uint32
 }
 
@@ -82,8 +84,9 @@ func newGroupIndex() *groupIndex { return &groupIndex{first: 1} }
 
 func (g *groupIndex) empty() bool { return g.first > g.last }
 
-// plan checks whether an entry with the given index may be added to the group. The check takes into
-// account the earlier entries of the same Append call.
+// plan checks whether an entry with the given index may be added to the group. The index must not
+// be trimmed, and must be within the distance gap of the group's other entries. Those include the
+// entries that were checked earlier in the same Append call, which the parameter call identifies.
 func (g *groupIndex) plan(call, index, gap uint64) error {
 	if g.planCall != call {
 		g.planCall, g.planFirst, g.planLast = call, g.first, g.last

@@ -145,8 +145,9 @@ func (r *recovery) fromIndex(seg *segment) (bool, error) {
 }
 
 // requireStates returns an error if the state records have been lost. Index files contain no state
-// records. After the last segment that was recovered from an index file, the next segment must
-// therefore begin with a durable batch that has copies of the state records.
+// records, so Open does not get them from a segment that it recovers from an index file. It relies
+// on the copies in the first batch of the following segment. The segment after the last indexed one
+// must therefore have a durable first batch.
 func (r *recovery) requireStates() error {
 	if r.indexed == 0 || r.indexed < r.appender.active().number && r.appender.segment(uint32(r.indexed+1)).durable {
 		return nil

@@ -135,8 +135,9 @@ func (l *Log) Bounds(group Group) (first, last uint64) {
 	return 1, 0
 }
 
-// Trimmed returns a group's trim point: the lowest index that TrimBelow has not removed, or 0 if
-// nothing was trimmed. If the group's first entry is above the trim point, entries have been lost.
+// Trimmed returns a group's trim point, which is the index below which TrimBelow has removed all
+// entries. It returns 0 if nothing was trimmed. If the group's first entry is above the trim point,
+// entries have been lost.
 func (l *Log) Trimmed(group Group) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

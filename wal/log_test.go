@@ -56,9 +56,10 @@ func wantEntry(t testing.TB, l *wal.Log, group uint32, index uint64, payload str
 	}
 }
 
-// TestLongPayloads covers large payloads, which a batch refers to instead of copying them. At any
-// position in the batch, they must be readable from memory, from the file, and after reopening.
-func TestLongPayloads(t *testing.T) {
+// TestLargePayloadsAreReadableBeforeAndAfterSync covers large payloads, which a batch refers to
+// instead of copying them. At any position in the batch, they must be readable from memory, from
+// the file, and after reopening.
+func TestLargePayloadsAreReadableBeforeAndAfterSync(t *testing.T) {
 	long := func(c string, n int) string { return strings.Repeat(c, n) }
 	for name, opt := range map[string]wal.Options{
 		"mem": {FS: vfs.NewMem(), SegmentSize: 1 << 20},

@@ -122,8 +122,9 @@ func createSegment(fs vfs.FS, id identity, name string, number uint64, size int6
 	return f, fs.Rename(temp, name)
 }
 
-// synced records that the log was synced up to the given byte position. It wakes the preparer's
-// goroutine if enough work has accumulated, or if atOnce is set. The caller holds Log.syncMu.
+// synced records that the log was synced up to the given byte position. It wakes the goroutine that
+// prepares the next segment, if enough bytes were written since the last wakeup or if atOnce is
+// set. The caller holds Log.syncMu.
 func (p *preparer) synced(end int64, atOnce bool) {
 	p.syncs++
 	if end-p.seen < zeroChunk/2 && !atOnce {
@@ -137,9 +138,9 @@ func (p *preparer) synced(end int64, atOnce bool) {
 	}
 }
 
-// start starts the goroutine that prepares segments. The first callback returns the number of the
-// next segment, and how full the preceding segment is. The second callback runs at the end of each
-// round of preparation.
+// start starts the goroutine that prepares segments. The callback next returns the number of the
+// next segment, and how full the preceding segment is. The callback after runs each time the
+// goroutine has finished its current work.
 func (p *preparer) start(position int64, next func() (uint64, float64), after func()) {
 	p.seen = position
 	p.kick, p.stop, p.done = make(chan struct{}, 1), make(chan struct{}), make(chan struct{})
@@ -180,8 +181,8 @@ func (p *preparer) end() {
 	})
 }
 
-// step creates the next segment or zero-fills one chunk of it. It reports whether there is more to
-// do now.
+// step does one unit of work on the next segment: it either creates the file, or fills one chunk of
+// it with zeros. It reports whether it should be called again immediately.
 func (p *preparer) step(next func() (uint64, float64)) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -46,7 +46,8 @@ type recovery struct {
 	// lastOff and lastEnd are the start and end offsets, in lastSeg, of the newest applied batch.
 	lastOff, lastEnd int64
 
-	// tailSeg is the most recently read segment, and tail is the offset at which its batches end.
+	// tailSeg is the most recently read segment. The field tail is the offset at which the last
+	// batch of that segment ends.
 	tailSeg *segment
 	tail    int64
 
@@ -215,8 +216,8 @@ func (r *recovery) missing(seg *segment, b *foundBatch) error {
 	return nil
 }
 
-// accept applies the most recently read batch. It treats any flaws in that batch as damage, not as
-// a torn write.
+// accept adds the most recently read batch to the in-memory index. Any invalid records in that
+// batch are reported as damage; they are not treated as a torn write.
 func (r *recovery) accept() error {
 	b, seg := r.last, r.lastSeg
 	if b == nil {
@@ -259,8 +260,9 @@ func (r *recovery) damage(seg *segment, f flaw) {
 	r.opt.Logger.Warn("log is damaged", "file", d.File, "offset", d.Offset, "cause", d.Cause)
 }
 
-// index adds the records of a batch, including damaged records, to the in-memory index. It keeps
-// the append order, so that an older record never replaces a newer, damaged record.
+// index adds the records of a batch to the in-memory index. It processes valid and damaged records
+// together, in the order in which they were appended. An older valid record therefore never
+// replaces a newer, damaged one.
 func (r *recovery) index(seg *segment, b *foundBatch) {
 	flaws := b.flaws
 	for _, rec := range b.records {

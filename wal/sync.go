@@ -138,9 +138,9 @@ func (l *Log) Close() error {
 	return err
 }
 
-// markClosed writes an empty batch at the end of the log, as a close marker. A valid batch proves
-// that all earlier batches were synced. With the marker, Open therefore never mistakes damage to
-// the last records for a torn write.
+// markClosed writes an empty batch at the end of the log, to mark it as cleanly closed. A batch is
+// written only after the previous batch was synced. The marker therefore proves to Open that the
+// last records were written completely, so Open never mistakes damage to them for a torn write.
 func (l *Log) markClosed() error {
 	l.mu.Lock()
 	if err := l.usable(); err != nil {

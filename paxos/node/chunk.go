@@ -85,10 +85,11 @@ func decodeChunk(b []byte) (p chunk, isChunk bool) {
 }
 
 // assemble returns the application's value for a chosen entry. If the entry is the last chunk of a
-// large value, assemble searches the log backward for the other chunks, and joins them. The search
-// stops at the instance in the parameter through, because that instance and all earlier ones belong
-// to other values. The result ok is false if the entry is a chunk other than the last, or if the
-// value is void.
+// large value, assemble searches the log backward for the other chunks, and joins them. The
+// parameter through bounds the search: that instance and all earlier ones belong to other values.
+//
+// The result ok is false if the entry is a chunk other than the last. It is also false if the value
+// is void, because a chunk is missing or another value lies between its chunks.
 func (g *group) assemble(e paxos.Entry, through paxos.Instance) (value []byte, ok bool, err error) {
 	p, isChunk := decodeChunk(e.Data)
 	switch {

@@ -172,10 +172,12 @@ func (g *group) propose(ctx context.Context, value []byte) outcome {
 	return g.proposeOne(ctx, value, 1)
 }
 
-// proposeOne proposes a value that fits into one instance. The caller must already hold the
-// semaphore g.gate, and passes the weight that it holds as the last argument. proposeOne releases
-// that weight once the value is queued. Always acquire g.gate before g.space, so that a holder of
-// g.space never waits for g.gate.
+// proposeOne proposes a value that fits into one instance.
+//
+// The caller must already hold the semaphore g.gate, which keeps other values from coming between
+// the chunks of a large value. The parameter width is the weight that the caller holds, and
+// proposeOne releases it once the value is queued. Always acquire g.gate before g.space, the
+// semaphore that limits pending bytes, so that a holder of g.space never waits for g.gate.
 func (g *group) proposeOne(ctx context.Context, value []byte, width int64) outcome {
 	size := int64(len(value)) + callSize
 	if err := g.space.Acquire(ctx, size); err != nil {
@@ -228,10 +230,11 @@ func (g *group) chosen(c *call, i paxos.Instance, err error) {
 	}
 }
 
-// advanced tells the applier that all instances through i are chosen. The host's event loop calls
-// it after it has called g.chosen for the proposals in those instances. The applier receives these
-// proposals together with i, so it never applies an instance before it knows which proposer is
-// waiting for the result.
+// advanced tells the applier that all instances through i are chosen. It also passes the applier
+// the proposals that g.chosen has recorded since the last call. Both are passed in one step, so
+// that the applier always knows which proposer is waiting for an instance's result.
+//
+// The event loop of package host calls advanced after it has called g.chosen for those proposals.
 func (g *group) advanced(i paxos.Instance) {
 	g.mu.Lock()
 	g.queue = append(g.queue, g.newlyChosen...)
@@ -364,7 +367,8 @@ func (g *group) applyEntry(e paxos.Entry) (outcome, error) {
 
 func (g *group) stopped() bool { return g.ended.Load() || g.node.ctx.Err() != nil }
 
-// abandon answers all waiting proposers when the applier ends.
+// abandon returns an outcome to all proposers that are still waiting when the applier goroutine
+// exits.
 func (g *group) abandon(rest []chosenCall) {
 	g.mu.Lock()
 	rest = append(rest, g.queue...)

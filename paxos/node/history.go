@@ -55,9 +55,11 @@ func (h *history) readAhead(read func(paxos.Instance) (paxos.Entry, error)) erro
 	return nil
 }
 
-// add records a membership change that was applied at instance i. If that change was already chosen
-// when the history began, the history's initial membership was not yet in effect at h.base. In that
-// case, add drops the initial membership.
+// add records a membership change that was applied at instance i.
+//
+// The history begins with the newest membership that was known at that time, and assumes that this
+// membership was in effect at instance h.base. The assumption is wrong if the change at i had
+// already been chosen by then. In that case, add drops the initial membership.
 func (h *history) add(i paxos.Instance, data []byte) {
 	ms, err := paxos.DecodeMembers(data)
 	if err != nil {

@@ -78,9 +78,9 @@ func (n *Node) Barrier(ctx context.Context, id paxos.Group) error {
 	if err != nil {
 		return fmt.Errorf("barrier: %w", err)
 	}
-	// While the lease is valid, the leader need not contact other members, because it knows every
-	// acknowledged value. Either this leader acknowledged the value, or the value was chosen before
-	// this leader's term and learned before the leader became Ready.
+	// While its lease is valid, the leader need not contact other members, because it already has
+	// every acknowledged value. It has acknowledged the values of its own term itself. It learned
+	// the values of earlier terms before it became Ready.
 	term := g.log.Leader().Term
 	if !n.LeaseValid(id) {
 		return fmt.Errorf("barrier of group %d: %w", id, ErrNoLease)

@@ -12,7 +12,7 @@ import (
 // bootstrapEvery is the interval between attempts to bootstrap a group.
 const bootstrapEvery = 200 * time.Millisecond
 
-// Members returns the current membership of a group. The result is blank if this node knows no
+// Members returns the current membership of a group, or the zero value if this node knows no
 // membership yet.
 func (n *Node) Members(id paxos.Group) paxos.Members {
 	if g := n.groups[id]; g != nil {
@@ -52,10 +52,12 @@ func (g *group) followMembers() {
 	}
 }
 
-// bootstrap writes the first membership of the group. Only the first voter does this, once all
-// initial members are up and blank (without a membership). If some members already have a
-// membership, the first voter waits instead. Those members either send it the membership, or refuse
-// it because it originally joined with a different log.
+// bootstrap writes the first membership of the group. Only the voter with the lowest ID does this,
+// once all initial members are up and none of them has a membership.
+//
+// If some members already have a membership, the group already exists, and this node waits. Those
+// members then either send it the membership, or refuse it because it originally joined with a
+// different log.
 func (g *group) bootstrap() {
 	n := g.node
 	list := n.opt.Members

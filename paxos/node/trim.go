@@ -71,8 +71,8 @@ func (d *durable) set(id paxos.NodeID, p positions) {
 	d.through[id] = p
 }
 
-// of returns the instance that a node last announced for a group, or 0 if the node has announced
-// nothing.
+// of returns the instance up to which a node's log of group g is chosen and durable, as that node
+// last announced. It returns 0 if the node has announced nothing.
 func (d *durable) of(id paxos.NodeID, g paxos.Group) paxos.Instance {
 	d.mu.Lock()
 	defer d.mu.Unlock()
