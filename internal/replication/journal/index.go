@@ -104,21 +104,22 @@ func (x *index) forget(first paxos.Instance) {
 	x.list = slices.Delete(x.list, 0, n)
 }
 
-// within counts the checkpoints that the given GTID set has reached, which means that the set
-// contains all transactions before them. These checkpoints are always at the start of the list.
+// within returns the number of checkpoints that a server with the given GTID set has reached. A
+// server has reached a checkpoint if it has all transactions before that checkpoint. These
+// checkpoints are always at the start of the list.
 func (x *index) within(set *gtid.Set) int {
 	return sort.Search(len(x.list), func(i int) bool { return !set.ContainsSet(x.list[i].executed) })
 }
 
-// find returns the newest untrimmed checkpoint that a replica has reached, which means that the
-// replica's GTID set contains all transactions before that checkpoint. The second argument holds
-// the GTIDs that prove the replica's position; see Journal.proof.
+// find returns the newest untrimmed checkpoint that a replica has reached. A replica has reached a
+// checkpoint if its GTID set contains all earlier transactions. The parameter proof holds those of
+// the replica's GTIDs that show how far it has applied the log; see Journal.proof.
 //
-// If there is no such checkpoint, the replica lacks the GTIDs of some trimmed transactions. A
-// replica that also has a later transaction must have executed the trimmed transactions, and lost
-// only their GTIDs; see the types gaps and undecided. For such a replica, this method returns the
-// oldest readable checkpoint and the lost GTIDs. The lost GTIDs never include undecided XA
-// transactions, because those are never trimmed.
+// If there is no such checkpoint, the replica lacks the GTIDs of some trimmed transactions. If it
+// also has a later transaction, it must have executed the trimmed transactions, and lost only their
+// GTIDs; see the types gaps and undecided. In that case, find returns the oldest readable
+// checkpoint and the lost GTIDs. These never include XA transactions that are still prepared,
+// because those are never trimmed.
 func (x *index) find(set, proof *gtid.Set, first paxos.Instance) (at checkpoint, forgotten *gtid.Set, err error) {
 	n := x.within(set)
 	if n > 0 && x.list[n-1].next >= first {

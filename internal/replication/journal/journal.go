@@ -15,8 +15,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// ErrSuperseded means that the log contains a newer epoch. The caller is no longer the master, and
-// its proposals may be void.
+// ErrSuperseded means that the log contains a newer epoch than the caller's. The caller is no
+// longer the master. Any of its proposals that were chosen after the newer epoch began are never
+// applied.
 var ErrSuperseded = errors.New("the log contains a newer epoch")
 
 // Counts holds a journal's counters since its creation.
@@ -31,8 +32,9 @@ type Counts struct {
 	Repeated     uint64 // duplicates of earlier valid transactions; servers skip them
 }
 
-// Journal processes the chosen log. It is safe for concurrent use. Its memory does not grow with
-// the log; see index.
+// Journal reads the chosen log entries in order, and derives state from them, such as the executed
+// GTIDs and the settings. It is safe for concurrent use. Its memory does not grow with the log; see
+// the type index.
 type Journal struct {
 	Statements StatementFeed
 	Snapshots  Snapshots
@@ -72,9 +74,9 @@ type Journal struct {
 	currentSettings
 }
 
-// Base is the journal's state just before an instance. A journal starts from a Base when the
-// earlier log has been trimmed. A Base never falls between the chunks of a transaction. The zero
-// Base is the start of the log.
+// Base is the journal's state just before a log position. If the log before that position has been
+// trimmed, a journal starts from the Base instead of replaying the log. The position is never in
+// the middle of a transaction that spans several entries. The zero Base is the start of the log.
 type Base struct {
 	Next     paxos.Instance  // the first instance to process
 	Executed *gtid.Set       // all valid transactions before the instance Next
@@ -104,27 +106,32 @@ func (j *Journal) Listen(f Listener) {
 	j.listen = f
 }
 
-// AwaitTransaction arranges for f to be called once, when the next valid transaction is processed.
-// Like a Listener, f must not block or call the journal. Passing nil cancels the pending callback.
+// AwaitTransaction arranges for f to be called once, for the next transaction that takes effect in
+// the log. f must not block or call the journal. Passing nil cancels the pending callback.
 func (j *Journal) AwaitTransaction(f func(gtid.GTID)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.await = f
 }
 
-// OnStatement arranges for f to be called for each valid statement from now on, except statements
-// that span several entries. Like a Listener, f must not block or call the journal.
+// OnStatement arranges for f to be called for each statement that takes effect in the log from now
+// on. Statements that span several log entries are not reported. f must not block or call the
+// journal.
 func (j *Journal) OnStatement(f func(Statement)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.observe = f
 }
 
-// Recorder is a callback that receives the events of each valid transaction, and the instance at
-// which the transaction ends. The events are nil if the transaction spans several entries, or if
-// the call stands for instances that the journal has skipped. The last parameter is true if the
-// transaction, or any skipped transaction, might be a statement such as DDL. Like a Listener, a
-// Recorder must not block or call the journal. It must not retain the events.
+// Recorder is a callback that receives the events of each transaction that takes effect in the log.
+// The parameter instance is the log position at which the transaction ends. The parameter statement
+// is true if the transaction might be a statement, such as DDL.
+//
+// The events are nil in two cases: if the transaction spans several entries, and if the journal has
+// skipped log positions. In the second case, one call represents all skipped transactions, and
+// statement is true if any of them might be a statement.
+//
+// A Recorder must not block, call the journal or retain the events.
 type Recorder func(instance uint64, events []byte, statement bool)
 
 // OnTransaction arranges for f to be called for each transaction from now on. It first calls f once
@@ -167,8 +174,9 @@ func (j *Journal) addCheckpoint() {
 	})
 }
 
-// Rebase moves the journal to a base beyond its current position. The callback must make the log
-// start at that base. The journal does not read the log while the callback runs.
+// Rebase makes the journal skip ahead to the state b, which lies beyond its current log position.
+// It first calls install, which must make the log start at the position of b. The journal does not
+// read the log during that call.
 func (j *Journal) Rebase(b Base, install func() error) error {
 	j.advancing.Lock()
 	defer j.advancing.Unlock()
@@ -344,9 +352,10 @@ func (j *Journal) WaitThrough(ctx context.Context, i paxos.Instance) error {
 	}
 }
 
-// Confirm waits until the log is processed through instance i, and returns nil if the given epoch
-// is still the newest. In that case, every value that the epoch's master proposed up to i is valid.
-// It returns ErrSuperseded if a newer epoch has begun.
+// Confirm checks that the master of the given epoch was still the master at log position i. It
+// waits until the log is processed through i, and returns nil if that epoch is still the newest. In
+// that case, every value that this master proposed up to i takes effect. It returns ErrSuperseded
+// if a newer epoch has begun.
 func (j *Journal) Confirm(ctx context.Context, epoch uint64, i paxos.Instance) error {
 	if err := j.WaitThrough(ctx, i); err != nil {
 		return err
@@ -400,8 +409,9 @@ func (j *Journal) Err() error {
 }
 
 // start returns the checkpoint at which a replica with the given GTID set starts reading. The
-// second result holds the GTIDs that the replica has executed but lost in a crash. The third result
-// is the subset of the replica's GTIDs that shows its position; see Journal.proof.
+// result forgotten holds the GTIDs of transactions that the replica has executed, but whose GTIDs
+// it lost in a crash. The result proof holds those of the replica's GTIDs that show how far it has
+// applied the log; see Journal.proof.
 func (j *Journal) start(set *gtid.Set) (at checkpoint, forgotten, proof *gtid.Set, err error) {
 	first := j.log.First()
 	j.mu.Lock()

@@ -90,8 +90,9 @@ type xaMark struct {
 	at   paxos.Instance // the first instance of the transaction
 }
 
-// examine finds the XA transactions in a log value, before the journal applies that value. It reads
-// the log, so the caller must hold j.advancing, and must not hold j.mu.
+// examine finds the XA PREPARE, XA COMMIT and XA ROLLBACK transactions in a log value, before the
+// journal applies that value. It may read the log, so the caller must hold j.advancing, and must
+// not hold j.mu.
 func (j *Journal) examine(i paxos.Instance, v *entry.Value) []xaMark {
 	f := j.fold
 	verdict := f.apply(i, v)
@@ -129,7 +130,8 @@ type openXA struct {
 	open map[string]paxos.Instance // first instance of each undecided XA transaction, by XID
 }
 
-// decide updates the set of undecided XA transactions with the results of Journal.examine.
+// decide updates the set of prepared XA transactions. Each mark is an XA PREPARE, XA COMMIT or XA
+// ROLLBACK that Journal.examine has found.
 func (x *openXA) decide(marks []xaMark) {
 	for _, m := range marks {
 		if m.kind == queryevent.XAPrepared {

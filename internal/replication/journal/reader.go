@@ -196,9 +196,9 @@ func (r *Reader) transaction(t *entry.Txn, v Visitor, events []byte, chunks *Chu
 	return v.Committed(t)
 }
 
-// events passes the events of a transaction to the visitor. For a chunked transaction, it reads the
-// earlier chunks from the log again, because a transaction is delivered only after its last chunk
-// is chosen.
+// events passes the events of a transaction to the visitor. A large transaction spans several log
+// entries (chunks), and is delivered only after its last chunk is chosen. For such a transaction,
+// this method reads the earlier chunks from the log again.
 func (r *Reader) events(g gtid.GTID, v Visitor, events []byte, chunks *Chunks) (err error) {
 	if chunks != nil {
 		if events, err = chunks.Next(); err != nil {
@@ -223,7 +223,8 @@ func (r *Reader) events(g gtid.GTID, v Visitor, events []byte, chunks *Chunks) (
 	}
 }
 
-// applySettings applies a settings change, which may start a new file.
+// applySettings applies the settings change at instance i. The change may start a new binary log
+// file.
 func (r *Reader) applySettings(i paxos.Instance, val *entry.Value, v Visitor) error {
 	c, err := entry.DecodeChange(val.Events)
 	if err != nil {

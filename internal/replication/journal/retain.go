@@ -6,10 +6,14 @@ import (
 )
 
 // Held returns the instance up to which a server no longer needs the log. The argument is the GTID
-// set that the server has durably executed. The result is exact if the server has executed all
-// transactions that the journal has processed. Otherwise the result is too low, by at most the
-// distance between two checkpoints. The result always precedes all undecided XA transactions,
-// because a killed replica rolls them back and needs them again.
+// set that the server has durably executed.
+//
+// The result is exact if the server has executed all transactions that the journal has processed.
+// Otherwise it comes from the journal's sparse index, and can be too low by up to the distance
+// between two index checkpoints.
+//
+// The result precedes every XA transaction that is prepared but not yet committed or rolled back. A
+// killed replica rolls such transactions back, and must receive them again.
 func (j *Journal) Held(set *gtid.Set) paxos.Instance {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -38,9 +42,10 @@ func (j *Journal) Undecided() paxos.Instance {
 	return j.undecided()
 }
 
-// Cut returns the newest base to which the log may be trimmed. Trimming to that base removes no
-// entry after the given instance, and keeps at least the given number of bytes of log values. Cut
-// returns false if these limits allow no trimming.
+// Cut selects the point up to which the log may be trimmed, and returns the journal's state at that
+// point. It selects the newest point that meets two limits: no entry after the instance through is
+// removed, and at least keep bytes of log values remain. Cut returns false if these limits allow no
+// trimming.
 func (j *Journal) Cut(through paxos.Instance, keep uint64) (Base, bool) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -57,10 +62,13 @@ func (j *Journal) Cut(through paxos.Instance, keep uint64) (Base, bool) {
 	return Base{}, false
 }
 
-// Locate returns the newest base from which a server with the given GTID set can resume
-// replication, even if the server is killed first. The log after that base has not been trimmed. If
-// possible, Locate chooses a base that precedes at least one of the server's transactions, because
-// such a transaction proves the server's position; see index.find.
+// Locate finds the newest log position from which a server with the given GTID set can resume
+// replication, even if the server is killed first. It returns the journal's state at that position.
+// The log after that position has not been trimmed.
+//
+// If possible, Locate chooses a position before at least one of the server's transactions. Finding
+// that transaction in the log proves that the server has executed the earlier ones, even if it has
+// lost their GTIDs; see index.find.
 func (j *Journal) Locate(set *gtid.Set) (Base, error) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -83,9 +91,9 @@ func (j *Journal) Locate(set *gtid.Set) (Base, error) {
 	return x.list[n-1].base(), nil
 }
 
-// Distance finds the log position at which a server with the given GTID set starts reading, and
-// returns two sizes in bytes. The first is the size of the values after that position, which
-// approximates the server's backlog. The second is the size of the values before that position,
+// Distance measures a server's position in the log, given the server's GTID set. The result left is
+// the size in bytes of the log values after the position at which the server starts reading, and so
+// approximates its backlog. The result passed is the size of the values before that position,
 // counted from the journal's start. Distance returns a *TrimmedError if the position has been
 // trimmed.
 func (j *Journal) Distance(set *gtid.Set) (left, passed uint64, err error) {
@@ -99,7 +107,8 @@ func (j *Journal) Distance(set *gtid.Set) (left, passed uint64, err error) {
 	return j.bytes - at.bytes, at.bytes, nil
 }
 
-// Newest returns the newest base from which a journal can start.
+// Newest returns the journal's state at its newest checkpoint. Another journal can start from that
+// state.
 func (j *Journal) Newest() Base {
 	j.mu.Lock()
 	defer j.mu.Unlock()

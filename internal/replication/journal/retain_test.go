@@ -109,9 +109,9 @@ func TestJournalOfTrimmedLogMatchesJournalOfFullLog(t *testing.T) {
 	}
 }
 
-// Before must find a checkpoint that lies a given number of bytes before an instance. Callers use
-// this margin because a binary log reader may not yet have processed everything that was sent to
-// it.
+// The function Before must find a checkpoint that lies a given number of bytes before a log
+// position. Callers keep this much extra log, because a binary log reader may not yet have
+// processed everything that was sent to it.
 func TestEarlierCheckpointIsFoundByByteDistance(t *testing.T) {
 	_, j := retained(t, 5) // instances 3 to 7
 	for _, c := range []struct {

@@ -59,7 +59,8 @@ type SettingsChange struct {
 	Unset    []string          `json:"unset,omitempty"`
 }
 
-// with returns the settings after the change at i, or s itself if the change is void.
+// with returns the settings that result from change c at instance i. If c is not based on the
+// current settings, it has no effect, and the result is s itself.
 func (s *Settings) with(i paxos.Instance, c entry.Change) *Settings {
 	if paxos.Instance(c.After) != s.At {
 		return s
@@ -142,8 +143,7 @@ type currentSettings struct {
 }
 
 // SettingsObserver is called for each instance that changes the settings or begins an epoch. It
-// receives the settings in effect after that instance. Like a Listener, it must not block or call
-// the journal.
+// receives the settings in effect after that instance. It must not block or call the journal.
 type SettingsObserver func(i paxos.Instance, s *Settings, newEpoch bool)
 
 // OnSettings sets the observer for all instances that are processed from now on.

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// snapshotBytes is the amount of log between two snapshots. Only the older of the latest two
-	// snapshots is stored. A restart therefore always passes at least this much of the log to the
-	// journal's observers again.
+	// snapshotBytes is the amount of log between two snapshots of the journal's state. Only the
+	// older of the latest two snapshots is stored. After a restart, the journal therefore always
+	// rereads at least this much of the log, and passes it to its callbacks again.
 	snapshotBytes = 256 << 20
 	// snapshotCheckpoints is the number of newest checkpoints that a snapshot keeps. It also keeps
 	// about as many older checkpoints, evenly spaced.
@@ -69,8 +69,8 @@ type Snapshots struct {
 	every uint64
 }
 
-// ToStore returns the snapshot to persist for a later FromSnapshot, or nil. This is the older of
-// the two snapshots; see snapshotBytes.
+// ToStore returns the snapshot to persist for a later FromSnapshot, or nil. The journal keeps its
+// latest two snapshots, and this is the older one; see snapshotBytes.
 func (x *Snapshots) ToStore() *Snapshot { return x.older.Load() }
 
 func (x *Snapshots) due(bytes uint64) bool { return bytes-x.at >= x.every }
@@ -82,8 +82,9 @@ func (x *Snapshots) add(s *Snapshot) {
 	}
 }
 
-// FromSnapshot is like New, but resumes from a snapshot of the same log. It ignores a snapshot that
-// is nil, does not cover the base, or is ahead of the chosen log.
+// FromSnapshot is like New, but resumes from a snapshot of the journal's state instead of reading
+// the log from the base. The snapshot must come from the same log. It is ignored if it is nil, does
+// not cover the base, or is ahead of the chosen log.
 func FromSnapshot(log Log, base Base, s *Snapshot, logger *slog.Logger) *Journal {
 	atBase := New(log, base, logger)
 	if s == nil {

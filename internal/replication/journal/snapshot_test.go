@@ -17,8 +17,8 @@ func describe(j *Journal) string {
 		j.Binlog(), string(j.files.Encode()), j.AppliedBefore(j.fold.epoch.Number, j.executed))
 }
 
-// followDensely follows a log with a checkpoint and a snapshot after every possible value, and returns
-// the snapshots.
+// followDensely builds a journal from a log, and forces a checkpoint and a snapshot at every log
+// position that allows them. It returns the journal and all snapshots.
 func followDensely(t *testing.T, l *memlog.Log) (j *Journal, all []*Snapshot) {
 	j = New(l, Base{}, quiet())
 	j.Snapshots.every = 1

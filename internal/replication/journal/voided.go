@@ -12,14 +12,17 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// VoidKey is the setting that holds the GTID set of voided transactions. An import voids a
-// transaction that no server can apply, together with the transactions that follow it in the log.
-// Every reader of the log gets empty transactions in their place. The change of this setting always
-// comes later in the log than the transactions that it voids, and the set only grows.
+// VoidKey is the setting that holds the GTID set of voided transactions. A voided transaction is
+// still in the log, but every reader of the log gets an empty transaction in its place. An import
+// voids a transaction that no server can apply, together with the transactions that follow it in
+// the log.
+//
+// The change of this setting always comes later in the log than the transactions that it voids. The
+// set only grows.
 const VoidKey Key[string] = "follow.void"
 
-// ErrVoided means that a Reader cannot continue, because transactions that it has already delivered
-// have since been voided.
+// ErrVoided means that a Reader cannot continue, because an import has since canceled transactions
+// that the Reader has already delivered; see VoidKey.
 var ErrVoided = errors.New("transactions that this reader has received were voided, " +
 	"because the cluster could not apply them during an import; take a new snapshot")
 
@@ -31,8 +34,8 @@ func voidedOf(s *Settings) *gtid.Set {
 	return set
 }
 
-// Voided returns the voided transactions, as far as the journal has read the log. The set must not
-// be changed.
+// Voided returns the transactions that an import has canceled because they could not be applied, as
+// far as the journal has read the log; see VoidKey. The caller must not change the set.
 func Voided(j *Journal) *gtid.Set {
 	if set := j.voided.Load(); set != nil {
 		return set

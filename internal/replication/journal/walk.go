@@ -16,7 +16,8 @@ type walk struct {
 	value entry.Value
 }
 
-// step calls the callback for each valid transaction that ends at instance i.
+// step processes the log entry at instance i. It calls pass for each transaction that ends in this
+// entry and takes effect.
 func (w *walk) step(i paxos.Instance, pass func(gtid.GTID, io.Reader) error) error {
 	e, err := w.log.Read(i)
 	if err != nil || e.Kind != paxos.Normal {

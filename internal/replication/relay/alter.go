@@ -12,13 +12,16 @@ import (
 )
 
 // Alters applies ALTER TABLE statements to the replica while the master is still executing them;
-// see package alter. A Source calls these methods in log order. However, whenever the replica
-// reconnects, the calls start again from an earlier log position. In each method, the GTID set
-// holds the transactions that the replica has executed or has been sent. Arguments are valid only
-// during a call. Only the method Applied may block.
+// see package alter.
+//
+// A Source calls these methods in log order. Whenever the replica reconnects, the calls start again
+// from an earlier log position. The parameter given holds the transactions that the replica has
+// executed or has been sent. Arguments are valid only during a call. Only the method Applied may
+// block.
 type Alters interface {
-	// Notice delivers a notice of kind entry.Alter, which is a log entry about a concurrent ALTER
-	// TABLE.
+	// Notice delivers the text of a log entry of kind entry.Alter. Such an entry holds no
+	// transaction; it informs followers about an ALTER TABLE that they run concurrently with the
+	// master.
 	Notice(at paxos.Instance, text []byte, given *gtid.Set)
 	// NewEpoch reports that a new epoch has begun, so no more statements from an earlier master
 	// will arrive.

@@ -31,13 +31,13 @@ type Amendment struct {
 	// Rest applies to a transaction that is split into chunks. If set, it rewrites each chunk
 	// except the first. The returned bytes are valid until the next call.
 	Rest func(part []byte) ([]byte, error)
-	// Observe, if set, receives each chunk except the first, before any rewriting. An error rejects
-	// the transaction.
+	// Observe, if set, inspects a transaction that is split into chunks. It receives each chunk
+	// except the first, before any rewriting. An error rejects the transaction.
 	Observe func(part []byte, last bool) error
 }
 
-// amend passes the first events of the current transaction to the Amender. These events have
-// already been collected in the entry builder.
+// amend lets the Amender add information to the current transaction. It passes the events that have
+// been collected in s.bl so far. The parameter whole is false if more events follow.
 func (s *stream) amend(whole bool) error {
 	s.amendment = Amendment{}
 	if s.t.o.Amender == nil {

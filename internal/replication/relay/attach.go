@@ -111,9 +111,9 @@ func (t *Tail) checkSameProcess(conn *net.UnixConn) error {
 }
 
 // settings lists the values that a master's system variables must have, each with a hint for the
-// operator. Semi-sync is allowed to be disabled while the server is read-only. It can then be
-// enabled after the tail has attached, so that the server receives the tail's acknowledgements
-// without delay.
+// operator. As an exception, semi-sync may be off while the server is read-only. This allows it to
+// be turned on after the Tail has connected, so that the server receives the Tail's
+// acknowledgements without delay.
 var settings = []struct{ variable, or, want, hint string }{
 	{"gtid_mode", "", "ON", "every transaction needs a GTID"},
 	{"binlog_checksum", "", "CRC32", "events are stored and served with their checksums"},

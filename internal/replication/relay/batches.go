@@ -13,33 +13,37 @@ import (
 )
 
 const (
-	// gatherTime is how long a busy source lets transactions accumulate.
+	// gatherTime is how long a Source under heavy load waits for more transactions, which it then
+	// merges into one batch for the replica.
 	gatherTime = 50 * time.Millisecond
-	// maxGatherTime is the corresponding limit while the CPUs are saturated. Larger batches need
-	// less CPU time per transaction.
+	// maxGatherTime is how long transactions may accumulate for a batch while the CPUs are
+	// saturated. It exceeds gatherTime because larger batches need less CPU time per transaction.
 	maxGatherTime = 4 * gatherTime
 	// idleSpacing and idleBurst define when a source counts as busy. A source is idle while it
 	// sends at most one transaction per idleSpacing. It is busy once it has sent idleBurst more
 	// transactions than that rate allows.
 	idleSpacing = 5 * time.Millisecond
 	idleBurst   = 64
-	// renewAfter is the number of batches after which replication is restarted; see Batches.
+	// renewAfter is the number of batches after which the replica's replication is restarted. The
+	// restart discards state that the replica accumulates for each batch.
 	renewAfter = 2000
 )
 
-// Batches adds the GTIDs of applied batches to a replica's gtid_executed; see sqladmin.Batches.
+// Batches maintains the gtid_executed of a replica that applies transactions in batches. A batch is
+// several transactions merged into one, for which the replica records only one GTID. Batches adds
+// the other GTIDs; see sqladmin.Batches.
 type Batches interface {
 	Ledger() *batch.Ledger
 	// Attach begins a stream of batches for a replica, given the GTID set that the replica
-	// announced. That set can be incomplete, because the replica runs a whole batch under a single
-	// GTID. Attach therefore adds the other GTIDs of each batch that the replica has executed or
-	// received.
+	// announced. A batch is several transactions that the replica applies as one, under a single
+	// GTID. The announced set can therefore lack the batch's other GTIDs. Attach adds those GTIDs
+	// for each batch that the replica has executed or received.
 	Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error)
 	// Renew waits until the replica has executed the given GTID set. It then restarts replication,
 	// to discard the state that the replica accumulates for each batch.
 	Renew(ctx context.Context, executed string) error
-	// Run adds the missing GTIDs of applied batches to the replica's gtid_executed, until ctx is
-	// done.
+	// Run keeps the replica's gtid_executed complete, until ctx is done. The replica records only
+	// one GTID for each batch of merged transactions, so Run adds the batch's other GTIDs.
 	Run(ctx context.Context)
 }
 
@@ -64,9 +68,9 @@ func (d *dump) gather(events []byte) bool {
 	return o.Batches != nil && len(events) <= maxPacked && !d.cursor.InGap() && o.BatchedApply() && d.batcher.window.Add(events)
 }
 
-// gatherMore pauses a busy source, so that transactions accumulate for a batch. The pause lasts for
-// gatherTime, and is extended up to maxGatherTime while the CPUs are saturated. It ends as soon as a
-// caller waits for the replica to catch up.
+// gatherMore pauses sending to the replica under heavy load, so that transactions accumulate and
+// can be merged into one batch. The pause lasts for gatherTime, and is extended up to maxGatherTime
+// while the CPUs are saturated. It ends as soon as any caller waits for the replica to catch up.
 func (d *dump) gatherMore() {
 	if time.Until(d.batcher.due) < idleBurst*idleSpacing {
 		return
@@ -113,8 +117,9 @@ func (d *dump) writeGathered() error {
 // batchOutput implements batch.Output.
 type batchOutput struct{ *dump }
 
-// Reserve reserves a slot in the batch ledger for a new batch. It waits while too many batches are
-// in progress, or while batching is paused.
+// Reserve registers a new batch in the ledger that tracks the GTIDs of batches in progress, and
+// returns the batch's slot. It waits while too many batches are in progress, or while batching is
+// paused.
 func (d batchOutput) Reserve(label gtid.GTID, all *gtid.Set) (slot int, ok bool, err error) {
 	for ledger := d.s.o.Batches.Ledger(); ; {
 		changed := ledger.Changed()

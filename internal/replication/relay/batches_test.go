@@ -146,8 +146,8 @@ func (b *batchRig) interrupt(fault func()) {
 	b.write(backlog)
 	target := b.journal.Executed().Count() - uint64(b.rng.IntN(backlog*3/4))
 	release()
-	// Poll without sleeping and without calling Hurry, so that the fault occurs while the applier
-	// is busy.
+	// Poll without sleeping, so that the fault occurs while the applier is still busy. Do not call
+	// Hurry, which would make the follower catch up sooner.
 	ctx, cancel := context.WithTimeout(b.ctx, deadline)
 	defer cancel()
 	for {
@@ -215,7 +215,8 @@ func (b *batchRig) one(query string) string {
 	return value.String
 }
 
-// checkPrefix compares the server's own gtid_executed with its rows and the log.
+// checkPrefix checks that the follower's gtid_executed is consistent with the follower's rows and
+// with the order of the log.
 func (b *batchRig) checkPrefix(when string) {
 	b.t.Helper()
 	for ; b.scanned < b.log.Chosen(); b.scanned++ {
@@ -296,7 +297,8 @@ func (b *batchRig) checkFullText() {
 	}
 }
 
-// checkBounds verifies that Retrieved_Gtid_Set and the error log do not grow with each batch.
+// checkBounds verifies that neither the follower's Retrieved_Gtid_Set nor its error log grows with
+// each batch that it applies.
 func (b *batchRig) checkBounds() {
 	status, err := b.follower.Replica.Status(b.ctx)
 	must(b.t, err)

@@ -56,9 +56,10 @@ func referenceCycles(t *testing.T, r *rig, follower *server) {
 	sameTables(t, r.master, follower, "t.ring", "t.hen", "t.egg")
 }
 
-// compressedDeletions checks that a compressed transaction is logged uncompressed if its deletions
-// must be marked. It covers a small transaction, one that is large only when expanded, and one that
-// is large in both forms. The last transaction has a tagged GTID.
+// compressedDeletions checks that a compressed transaction enters the log uncompressed if its
+// delete events need corrections for external binary log readers. It covers a small transaction,
+// one that is large only when decompressed, and one that is large in both forms. The last
+// transaction has a tagged GTID.
 func compressedDeletions(t *testing.T, r *rig, follower *server) {
 	reattach := func(expands bool) {
 		r.drain()

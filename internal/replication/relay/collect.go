@@ -10,7 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// beginTxn reads a GTID event and decides whether to group, chunk or skip its transaction.
+// beginTxn reads a GTID event, and decides how to handle its transaction. The transaction either
+// shares a log value with other transactions, is split over several values, or is skipped as a
+// duplicate.
 func (s *stream) beginTxn(h binlog.Header) error {
 	event, err := s.readEvent(h)
 	if err != nil {
@@ -41,9 +43,9 @@ func (s *stream) beginTxn(h binlog.Header) error {
 	}
 	sent := s.t.begin()
 	if s.mode != skipping {
-		// Move the binary log position past the last transaction that was proposed or skipped. A
-		// new transaction always lies after that point, even if the server sent the earlier
-		// transactions on a previous connection.
+		// Advance the binary log position to the end of the last transaction that was proposed or
+		// skipped. That transaction may have arrived on a previous connection, but a new
+		// transaction always lies after it.
 		if sent.File == s.file && s.pos < sent.Pos {
 			s.pos = sent.Pos
 			s.moveTo(h.LogPos)
@@ -53,8 +55,8 @@ func (s *stream) beginTxn(h binlog.Header) error {
 	return s.advance(len(event))
 }
 
-// beginChunks proposes the complete transactions that are waiting, and starts the first chunk of the
-// current transaction.
+// beginChunks starts splitting the current transaction into several log values (chunks). It first
+// proposes any complete transactions that were collected earlier.
 func (s *stream) beginChunks() error {
 	if s.bl.Len() > 0 {
 		if err := s.proposeGroup(); err != nil {
@@ -66,8 +68,10 @@ func (s *stream) beginChunks() error {
 	return nil
 }
 
-// joinGroup reserves space for a transaction in the current group. If the transaction has not fully
-// arrived or does not fit, joinGroup first proposes the current group, and then starts a new group.
+// joinGroup reserves space for a transaction in the log value that is being built. Of the
+// transaction's size bytes, have bytes have been read so far. If the rest has not arrived yet, or
+// the transaction does not fit, joinGroup first proposes the transactions collected so far, and
+// starts a new value.
 func (s *stream) joinGroup(size, have int) error {
 	arrived := s.br.Buffered() >= size-have
 	if s.bl.Started() && (!arrived || s.bl.Len()+size > s.t.o.GroupSize) {
@@ -197,7 +201,8 @@ func (s *stream) advance(n int) error {
 	return nil
 }
 
-// proposeGroup proposes the complete transactions of the current group.
+// proposeGroup proposes the complete transactions that have been collected so far, as one log
+// value.
 func (s *stream) proposeGroup() error {
 	if !s.bl.Started() {
 		return nil

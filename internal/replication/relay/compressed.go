@@ -7,10 +7,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// readPayload reads the event that holds a compressed transaction. If rowevent.Corrector would
-// change the transaction, readPayload decompresses it before it enters the log. This is necessary
-// because corrections for external readers must keep a transaction's size, and correcting a
-// compressed transaction would change its size.
+// readPayload reads the event that holds a compressed transaction. Some transactions must later be
+// corrected for external binary log readers (see rowevent.Corrector), and a correction must not
+// change the transaction's size. Correcting compressed data would change its size, so readPayload
+// decompresses such a transaction before it enters the log.
 //
 // The whole payload is held in memory, because the transaction's final size must be known before
 // its first chunk is proposed. MySQL limits a payload to 1 GiB, and also holds it in memory.

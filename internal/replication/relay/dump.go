@@ -205,8 +205,9 @@ func (d *dump) heartbeat() error {
 	return d.out.flush()
 }
 
-// send reads the next log entry. It sends the replica any transactions that end in this entry. If
-// the entry is a notice, send delivers the notice instead.
+// send reads the next log entry, and sends the replica any transactions that end in this entry. An
+// entry may instead announce a consistency check or a concurrent ALTER TABLE. Such an entry is
+// passed to the responsible callback.
 func (d *dump) send() error {
 	v, err := d.cursor.Read()
 	if err != nil || v == nil {

@@ -10,11 +10,13 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// shouldSendEmpty is called for a transaction in a gap of the replica's GTID set. It reports
-// whether an empty transaction must be sent instead. This is necessary in two cases: the replica
-// has executed the transaction and lost only the GTID, or an operator has accepted the loss of the
-// transaction. The reader r supplies all of the transaction's events. The byte slice holds at least
-// the first two events.
+// shouldSendEmpty is called for a transaction that the replica lacks although it has later
+// transactions. It reports whether an empty transaction must be sent instead. This is necessary in
+// two cases: the replica has executed the transaction and lost only the GTID, or an operator has
+// accepted the loss of the transaction.
+//
+// The reader r supplies all of the transaction's events. The slice first holds at least the first
+// two events.
 func (d *dump) shouldSendEmpty(t *entry.Txn, r io.Reader, first []byte) (bool, error) {
 	if queryevent.IsStatement(first) {
 		d.s.logger.Info("statement_not_repeated", "gtid", t.GTID.String(), "reason", "the replica has later transactions")
@@ -57,8 +59,8 @@ func (d *dump) sendEmpty(events []byte) error {
 	return d.writeTxn(empty)
 }
 
-// fillTrimmedGaps sends an empty transaction for each given GTID. The replica has executed the
-// original transactions but lost their GTIDs, and the originals have since been trimmed from the
+// fillTrimmedGaps restores GTIDs that the replica has lost, by sending an empty transaction for
+// each. The replica has executed the original transactions, which have since been trimmed from the
 // log. The empty transactions have no logical timestamps, so the replica applies them serially,
 // after all earlier transactions.
 func (d *dump) fillTrimmedGaps(forgotten *gtid.Set) error {

@@ -68,8 +68,8 @@ func TestStatementsInGTIDGapAreNotReexecuted(t *testing.T) {
 	}
 }
 
-// The source never sends row changes that fall in a gap of the replica's GTID set, because they
-// would overwrite newer values.
+// If a replica lacks a transaction that changed rows but has later transactions, the source must
+// never send the missing one. Its row changes would overwrite newer values.
 func TestRowChangesInGTIDGapAreNeverSent(t *testing.T) {
 	l := memlog.New(t)
 	var refused error

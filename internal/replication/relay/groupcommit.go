@@ -6,8 +6,9 @@ import (
 )
 
 const (
-	// groupSpacing limits the group commit delay. A group stops waiting when the time since the
-	// previous group reaches groupSpacing divided by the number of CPUs.
+	// groupSpacing limits how long commits wait for other commits, with which they would share one
+	// log value. The wait ends when the time since the previous proposal reaches groupSpacing
+	// divided by the number of CPUs.
 	groupSpacing = 64 * time.Millisecond
 	// With more than manyWriters writing sessions, the maximum group commit delay grows in
 	// proportion to the number of sessions. On saturated CPUs, the latency of a transaction grows
@@ -20,12 +21,13 @@ const (
 	// groupSample is the period over which the writing sessions are counted. A session is counted
 	// only if it commits within the period, so the period must exceed the latency under load.
 	groupSample = 400 * time.Millisecond
-	// writersPerWaiter limits how many sessions wait for a group to fill: at most the number of
-	// writing sessions divided by writersPerWaiter.
+	// writersPerWaiter limits how many commits are delayed so that they can share one log value.
+	// The limit is the number of writing sessions divided by writersPerWaiter.
 	writersPerWaiter = 3
-	// A miss is a wait that times out without a new commit. After maxMisses consecutive misses, the
-	// next few groups do not wait. The number of those groups doubles with each further miss, up to
-	// maxSkipped.
+	// These limits suspend the group commit delay while it brings no benefit. A miss is a wait that
+	// times out without a new commit. After maxMisses consecutive misses, the next few groups of
+	// commits are proposed without waiting. The number of those groups doubles with each further
+	// miss, up to maxSkipped.
 	maxMisses, maxSkipped = 3, 1024
 )
 
@@ -55,8 +57,9 @@ func newGroupCommit(saturated func() bool) groupCommit {
 	return groupCommit{saturated: saturated, spacing: groupSpacing / time.Duration(runtime.NumCPU())}
 }
 
-// waits reports whether a group of the given size should wait for another transaction. The caller
-// must call it again when a transaction has arrived, or after groupRecheck.
+// waits reports whether the commits collected so far should wait for another transaction before
+// they are proposed. The size is the number of those commits. The caller must call waits again when
+// a transaction has arrived, or after groupRecheck.
 func (g *groupCommit) waits(now time.Time, size int) bool {
 	if size >= g.writers.estimate()/writersPerWaiter || g.skip > 0 || g.timedOut(now) || g.saturated == nil || !g.saturated() {
 		return false
@@ -71,7 +74,8 @@ func (g *groupCommit) timedOut(now time.Time) bool {
 	return now.Sub(g.proposed) >= g.spacing*time.Duration(max(g.writers.estimate(), manyWriters))/manyWriters
 }
 
-// propose records that a group of the given size is proposed.
+// propose updates the waiting policy when a group of transactions is proposed. The size is the
+// number of transactions in the group.
 func (g *groupCommit) propose(now time.Time, size int) {
 	switch {
 	case g.waiting == 0:

@@ -195,7 +195,8 @@ func (k *keylessRig) smallStatementsKeepTheOrder(t *testing.T) {
 	}
 }
 
-// partialJSON mixes events that can be rewritten with events that cannot, in one statement.
+// partialJSON runs one statement that logs both ordinary row events, which can be rewritten for the
+// follower, and partial JSON updates, which cannot.
 func (k *keylessRig) partialJSON(t *testing.T) {
 	k.run(t, "CREATE TABLE documents (id INT, j JSON)", "INSERT INTO documents SELECT i, JSON_ARRAY(0, REPEAT('j', 200)) FROM n WHERE i <= 200",
 		"SET binlog_row_value_options = PARTIAL_JSON")
@@ -274,8 +275,8 @@ func (k *keylessRig) generatedTable(t *testing.T, g *tablegen.Table) {
 	}
 	g.Create(t, k.from, "t")
 	defer g.Drop(t, k.from, "t")
-	// Drop the keys, including the spatial index: this source has no SpatialIndexes option, so its
-	// replica could not search that index.
+	// Drop the keys, including the SPATIAL index. The replica cannot find rows through that index,
+	// and this test's Source has no SpatialIndexes option with which to hide it.
 	for _, key := range []string{"PRIMARY KEY", "KEY place"} {
 		_, _ = k.from.ExecContext(t.Context(), "ALTER TABLE "+g.Quoted("t")+" DROP "+key) // ignore errors: the key may be absent, or may be required
 	}

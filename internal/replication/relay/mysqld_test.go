@@ -348,8 +348,8 @@ func tailReconnects(t *testing.T, r *rig) {
 }
 
 // repeatedPromotion checks that two operations are fast: the first commit after a promotion, and
-// detaching the tail. Both could be delayed by the server's acknowledgement receiver thread, which
-// wakes only once a second when idle.
+// disconnecting the Tail from the master. mysqld's acknowledgement receiver thread could delay
+// both, because it wakes only once a second when it is idle.
 func repeatedPromotion(t *testing.T, r *rig) {
 	r.drain()
 	r.stop()
@@ -420,9 +420,9 @@ func deposedTail(t *testing.T, r *rig) {
 	}
 }
 
-// largeTransactions checks that a 200 MB transaction is replicated in chunks. The transaction
-// includes an event above the packet size limit, and the tail's connection breaks while chunks are
-// pending.
+// largeTransactions checks that a 200 MB transaction is replicated in chunks. One of its events
+// exceeds the packet size limit. The test also breaks the Tail's connection to the master while
+// chunks are waiting to be chosen.
 func largeTransactions(t *testing.T, r *rig, follower *server) {
 	m := r.master
 	writer := m.conns(1) // a separate connection, because killDump needs the main session while the writer waits in COMMIT

@@ -13,9 +13,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// A replica spins if all its N workers are busy, so each transaction must depend on the transaction
-// N positions earlier. The rest of the transaction must not change. The log's buffer must not
-// change either, because other readers share it.
+// A replica's coordinator thread spins if all N workers are busy. To prevent this, the source must
+// make each transaction depend on the transaction N positions earlier. The source must leave the
+// rest of the transaction unchanged. It must not modify the log's buffer either, because other
+// readers share that buffer.
 func TestTransactionsWaitForAFreeWorker(t *testing.T) {
 	for _, c := range []struct {
 		name                 string

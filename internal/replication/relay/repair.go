@@ -2,9 +2,9 @@ package relay
 
 import "github.com/phxsql/phxsql/internal/mysql/binlog"
 
-// maxRewriteSize is the maximum size, in bytes, of a chunked transaction that is buffered in memory
-// to rewrite its foreign key cascades. A larger transaction is only streamed through
-// rowevent.DeleteMarker.
+// maxRewriteSize limits the size, in bytes, of a transaction whose foreign key cascades are
+// rewritten for the replica. Rewriting needs the whole transaction in memory, even if it spans
+// several log entries. A larger transaction is only streamed through rowevent.DeleteMarker.
 const maxRewriteSize = 16 << 20
 
 // rewriteCascades rewrites the foreign key cascades of a complete transaction so that a replica can

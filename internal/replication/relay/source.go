@@ -78,10 +78,10 @@ type SourceOptions struct {
 	// transactions with empty transactions, and does not reject the replica with ErrSkipped.
 	OmitSkipped func() bool
 
-	// HoldForAudit, if set, is called with the text of each audit notice, which marks a round of a
-	// consistency check. At the time of the call, the replica has been sent exactly the
-	// transactions before the notice. The function must return within seconds, because sending is
-	// paused meanwhile.
+	// HoldForAudit, if set, is called for each log entry that announces a round of a consistency
+	// check. It receives the entry's text. At the time of the call, the replica has been sent
+	// exactly the transactions before that entry. The function must return within seconds, because
+	// sending is paused meanwhile.
 	HoldForAudit func(ctx context.Context, text []byte)
 	// Alters, if set, can run an ALTER TABLE on the replica before the source sends that statement.
 	Alters Alters
@@ -171,8 +171,8 @@ func (s *Source) accepted() []string {
 	return slices.Clone(s.passwords)
 }
 
-// Stats returns the source's counters. In the result, the field Through is the last instance that
-// the newest dump has sent.
+// Stats returns the source's counters. In the result, the field Through is the last log position
+// that was sent to the most recently connected replica.
 func (s *Source) Stats() SourceStats {
 	return SourceStats{
 		Replicas: int(s.replicas.Load()), Dumps: s.dumps.Load(), Transactions: s.txns.Load(), Bytes: s.bytes.Load(),

@@ -15,7 +15,8 @@ import (
 // Such a search never finds the row; see sqladmin.SpatialIndexes. The methods Hide and Show first
 // wait until the replica has executed the given GTID set.
 type SpatialIndexes interface {
-	// Hide makes the indexes of these tables invisible, if the replica would search them.
+	// Hide makes the SPATIAL indexes of the given tables invisible, if the replica would otherwise
+	// use those indexes to find rows.
 	Hide(ctx context.Context, executed string, tables []table.Name) error
 	// Show makes all hidden indexes visible again.
 	Show(ctx context.Context, executed string) error
@@ -23,18 +24,18 @@ type SpatialIndexes interface {
 	Hidden() bool
 }
 
-// spatialGuard is the state with which a dump decides when to hide and show SPATIAL indexes. The
-// indexes stay hidden across consecutive row changes, so they are hidden only once for a whole
-// backlog.
+// spatialGuard tracks which tables are ready to receive row changes, because any SPATIAL index that
+// the replica would search has been made invisible. The indexes stay invisible across consecutive
+// row changes, so they are hidden only once for a whole backlog.
 type spatialGuard struct {
 	ctx    context.Context // canceled when the dump ends, or when a newer dump begins
 	finder *rowevent.GeometryFinder
 	ready  map[table.Name]bool // tables for which Hide has already been called
 }
 
-// guardSpatialIndexes makes this dump the only dump that hides or shows indexes. It takes the
-// hidden indexes over from the previous dump, which can still be running after its connection was
-// lost.
+// guardSpatialIndexes makes this connection to the replica the only one that may hide or show
+// SPATIAL indexes. It cancels any such work for the previous connection, whose goroutine can still
+// be running after the replica has disconnected.
 func (d *dump) guardSpatialIndexes() (end func()) {
 	ctx, cancel := context.WithCancel(d.ctx)
 	if previous := d.s.endGuard.Swap(&cancel); previous != nil {
@@ -71,8 +72,9 @@ func (d *dump) prepareIndexes(first []byte, open func() io.Reader) error {
 	if len(tables) == 0 && !indexes.Hidden() {
 		return nil
 	}
-	// Do not hide indexes for an XA PREPARE. A prepared XA transaction keeps its metadata locks,
-	// even across a promotion. Those locks would prevent making the indexes visible again.
+	// Do not hide indexes for an XA PREPARE, because they could not be made visible again. A
+	// prepared XA transaction keeps its metadata locks, even across a promotion, and those locks
+	// would block the change.
 	if _, kind, err := d.xa.Read(open()); err != nil {
 		return err
 	} else if kind == queryevent.XAPrepared {
@@ -101,8 +103,8 @@ func (d *dump) hideIndexes(tables []table.Name) error {
 	return nil
 }
 
-// showIndexes makes the hidden SPATIAL indexes visible again. It is called before any step that
-// depends on table definitions, and before the dump waits for new log entries.
+// showIndexes makes the replica's hidden SPATIAL indexes visible again. It is called before any
+// step that depends on table definitions, and when the replica has been sent the whole log.
 func (d *dump) showIndexes() error {
 	indexes := d.s.o.SpatialIndexes
 	if indexes == nil || !indexes.Hidden() {
@@ -116,8 +118,9 @@ func (d *dump) showIndexes() error {
 	return failed
 }
 
-// whileIdle runs the given function, and sends heartbeats to the replica meanwhile. The first
-// result is the function's error. The second result is an error that ends the dump.
+// whileIdle runs the function change, and sends only heartbeats to the replica meanwhile. The
+// function receives the GTIDs that the replica has executed or has been sent. The result failed is
+// the function's error. The result err is an error that ends the binary log dump.
 func (d *dump) whileIdle(change func(ctx context.Context, executed string) error) (failed, err error) {
 	ctx, cancel := context.WithCancel(d.spatial.ctx)
 	defer cancel()

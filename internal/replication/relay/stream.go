@@ -94,8 +94,8 @@ func (s *stream) idle() bool {
 	return s.mode == between && s.bl.Started() && s.br.Buffered() < packetHead+binlog.HeaderSize
 }
 
-// awaitMore waits for another event for as long as group commit allows, and reports whether an
-// event arrived.
+// awaitMore waits briefly for another event, so that more transactions can share one log value. It
+// reports whether an event arrived. The type groupCommit decides how long to wait.
 func (s *stream) awaitMore() bool {
 	for now := time.Now(); s.group.waits(now, len(s.bl.Txns())); now = time.Now() {
 		if s.conn.SetReadDeadline(now.Add(groupRecheck)) != nil {

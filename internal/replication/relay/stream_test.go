@@ -254,9 +254,9 @@ func TestStreamSkipsAlreadyProposedTransactions(t *testing.T) {
 	}
 }
 
-// If a server lacks a transaction that is in the log, the server reuses that GTID for a new
-// transaction. The tail must reject the new transaction. If the tail treated it as a duplicate, a
-// transaction that is not in the log would be acknowledged.
+// If a server lacks a transaction that is in the log, the server assigns the same GTID to a new
+// transaction. The Tail must reject the new transaction instead of skipping it as a duplicate.
+// Otherwise the Tail would acknowledge a transaction that is not in the log.
 func TestStreamRejectsReusedGTID(t *testing.T) {
 	f := newFakeServer()
 	f.txn(true, 100, 31)
@@ -275,7 +275,7 @@ func TestStreamRejectsReusedGTID(t *testing.T) {
 
 // An event header stores only 32 bits of the position, but the tail must track positions in larger
 // files.
-func TestPositionsBeyond32Bits(t *testing.T) {
+func TestBinlogPositionsBeyond32BitsAreTracked(t *testing.T) {
 	s := newStream(t.Context(), NewTail(nil, nil, TailOptions{Logger: quiet()}), nil, nil)
 	for _, c := range []struct {
 		low  uint32

@@ -44,12 +44,13 @@ type Proposer interface {
 	Propose(data []byte, done func(i paxos.Instance, err error)) error
 }
 
-// Ledger determines which chosen values are valid, that is, not void. *journal.Journal implements
-// it.
+// Ledger tells the Tail which chosen log values take effect. A value that a deposed master proposed
+// can be chosen and still be ignored. *journal.Journal implements Ledger.
 type Ledger interface {
 	// Executed returns all valid transactions in the log so far.
 	Executed() *gtid.Set
-	// Confirm returns nil if every value of the epoch up to and including i is valid.
+	// Confirm returns nil if every value that the master of the given epoch proposed, up to and
+	// including instance i, takes effect.
 	Confirm(ctx context.Context, epoch uint64, i paxos.Instance) error
 }
 
@@ -78,13 +79,14 @@ type TailOptions struct {
 	// Amender, if set, sees each transaction before it is proposed.
 	Amender Amender
 	// ExpandDeletions makes the Tail decompress a compressed transaction before proposing it, if
-	// external readers need corrections to its deletions or cascades; see rowevent.Corrector.
+	// the transaction's delete events or foreign key cascades must later be corrected for external
+	// binary log readers; see rowevent.Corrector.
 	ExpandDeletions bool
 	// Saturated, if set, reports whether threads are queued for the CPUs. While it returns true,
 	// commits wait briefly for each other; see groupCommit.
 	Saturated func() bool
-	// UseBatchPolicy, if set together with Saturated, changes the server's scheduling policy until
-	// the returned function is called; see Tail.adaptPolicy.
+	// UseBatchPolicy, if set together with Saturated, gives mysqld the CPU scheduling policy
+	// SCHED_BATCH until the returned function is called; see Tail.adaptPolicy.
 	UseBatchPolicy func() (restore func() error, err error)
 
 	Logger *slog.Logger
@@ -104,8 +106,9 @@ type TailStats struct {
 	Bytes        uint64 // total size of the events, as received
 }
 
-// Tail is the one semi-synchronous replica of the local master, for one epoch
-// and one server process. A Tail runs once.
+// Tail reads the binary log of the local master, and proposes each transaction to the replicated
+// log. It acts as the master's only semi-synchronous replica. A Tail serves one epoch and one
+// mysqld process, and can be run only once.
 type Tail struct {
 	o      TailOptions
 	p      Proposer
@@ -113,10 +116,10 @@ type Tail struct {
 	logger *slog.Logger
 	cancel context.CancelCauseFunc
 
-	// These two GTID sets identify duplicates. The server sends only transactions that it wrote in
-	// this epoch. It therefore never sends a transaction from Tail.before, and resends a
-	// transaction from Tail.proposed only after a reconnect. Only Run's goroutine uses these
-	// fields.
+	// These two GTID sets classify transactions that the server sends although the log already has
+	// them. The server should send only transactions that it wrote in this epoch, so a GTID in the
+	// set named before is an error. A GTID in the set named proposed is a duplicate, which the
+	// server resends after a reconnect. Only Run's goroutine uses these fields.
 	before   *gtid.Set // transactions that were in the log when the Tail started
 	proposed *gtid.Set // transactions that this Tail has proposed
 	rowless  rowlessXA
@@ -239,7 +242,8 @@ func (t *Tail) done(i paxos.Instance, err error) {
 	t.ackable.Send()
 }
 
-// requestEmptyAck wakes the server's acknowledgement receiver thread once, if the tail is attached.
+// requestEmptyAck makes the Tail send one empty acknowledgement, if it is connected. This wakes
+// mysqld's acknowledgement receiver thread.
 func (t *Tail) requestEmptyAck() { t.emptyAcks.Send() }
 
 // skipped records that the server resent a transaction that was already proposed.
@@ -336,8 +340,8 @@ func (t *Tail) acknowledge(ctx context.Context, send func(semisync.Position) err
 		if !ok {
 			continue
 		}
-		// Confirm that the value is valid before acknowledging it. A value chosen after a newer
-		// epoch began is void, and is never applied.
+		// Confirm that the value takes effect before acknowledging it to mysqld. If the value was
+		// chosen after a newer master's epoch began, it is never applied.
 		if newest > 0 {
 			if err := t.ledger.Confirm(ctx, t.o.Epoch, newest); err != nil {
 				return err

@@ -14,7 +14,8 @@ import (
 // errDetached stops a tail that is no longer needed.
 var errDetached = errors.New("detached")
 
-// emptyAckInterval is the interval between empty acknowledgements while Detach disables semi-sync.
+// emptyAckInterval is the interval at which Detach sends empty acknowledgements to mysqld while it
+// disables semi-sync. They wake mysqld's acknowledgement receiver thread, so that it stops sooner.
 const emptyAckInterval = 2 * time.Millisecond
 
 // Tails runs at most one Tail at a time.
@@ -54,8 +55,8 @@ func (t *Tails) Abandon() {
 	}
 }
 
-// Attach starts a tail for an epoch, and returns when the server treats the tail as its semi-sync
-// replica. If the tail later stops without being detached, the ended callback is called.
+// Attach starts a Tail for an epoch, and waits until mysqld treats that Tail as its semi-sync
+// replica. If the Tail later stops without a call of Detach, it calls the function ended.
 func (t *Tails) Attach(ctx context.Context, epoch uint64, ended func(error)) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -128,7 +129,8 @@ func (t *Tails) Detach(ctx context.Context) error {
 	return nil
 }
 
-// Close stops the tail, if there is one, even if the server has pending commits.
+// Close stops the running Tail, if there is one. Unlike Detach, it may be called while the server
+// has pending commits.
 func (t *Tails) Close() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

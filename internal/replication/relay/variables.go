@@ -18,12 +18,14 @@ type Variables interface {
 	// values. If any variable has to change, Use first waits until the replica has executed the
 	// GTID set.
 	Use(ctx context.Context, executed string, values map[string]string) error
-	// Overridden reports whether the last call of Use had any effect.
+	// Overridden reports whether the last call of Use has left any of the applier's variables
+	// overridden.
 	Overridden() bool
 }
 
-// setVariables sets the applier's session variables for a transaction, given its first events. The
-// events are nil if the next item to deliver is a notice rather than a transaction.
+// setVariables gives the replica's applier the session variables that a transaction needs. The
+// argument holds the transaction's first events. It is nil before a log entry that holds no
+// transaction, which resets the variables to their global values.
 func (d *dump) setVariables(events []byte) error {
 	variables := d.s.o.Variables
 	if variables == nil {
@@ -43,8 +45,8 @@ func (d *dump) setVariables(events []byte) error {
 	return failed
 }
 
-// endPartialRevokes turns partial_revokes off on the replica, if the master did so at this
-// transaction.
+// endPartialRevokes turns partial_revokes off on the replica, if the given transaction is the one
+// that records that the master turned it off.
 func (d *dump) endPartialRevokes(events []byte) error {
 	if d.s.o.EndPartialRevokes == nil || !d.defines {
 		return nil
