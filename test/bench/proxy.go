@@ -16,8 +16,8 @@ import (
 // the server, so the proxy's overhead stands out.
 const proxyTest = "oltp_point_select"
 
-// route is a path from clients to a server through a proxy. The benchmark measures the CPU time of
-// the proxy process, which the field pid identifies.
+// route is a path from clients through a proxy to a server. The field pid identifies the proxy's
+// process, whose CPU time the benchmark measures.
 type route struct {
 	label string
 	sys   system

@@ -21,8 +21,8 @@ const (
 	// takeoverLead is how long the first master serves the load before the switchover. At the disk
 	// speed that the Makefile sets, three servers need 35 s to read the workload's pages.
 	takeoverLead = 50 * time.Second
-	// baselineSeconds is the period at the end of takeoverLead over which the baseline rate is
-	// measured.
+	// baselineSeconds is the period, just before the switchover, over which the old master's
+	// throughput is measured as the baseline.
 	baselineSeconds = 5
 )
 

@@ -186,10 +186,13 @@ func TestConnectingRetriesUnknownCommitOnce(t *testing.T) {
 	}
 }
 
-// startCommitRelay forwards MySQL connections without TLS to addr. Each COMMIT selects the next
-// function in breaks, cyclically. If that function is nil, the COMMIT passes normally. Otherwise
-// the relay disconnects the client and calls the function. The function's argument is a callback
-// that forwards the COMMIT and waits for the response.
+// startCommitRelay starts a proxy that can break a client's connection at a COMMIT. It forwards
+// MySQL connections without TLS to addr.
+//
+// Each COMMIT selects the next function in breaks, cyclically. If that function is nil, the COMMIT
+// passes normally. Otherwise the proxy disconnects the client and calls the function. The function
+// can still deliver the COMMIT by calling its argument, which forwards the COMMIT and waits for the
+// response.
 func startCommitRelay(t *testing.T, addr string, breaks ...func(commit func())) (host, port string) {
 	l, err := net.Listen("tcp", netlab.Loopback()+":0")
 	fixture.NoError(t, err)

@@ -16,8 +16,8 @@ func TestVerifyComparesResultsWithStoredRows(t *testing.T) {
 	for _, x := range []struct {
 		id     int64
 		result string
-		// Each item is a list of part numbers. The test tries every item of stored, and verify must accept only
-		// the items of valid.
+		// Each string lists the rows that the operation may have stored, by their number within the
+		// operation. The test tries every string in stored; verify must accept only those in valid.
 		stored, valid []string
 	}{
 		{5, "", []string{"", "1", "1,1"}, []string{"1"}},

@@ -33,8 +33,9 @@ func TestFailoverTimeIsReported(t *testing.T) {
 		awaitStatus(t, c, "waits for a row lock: UPDATE of 1000 rows (table big.keyed, 25% done", "estimated failover time: ")
 	})
 	s.Run("rewritten row transaction", func(t *testing.T, c *drill.Cluster) {
-		// The lock covers the gap at the end of the index. Followers can therefore delete all old
-		// rows, but block when they insert the updated rows.
+		// The lock covers the gap at the end of the index on k, where the updated values belong.
+		// Followers apply this UPDATE by deleting the old rows and inserting the new ones. They can
+		// delete all old rows, but block on the first insert.
 		blockFollowers(t, c, "SELECT k FROM big.keyless WHERE k > 1000000 FOR SHARE", "UPDATE big.keyless SET k = 2000000 + id")
 		awaitStatus(t, c, "UPDATE of 15000 rows (table big.keyless, 50% done")
 	})

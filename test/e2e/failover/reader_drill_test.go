@@ -104,7 +104,8 @@ func ports(c *drill.Cluster) (all []string) {
 	return all
 }
 
-// move interrupts some of the readers, which then resume at another port.
+// move interrupts a random subset of the binary log readers, and makes them resume at a randomly
+// chosen port of the cluster.
 func (d *readerDrill) move(t *testing.T) {
 	all := ports(d.c)
 	for i, o := range d.replicas {
@@ -151,9 +152,9 @@ func (d *readerDrill) killFollower() drill.Fault {
 	}}
 }
 
-// watchIdentity returns a function that checks the server's identity across a switchover. That
-// function prepares a query of server_id and server_uuid on every node, and then calls its argument
-// to run the switchover. The query must return the same values before and afterward.
+// watchIdentity returns a function that checks that clients see the same server_id and server_uuid
+// before and after a switchover. The returned function prepares a query of both variables on every
+// node, calls its argument to run the switchover, and then compares the query's results.
 func watchIdentity(t *testing.T, ctx context.Context, c *drill.Cluster) func(switchover func()) {
 	var first string
 	check := func(statements []func() *sql.Row) {

@@ -54,8 +54,9 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 		release()
 		return <-done
 	}
-	// The cut-over must report this difference. It cannot result from evaluating the ALTER TABLE
-	// differently on the cluster, because the new column has a constant default.
+	// The cut-over must report the row that the unlogged UPDATE changes. It cannot attribute the
+	// difference to the ALTER TABLE: the new column has a constant default, so the ALTER TABLE has
+	// the same result on the cluster.
 	err = finish("ALTER TABLE shop.t ADD c INT DEFAULT 1", "SET sql_log_bin = 0",
 		"UPDATE shop.t SET c = 2", "SET sql_log_bin = 1", "RENAME TABLE shop.t TO shop.u")
 	if err == nil || !strings.Contains(err.Error(), "shop.u: 1 row: id = 1") {

@@ -53,9 +53,10 @@ type sourceLoad struct {
 	number   int          // the number of the next session
 	drawn    uint64       // the number of tables generated so far
 	changes  []string     // statements that change the generated tables
-	// portable is the subset of sourceLoad.changes that is safe for a failback. It omits statements
-	// on the tables that store the result of a division, whose precision differs between MySQL
-	// releases, and on the tables that the import's check reports as failback_json.
+	// portable holds those of the generated row changes (the field changes) that are safe to
+	// replicate back to the source server in a failback. It omits statements on two kinds of
+	// tables. The first kind stores the result of a division, whose precision differs between MySQL
+	// releases. The second kind is reported by 'import --check' as failback_json.
 	portable []string
 
 	mu  sync.Mutex

@@ -28,9 +28,9 @@ func TestCommonClientProgramsAndToolsWork(t *testing.T) {
 			t.Errorf("%s reports the port %s", n.RW, port)
 		}
 	}
-	// Lengthen the lease, because CPU contention alone can make a 900 ms lease expire, and clients
-	// must keep their connections in this test. The test still detects starved heartbeats: the 200
-	// MB transaction would delay them for many seconds, which exceeds even the longer lease.
+	// Lengthen the lease, so that clients keep their connections: CPU contention alone can make a
+	// 900 ms lease expire. The test still detects whether the 200 MB transaction blocks the
+	// heartbeats. It would block them for many seconds, which exceeds even the longer lease.
 	if _, err := c.Run(ctx, "config", "set", "consensus.lease", "4s"); err != nil {
 		t.Fatal(err)
 	}

@@ -17,9 +17,9 @@ type session struct {
 	last   string
 }
 
-// inFlightWork is the work that is in flight when a node fails. If the master fails, no other node
-// has this work, unless inFlightWork.chosen is set. If a follower fails, the master and the other
-// follower complete the work.
+// inFlightWork is the client work that is in progress when a node fails. If the master fails, the
+// work has not reached any other node, unless the field chosen is set. If a follower fails, the
+// master and the other follower complete the work.
 type inFlightWork struct {
 	name     string
 	setup    func(schema string) []string
@@ -94,8 +94,8 @@ var (
 				"CREATE DATABASE "+s+"_c", "DROP DATABASE "+s+"_b", "DROP EVENT "+s+".old")
 		},
 	}
-	// A server executes only one account statement at a time, so each cell runs just one of these
-	// statements.
+	// A server executes only one account statement at a time. Each case of the test matrix
+	// therefore runs just one of these statements.
 	accountDDL = inFlightWork{
 		name: "a statement about accounts",
 		clean: func(s string) []string {

@@ -32,8 +32,8 @@ func TestPreparedXATransactionsSurviveNodeKills(t *testing.T) {
 		},
 	}
 	for n, f := range []drill.Fault{killFollowers, drill.KillMaster, drill.KillMasterServer, drill.KillAll} {
-		// The longer an XA transaction's name, the lower its format ID. The test uses this
-		// combination because MySQL's crash recovery handles it incorrectly.
+		// id builds XIDs in which a longer name has a lower format ID. The test uses such XIDs
+		// because MySQL's crash recovery handles them incorrectly.
 		id := func(name string) string { return fmt.Sprintf("'%s%d','',%d", name, n, 100-10*n-len(name)) }
 		fixture.PrepareXA(t, ctx, c, id("commit"), id("back"), id("open"), id("done"), id("gone"))
 		if err := c.Exec(ctx, "XA COMMIT "+id("done"), "INSERT INTO xa.t (v) VALUES ('between')", "XA ROLLBACK "+id("gone")); err != nil {

@@ -274,8 +274,8 @@ func (g *alterRig) run(a alterCase, writes bool, phase alterPhase, fault func(*a
 	return r, reached
 }
 
-// reach tries to drive the ALTER TABLE to the given phase, and reports whether it got there. The
-// returned function releases the lock that keeps the statement in that phase.
+// reach tries to drive the ALTER TABLE to the given phase, and reports whether it got there. A lock
+// keeps the statement in that phase until the returned function is called.
 func (r *alterRound) reach(phase alterPhase, holder *alterSession) (reached bool, end func()) {
 	const alterChannel = "THREAD_ID IN (SELECT THREAD_ID FROM performance_schema.replication_applier_status_by_worker WHERE CHANNEL_NAME = 'phxsql_alter')"
 	const waiting = alterChannel + " AND PROCESSLIST_STATE = 'Waiting for table metadata lock'"
@@ -471,9 +471,9 @@ func (r *alterRound) join() error {
 		fixture.AwaitEqualData(r.T, r.c, r.ctx)
 		_, err := r.c.Run(r.ctx, "member", "remove", fmt.Sprint(n.ID))
 		r.must(errors.Join(err, r.c.Forget(n), os.RemoveAll(n.Dir())))
-		// Restart the members, so that the clone's donor executes ALTER TABLE statements
-		// concurrently again. A member starts no concurrent ALTER TABLE while another node might be
-		// cloning it.
+		// Restart the members, so that the member that was cloned can again execute ALTER TABLE
+		// statements concurrently with the master. A member does not do so while another node might
+		// still be cloning it.
 		_, err = r.c.Run(r.ctx, "rolling-restart")
 		r.must(err)
 	})

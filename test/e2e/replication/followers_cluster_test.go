@@ -46,7 +46,7 @@ func (r *followerRound) execute(statement string) {
 	r.eventually(statement, func(ctx context.Context) error { return r.Exec(ctx, statement) })
 }
 
-// write commits a new value of control.beat through a node.
+// write commits a new value to the table control.beat, through the given node.
 func (r *followerRound) write(n *drill.Node) {
 	r.beat++
 	db := r.open(n.RW)

@@ -25,8 +25,9 @@ import (
 const sessionFaultCycle = "switchover,kill-committed,switchover+switchover,mysqld-unread," +
 	"switchover,kill,switchover,mysqld-committed,switchover,switchover+kill-unread,switchover,mysqld+switchover"
 
-// sessionRegressions maps a fault to the seeds of the sessions that have found bugs under that
-// fault. These sessions are added to every batch that begins with the fault.
+// sessionRegressions lists, for each fault, the seeds of generated sessions that have found bugs
+// under that fault. When a batch of sessions begins with one of these faults, the listed sessions
+// are added to the batch.
 var sessionRegressions = map[string][]uint64{
 	"switchover": {108675, 112054, 146521, 154881, 166037, 172003, 174553, 178522, 183942, 184305, 198224, 4591459,
 		4591687, 4593075, 1144893904, 1946651783, 2000002186, 3000206663, 3002101074, 3006201708, 4001406533},

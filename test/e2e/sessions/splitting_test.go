@@ -349,8 +349,9 @@ func (s *splitting) revoke(t *testing.T) {
 	}
 }
 
-// A session must keep the account and the roles with which it logged in. This must hold even after
-// changes that would give a new login a different account or different roles.
+// A session must keep the account and the roles with which it logged in. It must keep them even if
+// accounts are changed later, so that the same login would now get a different account or different
+// roles.
 func (s *splitting) newIdentity(t *testing.T) {
 	const other = splitUser + "@'127.%'"
 	s.write(t, "CREATE DATABASE hidden", "CREATE TABLE hidden.t (k INT PRIMARY KEY)", "INSERT INTO hidden.t VALUES (1), (2)")
