@@ -70,8 +70,9 @@ func (s *session) connect() ([]byte, bool) {
 	}
 }
 
-// resolveRoute returns the session's route, which is never remote if localOnly is true. If the route
-// depends on a hop header, resolveRoute first waits briefly for one.
+// resolveRoute returns the session's route, which is never remote if localOnly is true. The route
+// can depend on whether another member has forwarded the connection. In that case, resolveRoute
+// first waits briefly for the hop header that a forwarding member sends.
 func (s *session) resolveRoute(localOnly bool) resolvedRoute {
 	w := s.port.routeFor(localOnly || s.forwarded())
 	if !s.awaitedHop && (w.route.Kind == RouteRemote || s.port.maybeMember(s.socket.RemoteAddr())) {

@@ -37,8 +37,9 @@ const (
 	// heldIDsTimeout limits how long a new master waits for the other members to report the
 	// connection IDs that their clients know. Responses that arrive later are still used.
 	heldIDsTimeout = 250 * time.Millisecond
-	// firstHandshakeID is where the ranges of the read-only port's handshake IDs begin. The IDs stay
-	// below 2^31, because some drivers store them as signed integers.
+	// firstHandshakeID is the lowest of the connection IDs that the proxy itself assigns to clients
+	// of the read-only port in the handshake. Each node has its own range of these IDs. The IDs
+	// stay below 2^31, because some drivers store them as signed integers.
 	firstHandshakeID = 1 << 30
 )
 
@@ -56,8 +57,8 @@ type connectionIDs struct {
 type heldIDs struct {
 	version uint64 // the version of the route
 	collect sync.Once
-	// ids has an entry for each ID to skip. The value is true if the ID was reported too late: the
-	// server had already assigned it to a new session.
+	// ids has an entry for each connection ID that new sessions must not get. The value is true if
+	// a member reported the ID too late, after the server had already assigned it to a new session.
 	ids sync.Map
 }
 
@@ -71,8 +72,9 @@ type sessionIDs struct {
 var errIDInUse = errors.New("the connection ID belongs to another session")
 
 // register records the connection ID from a server's greeting on the read-write port. It returns
-// errIDInUse if the session needs another ID. As an exception, an ID is accepted if the server
-// offers it to this session twice in a row, because the server may then never offer another.
+// errIDInUse if clients may know another session by that ID, so that this session needs a different
+// one. As an exception, an ID is accepted if the server offers it to this session twice in a row,
+// because the server may then never offer another.
 func (l *connectionIDs) register(s *session, greeting []byte, w resolvedRoute) error {
 	if len(greeting) < wire.HeaderSize || len(greeting) < wire.HeaderSize+wire.PayloadLen(greeting) {
 		return nil
@@ -96,7 +98,8 @@ func (l *connectionIDs) register(s *session, greeting []byte, w resolvedRoute) e
 	return nil
 }
 
-// heldBefore returns the IDs that the clients of all members knew when this node became the master.
+// heldBefore returns the connection IDs that the clients of all members knew when this node became
+// the master. The first call for each version of the route collects the IDs from the members.
 func (l *connectionIDs) heldBefore(p *Proxy, version uint64) *heldIDs {
 	l.mu.Lock()
 	if l.master == nil || l.master.version < version {
@@ -146,9 +149,9 @@ func (h *heldIDs) has(id uint32) bool {
 
 // refusal returns an error if a KILL of the given ID may be meant for a closed session of an
 // earlier master. Such a KILL could end the wrong session, because this server may have assigned
-// the same ID. Before it became the master, it may have given the ID to a read-only session or to
-// one of its own threads. It may also have given the ID to any session before a slow member
-// reported that ID.
+// the same ID. That can happen in two ways. Before it became the master, the server may have given
+// the ID to a read-only session or to one of its own threads. Afterward, it may have given the ID
+// to any session, if a slow member had not yet reported the ID as reserved.
 func (l *connectionIDs) refusal(id uint32) *wire.Error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -164,8 +167,8 @@ func (l *connectionIDs) refusal(id uint32) *wire.Error {
 	return nil
 }
 
-// HeldIDs returns the connection IDs that a new master must skip, because clients of this node's
-// read-write port may know them.
+// HeldIDs returns the connection IDs that clients of this node's read-write port may know,
+// including those of recently ended sessions. A new master must not give these IDs to new sessions.
 func (p *Proxy) HeldIDs() []uint32 {
 	l := &p.rw.ids
 	l.mu.Lock()
@@ -188,7 +191,9 @@ func (l *connectionIDs) replaceHandshakeID(s *session, greeting []byte) {
 	setGreetingID(greeting, id)
 }
 
-// repeatHandshakeID writes the session's handshake ID, if it has one, into a copy of its greeting.
+// repeatHandshakeID writes the connection ID that a client of the read-only port has already been
+// assigned into another greeting packet of the same session. It does nothing if the session has no
+// such ID.
 func (l *connectionIDs) repeatHandshakeID(s *session, greeting []byte) {
 	if ids := l.of(s); !s.port.rw && len(ids) > 0 {
 		setGreetingID(greeting, ids[len(ids)-1])

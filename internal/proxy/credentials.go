@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// credentialsTimeout limits a call of Options.Credentials.
+// credentialsTimeout limits the lookup of a user's accounts on the master; see Options.Credentials.
 const credentialsTimeout = 2 * time.Second
 
 // credentials verifies a password before the proxy uses it to log in on behalf of a client. The
@@ -32,9 +32,10 @@ type accountList struct {
 
 var errCredentialsChanged = &state.Obstacle{Reason: state.Authentication, Detail: "its account has been dropped, or has another password now"}
 
-// checkCredentials returns an Obstacle unless the master would accept the password of the session's
-// login. For a mysql_native_password session, whose password is unknown, it returns the digest with
-// which the proxy can log in.
+// checkCredentials checks, before a session migrates, that the master would still accept the
+// password with which the client logged in. If not, it returns an Obstacle. The proxy does not know
+// the password of a mysql_native_password session. For such a session, checkCredentials returns the
+// password digest with which the proxy can log in.
 func (m *migration) checkCredentials(password string) (digest []byte, err error) {
 	s := m.s
 	p := s.port.proxy
@@ -72,7 +73,8 @@ func (m *migration) checkCredentials(password string) (digest []byte, err error)
 	return digest, nil
 }
 
-// accountsOf calls Options.Credentials. Concurrent callers with the same user name share one call.
+// accountsOf returns the master's accounts that a user name can log in to. Concurrent callers with
+// the same user name share one call of Options.Credentials.
 func (p *Proxy) accountsOf(user string) accountList {
 	if p.opt.Credentials == nil {
 		return accountList{err: errors.ErrUnsupported}
@@ -89,7 +91,8 @@ func (p *Proxy) accountsOf(user string) accountList {
 // cache to this node's cache.
 const passwordSharing = 3 * time.Second
 
-// passwordDelay returns how much longer the session's password may take to arrive.
+// passwordDelay returns how much longer the session's password may take to get from the master's
+// password cache to this node's cache.
 func (m *migration) passwordDelay() time.Duration {
 	if m.s.port.proxy.opt.Passwords == nil {
 		return 0

@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// An account without the privilege gets the error of its own statement, and not that of the procedure
-// call that replaces it.
+// The proxy rewrites some statements to procedure calls. An account that lacks the privilege must
+// get the error of its original statement, not the error of the call.
 func TestDeniedRewriteReportsErrorOfOriginalStatement(t *testing.T) {
 	n, s := masterNode(t, func(opt *Options) { realMysqld(t).withTracking(t, opt) })
 	s.Exec(t, "CREATE USER plain@localhost IDENTIFIED BY 'plain'; GRANT SELECT ON t.* TO plain@localhost")

@@ -32,7 +32,8 @@ func (d *drainer) active() bool {
 	return s.conversation.Upstream.Draining || drain != nil && (drain.all || s.target.Kind == RouteLocal)
 }
 
-// migrates reports whether the session should try to migrate now.
+// migrates reports whether the session should now try to move to the next master because of a
+// drain.
 func (d *drainer) migrates() bool {
 	m := &d.s.migration
 	if !d.active() || d.s.port.draining().all || !m.applies() {
@@ -178,8 +179,9 @@ func (d *drainer) notify() {
 	}()
 }
 
-// watchUpstream starts a goroutine that calls sweep repeatedly, for as long as the master's proxy
-// reports a drain.
+// watchUpstream handles a drain of the master for a session that this node forwards there. It
+// starts a goroutine that repeatedly tries to migrate or close the idle session (see
+// drainer.sweep), for as long as the master's proxy reports the drain.
 func (d *drainer) watchUpstream() {
 	s := d.s
 	if d.polling || !s.conversation.Upstream.Draining {

@@ -51,7 +51,7 @@ func (p *Proxy) SetReads(r Reads) { p.reads.Store(&r) }
 type readPolicy struct {
 	value string // the value of the user variable; "" selects the node's default
 	// The field changed is set after a command that may have assigned @phxsql_reads. The field
-	// direct is set if that command was a SET statement, and ran no stored program with side
+	// direct is set if that command was a SET statement that ran no stored program with side
 	// effects.
 	changed, direct bool
 	hasLocked       bool // the session has locked tables; see readPolicy.limitStaleness
@@ -158,7 +158,7 @@ func (p *readPolicy) observe(c *state.Command, programs state.Programs) bool {
 }
 
 // refresh determines the value of @phxsql_reads after a command may have changed it. If the value
-// cannot be read from the server, the session gets fresh reads.
+// cannot be read from the server, the session falls back to the strictest value, 'fresh'.
 func (p *readPolicy) refresh(s *session) {
 	if !p.changed {
 		return

@@ -47,8 +47,9 @@ func (r readsVariable) UserVariable(context.Context, uint32, string) (string, er
 	return r.value.Load().(string), nil
 }
 
-// The proxy cannot see the statement that requests fresh reads, so it asks the server.
-func TestFreshReadsWithTLSPassthrough(t *testing.T) {
+// With TLS passthrough, the proxy cannot see the statement with which a client requests fresh
+// reads. It must therefore read the setting from the server.
+func TestFreshReadsCanBeRequestedWithTLSPassthrough(t *testing.T) {
 	var waits atomic.Int32
 	var value atomic.Value
 	value.Store("")

@@ -35,8 +35,9 @@ type GlobalChange struct {
 }
 
 const (
-	// globalValues is the user variable in which the substitute stores the values. Each value is
-	// encoded in hexadecimal, or as nullValue, and is followed by a comma.
+	// globalValues is the user variable that receives the evaluated values of a client's SET
+	// GLOBAL; see dispatcher.substitute. Each value is encoded in hexadecimal, or as nullValue, and
+	// is followed by a comma.
 	globalValues = "@phxsql_globals"
 	nullValue    = "NULL"
 
@@ -80,8 +81,8 @@ func (d *dispatcher) send(payload []byte, c *state.Command, o protocol.Observer)
 	return d.setGlobals(payload, o, g, allowed)
 }
 
-// globalOf returns the statement that a command prepares or executes, if it changes global variables
-// of the local server.
+// globalOf returns the parsed statement if the command prepares or executes a change of the local
+// server's global variables, such as SET GLOBAL. Otherwise it returns nil.
 func (d *dispatcher) globalOf(payload []byte, c *state.Command) *statement.Global {
 	s := d.s
 	if s.port.proxy.opt.SetGlobals == nil || s.target.Kind != RouteLocal || len(payload) == 0 || len(payload) == wire.MaxPayload {
@@ -116,7 +117,9 @@ func (d *dispatcher) syntax() sqltext.Mode {
 	return mode
 }
 
-// substitute returns the payload of the COM_QUERY or COM_STMT_PREPARE that evaluates the values of g.
+// substitute returns the payload that the server receives in place of the SET GLOBAL statement g.
+// This payload is a COM_QUERY or COM_STMT_PREPARE that changes no global variable. It only
+// evaluates the assigned expressions, and stores their values in a user variable.
 func (d *dispatcher) substitute(code byte, g *statement.Global) []byte {
 	text := "SET " + globalValues + " = CONCAT(''"
 	for _, a := range g.Assignments {
@@ -130,7 +133,9 @@ func (d *dispatcher) substitute(code byte, g *statement.Global) []byte {
 	return append([]byte{code}, text...)
 }
 
-// restorable returns the payload with which a migration prepares a statement again.
+// restorable returns the payload to record for preparing a statement again after a migration. For a
+// prepared SET GLOBAL, that is the substitute statement which only evaluates the values. Any other
+// payload is returned unchanged.
 func (d *dispatcher) restorable(payload []byte) []byte {
 	if payload[0] == wire.ComStmtPrepare {
 		if g := d.globalOf(payload, nil); g != nil {
@@ -140,8 +145,9 @@ func (d *dispatcher) restorable(payload []byte) []byte {
 	return payload
 }
 
-// setGlobals executes the substitute of g, makes the change, and responds to the client. Once it has
-// sent the substitute, it never lets the command be dispatched again.
+// setGlobals carries out the SET GLOBAL statement g, and responds to the client. It first executes
+// the given substitute statement, which evaluates the assigned values on the server. Once the
+// substitute has been sent, the command is never retried: a lost connection ends the session.
 func (d *dispatcher) setGlobals(substitute []byte, o protocol.Observer, g *statement.Global, allowed bool) error {
 	s := d.s
 	ok, values, err := d.evaluate(substitute, o)
@@ -165,8 +171,10 @@ func (d *dispatcher) setGlobals(substitute []byte, o protocol.Observer, g *state
 	return d.respond(wire.AppendError(nil, 1, *refusal))
 }
 
-// evaluate executes a substitute, and returns the content of globalValues and an OK packet for the
-// client. A server error is returned as a *wire.Error.
+// evaluate obtains the values that a SET GLOBAL statement assigns. It executes the given substitute
+// statement, which stores those values in a user variable, and then reads and clears that variable.
+// It returns an OK packet for the client, and the encoded values (see globalValues). A server error
+// is returned as a *wire.Error.
 func (d *dispatcher) evaluate(substitute []byte, o protocol.Observer) (ok protocol.Result, values string, err error) {
 	first, err := d.roundTrip(substitute, o)
 	if err != nil {
@@ -203,7 +211,9 @@ func (d *dispatcher) ownQuery(sql string) (*protocol.Response, error) {
 	return r, err
 }
 
-// changeGlobals passes the evaluated assignments of g to Options.SetGlobals.
+// changeGlobals applies the SET GLOBAL statement g by calling Options.SetGlobals. The parameter
+// values holds the results of the statement's expressions, each in hexadecimal and followed by a
+// comma.
 func (d *dispatcher) changeGlobals(g *statement.Global, values string) *wire.Error {
 	s := d.s
 	switch {
@@ -255,7 +265,8 @@ func changesGlobals(c *state.Command) bool {
 	return statement.MayBeGlobal(c.Text) && statement.ParseGlobal(c.Text, c.Mode) != nil
 }
 
-// prepareObserver records the ID that the server assigns to the substitute of a prepared statement.
+// prepareObserver records the statement ID that the server assigns when the proxy prepares a
+// substitute statement in place of a client's SET GLOBAL.
 type prepareObserver struct {
 	protocol.Observer // can be nil
 	record            func(id uint32)

@@ -50,8 +50,8 @@ type GuardedSession struct {
 // limit, the oldest statement is forgotten, and the Guard no longer sees its executions.
 const maxGuardedStatements = 1024
 
-// guardState is the session state that is kept for the Guard. It follows the same locking rules as
-// dispatcher.state.
+// guardState is the session state that is kept for the Guard, which checks statements before the
+// local server executes them. It follows the same locking rules as dispatcher.state.
 type guardState struct {
 	GuardedSession
 	prepared map[uint32]string // texts of the prepared statements that the Guard must see, by ID; only for a forwarded session
@@ -105,7 +105,8 @@ func (d *dispatcher) admitGuarded(payload []byte, c *state.Command) (protocol.Ob
 	return observer, err
 }
 
-// guardedText returns the text of a command if the Guard must see it.
+// guardedText returns the SQL text of a command if the Guard must check that command, and ""
+// otherwise.
 func (d *dispatcher) guardedText(guard Guard, payload []byte, c *state.Command) string {
 	var text []byte
 	switch id, _ := protocol.StatementID(payload); payload[0] {

@@ -220,8 +220,9 @@ func (in *inbound) loginDone() { in.loginOnce.Do(func() { close(in.loginSent) })
 func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	s, h := in.s, &in.s.handshake
 	s.mu.Lock()
-	// Do not terminate compression for a forwarded session: if the forwarding member runs an earlier release, it
-	// would pass compressed control messages on to its client.
+	// If another member forwards the session, leave compression to the server. If this proxy
+	// compressed the stream, its out-of-band messages would be compressed too. A forwarding member
+	// that runs an earlier release would pass those messages on to its client.
 	h.PassCompression = s.hopped()
 	h.Track = s.port.rw && s.port.proxy.opt.Inspector != nil && s.hop.Version < header.Notices
 	h.Split = s.split.enabled

@@ -70,9 +70,9 @@ func (d *dispatcher) exchange(payload []byte) *Exchange {
 	return nil
 }
 
-// preparedAsText returns the COM_QUERY payload that replaces the execution of a prepared KILL or
-// FLUSH PRIVILEGES, so that the master's Interceptor sees it. The text statement has the same
-// response as the prepared one. For any other command, it returns nil.
+// preparedAsText converts the execution of a prepared KILL or FLUSH PRIVILEGES into a COM_QUERY
+// payload, so that the master's Interceptor recognizes the statement. The response is the same in
+// both forms. For any other command, it returns nil.
 func (d *dispatcher) preparedAsText(c *state.Command) []byte {
 	text := []byte(c.PreparedText(statement.Kill, statement.Other))
 	if !(Killer{}).Takes(wire.ComQuery, text) && !(Reloader{}).Takes(wire.ComQuery, text) {

@@ -18,10 +18,11 @@ import (
 // Members is the proxy's access to the client sessions of the other members. A member that does not
 // respond is assumed to have no clients.
 type Members interface {
-	// ExpectKill calls Proxy.ExpectKill on the other members, and returns their results.
+	// ExpectKill announces a KILL to the other members, and returns the sessions that they report
+	// as possible targets; see Proxy.ExpectKill.
 	ExpectKill(ctx context.Context, k Kill) []Client
-	// HeldIDs calls Proxy.HeldIDs on the other members. It passes each result to add, possibly
-	// concurrently.
+	// HeldIDs asks the other members which connection IDs their clients know; see Proxy.HeldIDs. It
+	// passes each response to add, possibly concurrently.
 	HeldIDs(ctx context.Context, add func(member uint64, ids []uint32))
 	// Kill executes a KILL on the server of the given member, without checking privileges.
 	Kill(ctx context.Context, member uint64, k Kill) error
@@ -55,7 +56,9 @@ func (p *Proxy) ExpectKill(k Kill) []Client {
 	})...)
 }
 
-// expectKill is like ExpectKill, but returns only sessions that have another ID on their server.
+// expectKill records the announcement of a KILL in this node's sessions. It returns the sessions
+// that had the ID k.ID earlier and now have another ID on their server. Unlike ExpectKill, it omits
+// the session that currently has k.ID.
 func (p *Proxy) expectKill(k Kill) (known []Client) {
 	if k.Indirect {
 		return p.expectIndirectKill()
@@ -86,7 +89,8 @@ func (p *Proxy) expectKill(k Kill) (known []Client) {
 // membersTimeout limits each wait of a KILL for the other members.
 const membersTimeout = time.Second
 
-// AnnounceKill calls ExpectKill on all members, and returns the results.
+// AnnounceKill announces a KILL to all members, and returns the sessions that they report as
+// possible targets; see ExpectKill.
 func (p *Proxy) AnnounceKill(ctx context.Context, k Kill) []Client {
 	known := p.expectKill(k)
 	if p.opt.Members == nil {
@@ -229,8 +233,9 @@ type killCaller struct {
 }
 
 // resolveKillTarget returns the session that a KILL is meant for, and whether that session is on
-// the local server. The last result is false if the target is ambiguous. The parameter known is the
-// result of AnnounceKill, and the parameter sessions lists the clients of the local server.
+// the local server. The last result is false if the target is ambiguous. The parameter known lists
+// the sessions that the members have reported as possible targets (see AnnounceKill). The parameter
+// sessions lists the clients of the local server.
 func resolveKillTarget(caller killCaller, k Kill, known, sessions []Client) (target Client, local, ok bool) {
 	candidates := slices.Clone(known)
 	if caller.listed { // the process list shows the IDs of this server, not those of the others
@@ -239,7 +244,9 @@ func resolveKillTarget(caller killCaller, k Kill, known, sessions []Client) (tar
 	if len(candidates) == 0 {
 		return Client{Connection: k.ID}, true, true
 	}
-	// KILL QUERY is not meant for the caller, whose only running statement is the KILL itself.
+	// The session that currently has this ID on the local server is a candidate too. The exception
+	// is a KILL QUERY with the caller's own ID. That cannot be meant for the caller, whose only
+	// running statement is the KILL itself.
 	if i := slices.IndexFunc(sessions, func(c Client) bool { return c.Connection == k.ID }); i >= 0 && (!k.Query || k.ID != caller.Connection) {
 		candidates = append(candidates, sessions[i])
 	}

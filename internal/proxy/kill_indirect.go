@@ -14,9 +14,10 @@ import (
 // does not know its target. An indirect KILL is handled by the node that tracks the state of the
 // client's session.
 
-// announceIndirectKill handles a command that may execute a KILL with an unknown target. It refuses
-// the command if a former ID of a read-write session now belongs to a read-only session, because
-// the KILL could then end the wrong session.
+// announceIndirectKill notifies all members before a command that may execute a KILL whose target
+// the proxy does not know, for example in a stored program. It refuses the command if an ID that a
+// read-write session had before a migration now belongs to a read-only session. The KILL could then
+// end the wrong session.
 func (d *dispatcher) announceIndirectKill(c *state.Command) error {
 	s, p := d.s, d.s.port.proxy
 	if !s.port.rw || !c.MayKill(p.opt.Programs) || (Killer{}).Takes(wire.ComQuery, []byte(c.Text)) {
@@ -39,10 +40,12 @@ func (d *dispatcher) announceIndirectKill(c *state.Command) error {
 			" send KILL as a statement of its own, or end the read-only session with 'phxsql sessions end %d:%[1]d'", known[i].Connection, known[i].Via)))
 }
 
-// expectIndirectKill marks the current commands of this node's read-write clients, so that they are
-// not retried on another master. It returns one entry for each former connection ID of these
-// clients. On the master, it also returns the read-only sessions, because only those sessions can
-// currently have one of the former IDs.
+// expectIndirectKill prepares for a KILL whose target the proxy does not know. It marks the current
+// commands of this node's read-write clients, so that they are not retried on another master.
+//
+// The result lets the caller detect ambiguous connection IDs. It has one entry for each ID that
+// these clients had before a migration. On the master, it also lists the read-only sessions,
+// because only those sessions can have been given one of the former IDs.
 func (p *Proxy) expectIndirectKill() (known []Client) {
 	p.recallQueries()
 	for _, s := range p.rw.all() {

@@ -152,7 +152,9 @@ func TestConnectionIDsHeldByClientsAreNotReused(t *testing.T) {
 	}
 }
 
-// A slow member can report the ID of a closed session after the new master has reused that ID.
+// A slow member can report the connection ID of a closed session after the new master has already
+// given that ID to another session. A KILL of that ID could then end the wrong session, and must be
+// refused.
 func TestKillIsRefusedIfIDWasReportedTooLate(t *testing.T) {
 	n := startNodes(t)
 	ids := &n.all[0].Proxy.rw.ids
@@ -171,7 +173,7 @@ func TestKillIsRefusedIfIDWasReportedTooLate(t *testing.T) {
 }
 
 // The handshake ID of a read-only session finds that session through the port of any node.
-func TestCancelThroughAnotherReadOnlyPort(t *testing.T) {
+func TestReadOnlyQueryCanBeKilledThroughAnotherNode(t *testing.T) {
 	n := startNodes(t)
 	for _, node := range n.all {
 		node.SetLocal(true, "")

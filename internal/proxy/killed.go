@@ -8,9 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// A statement whose master is lost is normally sent to the next master, but a killed statement must
-// never be. The node that would repeat the statement therefore learns of each KILL before the
-// server executes it; see Proxy.ExpectKill.
+// When the master is lost, an interrupted statement is normally sent to the next master. A
+// statement that was killed must never be sent again. The node that would repeat the statement
+// therefore learns of each KILL before the server executes that KILL; see Proxy.ExpectKill.
 
 // killNoticeAge is how long after its announcement a KILL can still take effect.
 const killNoticeAge = 3 * time.Second
@@ -36,7 +36,8 @@ type killState struct {
 // to CONNECTION_ID().
 const maxListingLength = 2048
 
-// expect records the announcement of a KILL, or withdraws it.
+// expect records that a KILL of this session has been announced. If the KILL has failed, it
+// withdraws the earlier announcement instead.
 func (k *killState) expect(kill Kill) {
 	n := &k.connections
 	if kill.Query {
@@ -52,7 +53,8 @@ func (k *killState) expect(kill Kill) {
 
 func (k *killState) expected() bool { return k.queries+k.connections > 0 }
 
-// observe is called for each command packet from the client.
+// observe is called for each command packet from the client. It forgets expired KILL announcements,
+// and notes whether the command reads the process list or calls CONNECTION_ID().
 func (k *killState) observe(packet []byte) {
 	k.suspected = false
 	if k.expected() && time.Since(k.announced) > killNoticeAge {
@@ -71,9 +73,10 @@ func (k *killState) endsSession() bool {
 
 // endIfKilled ends a session whose server has closed the connection because of a KILL.
 //
-// A KILL in a stored program is announced without its target. Such a KILL matters only during a
-// drain, when the session would otherwise continue on the next master. endIfKilled assumes such a
-// KILL if the server is still running.
+// The proxy does not know the target of a KILL in a stored program. That matters only during a
+// drain, when a killed session would otherwise continue on the next master. During a drain,
+// endIfKilled therefore assumes a KILL if the server closes the connection during a command but is
+// still running.
 func (s *session) endIfKilled() {
 	s.mu.Lock()
 	announced := s.kill.endsSession()

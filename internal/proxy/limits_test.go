@@ -30,7 +30,7 @@ func TestIsRollback(t *testing.T) {
 	}
 }
 
-func TestOnlyCallsOfFunctionsLikeSleepHideKillQuery(t *testing.T) {
+func TestOnlyFunctionsLikeSleepLetWritesSurviveKillQuery(t *testing.T) {
 	for text, want := range map[string]bool{
 		"UPDATE t SET a = SLEEP (1)":                   true,
 		"UPDATE t SET a = `get_lock`/**/('a', 1)":      true,

@@ -21,7 +21,8 @@ import (
 )
 
 const (
-	// maxResultSize limits a follower's result, which the proxy holds until it is complete and confirmed.
+	// maxResultSize limits the size of a follower's result. The proxy buffers that result until it
+	// is complete, and until the master has confirmed that it has committed the data that was read.
 	maxResultSize = 4 << 20
 	// livenessInterval is how often a link checks, during a query, that its follower is still healthy.
 	livenessInterval = 100 * time.Millisecond
@@ -125,7 +126,8 @@ func (l *link) close() {
 	_ = l.socket.Close()
 }
 
-// Read implements io.Reader. Only a query may keep the follower silent for longer than followerTimeout.
+// Read implements io.Reader. It fails if the follower sends nothing for followerTimeout. While a
+// query is running, it keeps waiting instead, until l.waiting returns an error.
 func (l *link) Read(b []byte) (int, error) {
 	for {
 		limit := followerTimeout
@@ -198,8 +200,9 @@ func (l *link) Do(payload []byte) (r *protocol.Response, err error) {
 	return r, err
 }
 
-// query runs a query with fresh data, for as long as the follower is healthy. It calls keepAlive while it
-// waits.
+// query runs a query on the follower, after the follower has caught up with the master. It waits
+// for the result for as long as the follower is healthy. Meanwhile it calls keepAlive, so that the
+// master does not close the idle session.
 func (l *link) query(o *state.Offload, keepAlive func() error) (r followerResult, err error) {
 	payload, err := l.mirror.Command(l, o)
 	if err != nil {

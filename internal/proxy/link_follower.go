@@ -24,7 +24,9 @@ const catchUpTimeout = 300 * time.Millisecond
 // runs queries on this follower.
 func (o *origin) isLink() bool { return o.hop.Version == header.Reads }
 
-// admitLink delays the login of a link until the local server has the current accounts.
+// admitLink delays the login of a link, the connection on which the splitting port runs queries on
+// this follower. It waits until the local server has caught up with the master, and so has the
+// current accounts.
 func (s *session) admitLink() error {
 	if !s.isLink() {
 		return nil
@@ -33,8 +35,10 @@ func (s *session) admitLink() error {
 	return err
 }
 
-// advanceLink does the work of protocol.ComFresh or protocol.ComConfirm, and returns the resulting log
-// position.
+// advanceLink runs on a follower before and after a query from the splitting port. For
+// protocol.ComFresh, it waits until the local server has caught up. For protocol.ComConfirm, it
+// waits until the master has committed what the query can have seen. It returns the log position
+// reached.
 func (s *session) advanceLink(code byte) (position uint64, err error) {
 	cluster := s.port.proxy.opt.Split.Cluster
 	if cluster == nil || s.port.rw {

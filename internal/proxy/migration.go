@@ -92,8 +92,8 @@ func (m *migration) detach() {
 }
 
 // handOff detaches the session from a master that is being drained, if the session is ready to
-// migrate. It returns errDetached if the session was detached. The caller has acquired the
-// dispatcher.
+// migrate. It first reads the session's state from that master. It returns errDetached if the
+// session was detached. The caller has acquired the dispatcher.
 func (m *migration) handOff() error {
 	s, d := m.s, &m.s.dispatcher
 	var inventory *state.Inventory

@@ -145,7 +145,7 @@ func TestSessionStateSurvivesMigration(t *testing.T) {
 }
 
 // Each client keeps its connection and gets no error, and every write is executed exactly once.
-func TestSwitchoversUnderLoad(t *testing.T) {
+func TestSwitchoversUnderLoadCauseNoClientErrors(t *testing.T) {
 	t.Run("current release", func(t *testing.T) { switchoversUnderLoad(t, header.Notices) })
 	t.Run("hop header of an earlier release", func(t *testing.T) { switchoversUnderLoad(t, header.Positions) })
 }
@@ -469,7 +469,8 @@ func TestMigrationRetriesLoginAfterTimeout(t *testing.T) {
 	}
 }
 
-// The master learns a password at the login, and the client's node receives it only later.
+// Only the master sees the password during a login. The node that the client is connected to needs
+// the password to migrate the session, and must wait until the master has shared it.
 func TestSessionWaitsForItsPasswordToBeShared(t *testing.T) {
 	n := startNodes(t, func(opt *Options) { opt.Passwords = authcache.New() })
 	conn, err := openDB(t, n.all[2].rw, "sha2", nil).Conn(t.Context())

@@ -77,8 +77,8 @@ type Options struct {
 	// Trusted holds the networks of trusted load balancers. Connections from these networks begin
 	// with a PROXY protocol header (version 1 or 2) that carries the client's address.
 	Trusted []netip.Prefix
-	// NativeHash returns the mysql_native_password hash of an account whose logins the proxy
-	// converts; see protocol.Config.NativeHash.
+	// NativeHash returns an account's mysql_native_password hash, if the proxy converts that
+	// account's logins to caching_sha2_password; see protocol.Config.NativeHash.
 	NativeHash func(user string) []byte
 	// Passwords is the cache of the passwords that clients have logged in with. If it is nil, no
 	// passwords are cached.
@@ -170,8 +170,9 @@ const (
 	// epochTimeout is how long this node waits to learn of a new epoch, after the new master has
 	// begun serving clients.
 	epochTimeout = 500 * time.Millisecond
-	// gateTimeout is how long a response is held back while the gate is closed. A master whose
-	// lease has expired stops its mysqld in less than this time.
+	// gateTimeout is how long a response is held back while this node has no valid lease as the
+	// master; see Options.Gate. A master whose lease has expired stops its mysqld in less than this
+	// time.
 	gateTimeout = 2 * time.Second
 	// errorWriteTimeout bounds the writing of an error packet to a client.
 	errorWriteTimeout = 200 * time.Millisecond
@@ -200,10 +201,11 @@ const (
 	opaqueGraceFactor = 3
 	// sweepInterval is how often a drain checks the sessions of a port.
 	sweepInterval = 5 * time.Millisecond
-	// busyInterval is the shortest time between two calls of Busy.
+	// busyInterval is the shortest time between two queries with which a drain asks the server for
+	// its busy connections; see Busy.
 	busyInterval = 120 * time.Millisecond
-	// inspectTimeout limits the duration of one inspection of sessions. inspectPause is the longest
-	// pause between two inspections.
+	// inspectTimeout limits one inspection, a query for the locks and other resources that the
+	// sessions hold. inspectPause is the longest pause between two inspections.
 	inspectTimeout = 5 * time.Second
 	inspectPause   = 250 * time.Millisecond
 	// returnTimeout bounds the reading of unexecuted commands after the end of a session.

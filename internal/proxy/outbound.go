@@ -53,9 +53,10 @@ func (s *session) greet(b []byte) (again bool) {
 	}
 }
 
-// markGreeting sends the greeting marker that a forwarding member expects, followed by b. It sends
-// nothing if the server connection was opened with the wrong client address. In that case, the
-// first result is true, and the session must reconnect to the server.
+// markGreeting tells the member that forwards the session where the greeting begins: it sends a
+// marker message, followed by b. It sends nothing if the server connection was opened with a client
+// address that differs from the address in that member's hop header. In that case, the first result
+// is true, and the session must reconnect to the server.
 func (s *session) markGreeting(b []byte) (again, ok bool) {
 	s.mu.Lock()
 	marks := s.hop.Version >= header.Markers
@@ -127,7 +128,9 @@ func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step)
 	if h.Phase < protocol.PhaseCommand {
 		greets := h.Phase == protocol.PhaseGreeting
 		step, b = h.FromServer(c.SkipMessages(b))
-		// With TLS passthrough, the server would receive a KILL with an ID that it does not know.
+		// Give a client of the read-only port a cluster-wide connection ID, but only if the proxy
+		// terminates TLS. With TLS passthrough, the proxy could not translate that ID in a KILL,
+		// and the server would receive an ID that it does not know.
 		if greets && h.Phase == protocol.PhaseLogin && !s.port.rw && !s.relaysReads() && h.EndsTLS && s.port.proxy.opt.Members != nil {
 			s.port.ids.replaceHandshakeID(s, step.ToClient)
 		}
@@ -201,8 +204,8 @@ func (s *session) appendMessages(b []byte) []byte {
 	return s.drainer.appendNotice(b)
 }
 
-// awaitGate holds a response back while this node cannot be sure that it is the master. It returns
-// false if the client must not get the response.
+// awaitGate holds a response back while the gate is closed, that is, while this node has no valid
+// lease as the master. It returns false if the client must not get the response.
 //
 // If the gate opens again, the response is safe to send. No other node can have been the master in
 // the meantime, because all sessions are closed before the gate opens for a new epoch.

@@ -30,9 +30,11 @@ type Transactions interface {
 	End(ctx context.Context, id uint64) error
 }
 
-// sizeState is what a session remembers about the limit on the size of its transaction.
+// sizeState is a session's state for enforcing the limit on the number of rows that a transaction
+// may change.
 type sizeState struct {
-	// began is the value of Proxy.sizeChecks when the current transaction began. The session's mu guards it.
+	// began is the number of checks for oversized transactions (Proxy.sizeChecks) that had started
+	// when the current transaction began. The session's mu guards it.
 	began uint64
 	// rollingBack is set during the ROLLBACK of a refused transaction. The session's mu guards it.
 	rollingBack bool
@@ -58,7 +60,8 @@ func (p *Proxy) RefuseOversized(ctx context.Context, server Transactions, rows i
 	return err
 }
 
-// parses reports whether the session parses the commands of the given connection of the local server.
+// parses reports whether this session has the given connection ID on the local server, and the
+// proxy can parse its commands. The proxy cannot parse them with TLS passthrough, for example.
 func (s *session) parses(id uint32) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,8 +89,9 @@ func (s *session) refuseTransaction(check uint64, rows int) {
 	}
 }
 
-// admitToTransaction is called before a client's command is sent to the server. It ends the session and
-// returns errDetached if the command could commit a refused transaction.
+// admitToTransaction keeps a transaction that was refused as too large from committing. It is
+// called before a client's command is sent to the server. If the command could commit such a
+// transaction, it ends the session and returns errDetached.
 func (d *dispatcher) admitToTransaction(payload []byte) error {
 	s, refusal := d.s, d.size.refusal.Load()
 	if refusal == nil || len(payload) == 0 || payload[0] != wire.ComQuery && payload[0] != wire.ComStmtExecute {
@@ -119,14 +123,17 @@ func (d *dispatcher) admitToTransaction(payload []byte) error {
 	return errDetached
 }
 
-// clearRefusal is called when a refused transaction has ended. The caller holds the session's mu.
+// clearRefusal lets the session run commands again after the end of a transaction that was refused
+// as too large. The caller holds the session's mu.
 func (d *dispatcher) clearRefusal() {
 	d.size.refusal.Store(nil)
 	d.size.began = d.s.port.proxy.sizeChecks.Load()
 }
 
-// settleRollback is called at the end of each command. The status flags cannot tell whether a ROLLBACK has
-// ended the refused transaction, because AND CHAIN begins another. The caller holds the session's mu.
+// settleRollback lets the session continue once the client has rolled back a transaction that was
+// refused as too large. It is called at the end of each command. It relies on the success of the
+// ROLLBACK rather than on the status flags, because ROLLBACK AND CHAIN begins another transaction.
+// The caller holds the session's mu.
 func (d *dispatcher) settleRollback() {
 	if d.size.rollingBack && !d.s.conversation.Failed() {
 		d.clearRefusal()
@@ -134,7 +141,9 @@ func (d *dispatcher) settleRollback() {
 	d.size.rollingBack = false
 }
 
-// noteTransaction is called when a command is sent to the server. The caller holds the session's mu.
+// noteTransaction records that a new transaction may begin with the command that is being sent to
+// the server. A size check that started earlier must not refuse that transaction; see
+// session.refuseTransaction. The caller holds the session's mu.
 func (d *dispatcher) noteTransaction() {
 	if d.s.conversation.Status()&wire.StatusInTransaction == 0 {
 		d.size.began = d.s.port.proxy.sizeChecks.Load()

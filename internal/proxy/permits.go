@@ -26,7 +26,8 @@ type permits struct {
 }
 
 const (
-	// codeYield is the error code with which the master asks a waiting statement to move to the next master.
+	// codeYield is the error code with which a draining master turns away a statement that is
+	// waiting for a permit. The statement is then sent to the next master.
 	codeYield          = codeShutdown
 	codeUnknownCommand = 1047 // ER_UNKNOWN_COM_ERROR
 )
@@ -68,8 +69,9 @@ func (s *session) unwanted(began time.Time) bool {
 		time.Since(began) > RuleInterval && hungUp(s.socket)
 }
 
-// takePermits acquires permits of this node, and stores them in the given field of the session. If yields
-// is set, a drain ends the wait, so that the queue does not delay a switchover.
+// takePermits waits until the rules' limits on this node admit the statement, and stores the
+// acquired permits in the given field of the session. If yields is set, a drain ends the wait, so
+// that waiting statements do not delay a switchover.
 func (d *dispatcher) takePermits(into *[]*limit.Active, rules []*limit.Active, yields bool) (err error) {
 	s := d.s
 	var taken []*limit.Active
@@ -125,7 +127,9 @@ func release(permits *[]*limit.Active) {
 	*permits = nil
 }
 
-// requestPermits replaces the permits that the session holds on the master.
+// requestPermits asks the master's proxy for permission to run a statement under the given rules.
+// The request also releases the permits that the session held before. If yields is set, a drain of
+// the master ends the wait.
 func (d *dispatcher) requestPermits(rules []*limit.Active, yields bool) error {
 	payload := []byte{protocol.ComPermit, 0}
 	if yields {

@@ -90,8 +90,8 @@ func (pt *port) routeFor(forwarded bool) resolvedRoute {
 	return w
 }
 
-// gated reports whether responses on route r require an open gate. The gate is open only while this
-// node holds the lease.
+// gated reports whether responses on route r may be sent only while this node holds the master's
+// lease; see Options.Gate.
 func (pt *port) gated(r Route) bool { return pt.rw && r.Kind == RouteLocal }
 
 // chosen returns the newest log position that this node knows to be chosen. It returns 0 if its

@@ -14,9 +14,10 @@ type drainProgress struct {
 
 func (p *drainProgress) advance() { p.last.Store(new(time.Now())) }
 
-// inspection records that a session's first inspection has begun. The drain counts as making
-// progress until the returned function is called. Later inspections of the same session do not
-// count as progress, because they only poll for the release of a resource.
+// inspection records that a drain has begun to query the server for the locks and other resources
+// that a session holds. The drain counts as making progress until the returned function is called.
+// Only the first query for each session counts, because later queries merely poll for the release
+// of a resource.
 func (p *drainProgress) inspection(s *session) (done func()) {
 	if s.drainer.inspected.Swap(true) {
 		return func() {}

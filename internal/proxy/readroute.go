@@ -133,7 +133,8 @@ func (p *Proxy) cutReads(target Route, reason string) {
 	}
 }
 
-// cutFrom is like session.cut, but only affects a session that has the given target.
+// cutFrom disconnects the session from its server (see session.cut), but only if the session has
+// the given target.
 func (s *session) cutFrom(target Route, reason string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

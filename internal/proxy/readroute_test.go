@@ -180,7 +180,8 @@ func TestStalenessLimit(t *testing.T) {
 		_, _ = conn.ExecContext(t.Context(), "ROLLBACK")
 	}
 
-	// If a new connection would reach another member, the session ends, whether or not it was forwarded.
+	// The data is too stale, and a new connection would reach another member. The session must
+	// therefore end, whether or not it was forwarded.
 	r.staleness[0].Store(0)
 	local, pinned := r.open(t, 0, 0, nil), r.open(t, 0, 0, nil)
 	if _, err := pinned.ExecContext(t.Context(), "CREATE TEMPORARY TABLE scratch (a INT)"); err != nil {

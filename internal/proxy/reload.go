@@ -70,8 +70,9 @@ func (r Reloader) Answer(ctx context.Context, x *Exchange) error {
 		_, err = x.Write(wire.AppendError(nil, 1, failure(codeUnknown, stateGeneral, "the grant tables were not reloaded: "+err.Error())))
 		return err
 	}
-	// Run a statement that is part of FLUSH PRIVILEGES in the client's session, so that the session
-	// still gets its implicit commit.
+	// FLUSH PRIVILEGES causes an implicit commit, but it has run on another connection. To cause
+	// that commit in the client's session, run FLUSH USER_RESOURCES there. FLUSH PRIVILEGES
+	// includes the effect of that statement anyway.
 	x.Forward("FLUSH LOCAL USER_RESOURCES")
 	return nil
 }

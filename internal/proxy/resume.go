@@ -53,10 +53,11 @@ func (m *migration) timeLeft() time.Duration {
 	return m.s.port.proxy.limits.Load().hold - time.Since(m.since)
 }
 
-// checkEpoch handles a session whose server has closed the connection although the route is
-// unchanged. Normally such a close is deliberate, and the session must not reconnect. However, the
-// route is also unchanged if a node fails and then becomes the master again. checkEpoch recognizes
-// this case by the end of the old epoch, and allows the session to reconnect.
+// checkEpoch decides whether a session may reconnect after its server has closed the connection
+// while the route stayed the same. Normally such a close is deliberate, and the session must not
+// reconnect. However, the route also stays the same if a node fails and then becomes the master
+// again. In that case, the log shows that the old master's epoch has ended, and checkEpoch allows
+// the session to reconnect.
 func (m *migration) checkEpoch(w resolvedRoute) {
 	s := m.s
 	s.mu.Lock()

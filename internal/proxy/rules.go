@@ -17,7 +17,8 @@ import (
 // read-write port, and from the local node for the read-only port; see permits.go. Statements that run
 // too long, and idle transactions, are ended by Proxy.EnforceRules.
 
-// These are the error codes of rules, in addition to codeTimeout.
+// These are the error codes, in addition to codeTimeout, with which statement rules refuse or end a
+// command.
 const (
 	codeLimit = 1226 // ER_USER_LIMIT_REACHED
 	codeIdle  = 4031 // ER_CLIENT_INTERACTION_TIMEOUT
@@ -27,7 +28,8 @@ const (
 // maxRefusalInterval. Without the delay, clients that retry immediately would keep the node busy.
 const minRefusalInterval, maxRefusalInterval = 50 * time.Millisecond, time.Second
 
-// ruleState is what a session remembers about rules. The session's mu guards it.
+// ruleState is a session's state for enforcing the operator's statement rules; see package limit.
+// The session's mu guards it.
 type ruleState struct {
 	limitedCommand
 	permits   permits
@@ -38,7 +40,8 @@ type ruleState struct {
 	commands  uint64 // counts the commands other than COM_PING while there are rules
 }
 
-// limitedCommand describes the current command. It is zero if the command began without rules.
+// limitedCommand records how the statement rules apply to the current command. It is zero if the
+// command began while there were no rules.
 type limitedCommand struct {
 	set     *limit.Set // the rules with which the command was compared
 	matched []*limit.Active
@@ -98,8 +101,9 @@ func (d *dispatcher) applyRules(c *state.Command) error {
 	}
 	if err != nil {
 		d.delayRefusal()
-		// Catch up first, so that the error replaces the diagnostics of an earlier query that ran
-		// on a follower.
+		// The session's previous query may have run on a follower. Copy that query's outcome to the
+		// master's session before the error is raised. In the opposite order, the copy would clear
+		// the error from the diagnostics area.
 		return cmp.Or(d.state.CatchUp(d), err)
 	}
 	s.mu.Lock()

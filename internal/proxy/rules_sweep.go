@@ -21,9 +21,10 @@ const RuleInterval = 50 * time.Millisecond
 // before the statement.
 const interruptAgain = 500 * time.Millisecond
 
-// maxAttempts is the number of ineffective KILL QUERY statements after which the proxy closes a
-// session instead. The session is closed only if that cannot leave the command's outcome in doubt.
-// KILL QUERY has no effect while the server is waiting for the client.
+// maxAttempts limits how often the proxy sends KILL QUERY for one command. KILL QUERY can fail
+// repeatedly, because it has no effect while the server is waiting for the client. At the limit,
+// the proxy closes the session instead, provided that this cannot leave the command's outcome in
+// doubt.
 const maxAttempts = 6
 
 // idleWatch measures how long a session has been idle in a transaction.
@@ -38,9 +39,9 @@ type idleWatch struct {
 // sweepState is what EnforceRules remembers between its calls.
 type sweepState struct {
 	set *limit.Set
-	// unsettled holds the sessions that must be checked again. Their command is being interrupted,
-	// or may have begun under rules other than those in the field set. The other sessions need to
-	// be checked only if a rule has a time limit.
+	// unsettled holds the sessions that EnforceRules must check again. Such a session has a command
+	// that is being interrupted, or that may have begun before the current rules took effect. All
+	// other sessions need to be checked only if a rule has a time limit.
 	unsettled []*session
 }
 
@@ -74,8 +75,8 @@ type sweep struct {
 	spared map[*limit.Active]int // for each new rule, the number of running queries that were allowed to continue
 }
 
-// check applies the rules to a session. It returns true if the session needs no further checks,
-// except for time limits.
+// check enforces the statement rules on a session. It returns true if later sweeps need to check
+// the session only for time limits.
 func (w *sweep) check(s *session) (settled bool) {
 	d := &s.dispatcher
 	switch {
@@ -110,8 +111,9 @@ func (w *sweep) running(s *session) {
 	}
 }
 
-// adopt compares a running command with rules that have changed since it began. A write is not ended
-// here, because its rollback can take longer than its completion.
+// adopt applies changed rules to a command that is already running. It marks a read-only query to
+// be interrupted if a new rule would not have admitted that query. A write is never ended here,
+// because rolling it back can take longer than completing it.
 func (w *sweep) adopt(s *session) {
 	d, c := &s.dispatcher, &s.dispatcher.rules.limitedCommand
 	before := c.matched
@@ -132,7 +134,8 @@ func (w *sweep) adopt(s *session) {
 	}
 }
 
-// allowance returns how many running statements may continue on a node when the rule is added.
+// allowance returns how many already running statements that match rule r may continue on this node
+// when r is added.
 func allowance(r *limit.Active) int {
 	n := math.MaxInt
 	if r.Refuse {

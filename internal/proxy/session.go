@@ -25,7 +25,8 @@ type session struct {
 	serverReader *connReader // reads from the server connection
 	accepted     time.Time
 	awaitedHop   bool // set once session.connect has waited for a hop header
-	// excess is the error for the client if the session exceeds a limit; see session.admitLogin.
+	// excess is the error for the client if the session exceeds a limit on the number of sessions;
+	// see session.admitLogin.
 	excess atomic.Pointer[wire.Error]
 
 	opened  chan struct{} // closed when the first server is connected
@@ -206,7 +207,8 @@ func (s *session) cut(reason string) bool {
 	return s.disconnect(reason)
 }
 
-// disconnect is like session.cut, but the caller holds mu.
+// disconnect disconnects the session from its server, and returns true if the session ends as a
+// result. Unlike session.cut, it requires the caller to hold mu.
 func (s *session) disconnect(reason string) bool {
 	switch {
 	case s.server == nil && s.attempt != nil:

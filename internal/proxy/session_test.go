@@ -29,9 +29,10 @@ func fakeMaster(t *testing.T, change func(*Options)) (*node, *fakeServer) {
 	return n, f
 }
 
-// This test checks the main guarantee of the read-write port: if a response is read from the server
-// after the gate has closed, it does not reach the client.
-func TestClosedGateWithholdsResponse(t *testing.T) {
+// This test checks the main guarantee of the read-write port. A response does not reach the client
+// if it is read from the server after the node has lost its lease as the master (the gate has
+// closed).
+func TestResponseIsWithheldWithoutLease(t *testing.T) {
 	var open atomic.Bool
 	open.Store(true)
 	n, f := fakeMaster(t, func(o *Options) { o.Gate = open.Load })
@@ -51,8 +52,9 @@ func TestClosedGateWithholdsResponse(t *testing.T) {
 	}
 }
 
-// The read-only port ignores the gate, because followers have no lease.
-func TestClosedGateDoesNotAffectReadOnlyPort(t *testing.T) {
+// The read-only port responds even while this node has no lease as the master (the gate is closed),
+// because followers never hold a lease.
+func TestReadOnlyPortRespondsWithoutLease(t *testing.T) {
 	n, f := fakeMaster(t, func(o *Options) { o.Gate = func() bool { return false } })
 	client, server := f.logIn(t, n.ro)
 	write(t, client, command(wire.ComQuery, "SELECT 1"))
@@ -192,8 +194,8 @@ func TestForwardedConnectionIsNotForwardedAgain(t *testing.T) {
 	}
 }
 
-// A forwarded connection waits for the new master, which may open its gate slightly after other
-// members route to it.
+// Other members may forward a connection to a new master slightly before that master admits
+// clients. The connection must wait rather than fail.
 func TestForwardedConnectionWaitsUntilNewMasterAdmitsClients(t *testing.T) {
 	master := newFakeServer(t)
 	a, b := startNode(t, testOptions("/nowhere")), startNode(t, testOptions(master.socket))

@@ -16,8 +16,9 @@ type RowEditor struct {
 	Warning string // the statement gets this warning if a value changes
 }
 
-// rowEditorOf returns the editor for the result of a command, or the zero value. The Interceptor
-// answers a SHOW GRANTS that is not prepared.
+// rowEditorOf returns the editor that rewrites the result of a prepared SHOW GRANTS, or of SHOW
+// CREATE TABLE on the read-only port. For other commands it returns the zero value. A SHOW GRANTS
+// that is sent as text needs no editor here, because the Interceptor answers it.
 func (d *dispatcher) rowEditorOf(c *state.Command) RowEditor {
 	switch port := d.s.port; {
 	case c.ExecutesShowGrants():

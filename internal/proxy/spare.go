@@ -12,7 +12,8 @@ import (
 // connections, so that an administrator can log in and end other sessions. Such a connection is
 // refused at its login, unless Options.MayUseSpare accepts its user name.
 
-// spareLookupTimeout limits a call of Options.MayUseSpare.
+// spareLookupTimeout limits the check whether a user may exceed a limit on sessions; see
+// Options.MayUseSpare.
 const spareLookupTimeout = 2 * time.Second
 
 // spareSessions returns the number of sessions that may exceed a limit. There are none if TLS passes

@@ -50,7 +50,8 @@ type Follower struct {
 	Addr string
 }
 
-// Changes tells what has changed in the log; see changes.Index.
+// Changes reports which tables and definitions the transactions in the log have changed; see
+// changes.Index.
 type Changes interface {
 	Generation() uint64
 	Unchanged(names []statement.Name, after uint64) bool
@@ -79,7 +80,8 @@ const (
 	// all of them.
 	exclusionTime = 10 * time.Second
 	maxExclusions = 64
-	// recallInterval is how often recallQueries checks a session.
+	// recallInterval is how often recallQueries checks whether a session's query has moved from a
+	// follower to the master.
 	recallInterval = 10 * time.Millisecond
 )
 
@@ -235,10 +237,12 @@ func (d *dispatcher) keepMasterAlive() error {
 	return err
 }
 
-// joinTransaction makes a follower's query part of the transaction on the master (see
-// Offload.Join), and checks that the follower's result is still valid. If the follower's result
-// must not be used, the first return value is errUnsuitable or the master's *wire.Error. If the
-// second return value is not nil, the session must end.
+// joinTransaction is called after a follower has run a query that belongs to a transaction. It
+// gives the transaction on the master the snapshot and the locks that the query would have acquired
+// there (see Offload.Join). It then checks that the follower's result is still valid.
+//
+// If the follower's result must not be used, the first return value is errUnsuitable or the
+// master's *wire.Error. If the second return value is not nil, the session must end.
 func (d *dispatcher) joinTransaction(o *state.Offload, floor, generation uint64) (invalid, err error) {
 	opt := &d.s.port.proxy.opt.Split
 	ok, err := o.Join(d, floor)
@@ -261,8 +265,9 @@ func (d *dispatcher) joinTransaction(o *state.Offload, floor, generation uint64)
 type followerResult struct {
 	*protocol.Response
 	foundRows uint64
-	// The query has seen all transactions through the log position in the field from, and none
-	// after the position in the field through. The master has committed both positions.
+	// These two log positions bound the data that the query has read. The query has seen all
+	// transactions up to the first position, and none after the second. The master has committed
+	// both positions.
 	from, through uint64
 }
 
@@ -296,9 +301,11 @@ func (d *dispatcher) runOn(follower Follower, o *state.Offload, generation uint6
 	return r, nil
 }
 
-// stillValid reports whether a follower's result is still valid, given the log up to the position
-// in the parameter through. No definition may have changed since the given generation. For a query
-// in a snapshot, its tables must also be unchanged after the position in the parameter floor.
+// stillValid reports whether the result of a query that ran on a follower may still be sent to the
+// client. It first waits until this node has examined the log up to the position in the parameter
+// through. It then checks two conditions. First, no definition or privilege has changed, that is,
+// Changes.Generation still equals the given generation. Second, if the query must see a
+// transaction's snapshot, its tables have not changed after the snapshot's log position, floor.
 func (opt *SplitOptions) stillValid(o *state.Offload, generation, floor, through uint64) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), followerTimeout)
 	defer cancel()
@@ -313,9 +320,9 @@ func (s *splitState) dropLink() {
 	}
 }
 
-// killOutsideMaster completes a KILL QUERY that the master has executed for the given connection
-// ID. It ends the session's query if the master could not: the query is running on a follower, or
-// is waiting for a rule's permit.
+// killOutsideMaster extends a KILL QUERY to a query that the master's server cannot see, because
+// the query is running on a follower or is waiting in the proxy for a rule's permit. It is called
+// after the master has executed the KILL QUERY for the given connection ID.
 func (p *Proxy) killOutsideMaster(id uint32) {
 	s := p.rw.ids.find(id)
 	if s == nil {

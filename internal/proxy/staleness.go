@@ -87,7 +87,9 @@ func (p *readPolicy) limitStaleness(s *session, c *state.Command) error {
 	return nil
 }
 
-// awaitStaleness is the part of readPolicy.limitStaleness that runs if the data may exceed the limit.
+// awaitStaleness handles a read while the local server's data may be staler than the limit. It lets
+// an open transaction continue. Otherwise it can wait briefly for the server to catch up. If the
+// data is still too stale, it ends the session or returns an error; see readPolicy.limitStaleness.
 func awaitStaleness(s *session, limit time.Duration) error {
 	p := s.port.proxy
 	s.mu.Lock()

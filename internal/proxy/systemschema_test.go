@@ -12,8 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// A client can call a routine before its node has read the definition from the log. A write to the
-// mysql schema in the arguments must be refused nevertheless, unless the routine treats it as data.
+// A client can call a new routine before its node has read the routine's definition from the log.
+// If an argument is SQL text that writes to the mysql schema, and the routine executes that text,
+// the call must still be refused. A routine that uses the text only as data may be called.
 func TestCallOfNewRoutineIsCheckedForSystemSchema(t *testing.T) {
 	server := realMysqld(t)
 	definitions := []string{

@@ -19,7 +19,9 @@ type tableLocks struct {
 	released uint64 // the log position at the last release
 }
 
-// TablesLockedUntil returns the value of freshness.Confirmation.LockedUntil.
+// TablesLockedUntil returns the last log position at which a session of this master held write
+// locks from LOCK TABLES, or math.MaxUint64 while a session holds such locks; see
+// freshness.Confirmation.LockedUntil.
 func (p *Proxy) TablesLockedUntil() uint64 {
 	t := &p.tableLocks
 	t.mu.Lock()
@@ -30,7 +32,8 @@ func (p *Proxy) TablesLockedUntil() uint64 {
 	return t.released
 }
 
-// watchTableLocks examines a command that the local master is about to execute.
+// watchTableLocks notes whether a command may acquire or release write locks with LOCK TABLES. It
+// is called before the local server, as the master, executes the command.
 func (d *dispatcher) watchTableLocks(payload []byte) {
 	s, t := d.s, &d.s.port.proxy.tableLocks
 	if !s.port.rw || s.target.Kind != RouteLocal || len(payload) == 0 || !d.locksTables && (payload[0] != wire.ComQuery || !mentionsLock(payload)) {
@@ -55,8 +58,9 @@ func (d *dispatcher) watchTableLocks(payload []byte) {
 	t.holders[s] = true
 }
 
-// settleTableLocks is called at the end of the response to a client's command. A command that has failed
-// may not have reached the statement that releases the locks. The caller holds the session's mu.
+// settleTableLocks records that the session has released its table locks, if the command that has
+// just ended releases them. A failed command does not count, because it may have stopped before the
+// releasing statement. The caller holds the session's mu.
 func (d *dispatcher) settleTableLocks() {
 	if d.unlocksTables && !d.s.conversation.Failed() {
 		d.locksTables = false

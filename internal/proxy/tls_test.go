@@ -72,7 +72,7 @@ func TestProxyTerminatesTLS(t *testing.T) {
 }
 
 // Some drivers request TLS, and then omit the SSL capability from the login packet.
-func TestLoginOverTLSWithoutSSLCapability(t *testing.T) {
+func TestLoginOverTLSSucceedsWithoutSSLCapabilityFlag(t *testing.T) {
 	master, other, _ := tlsNodes(t)
 	for _, n := range []*node{master, other} {
 		selectOne(t, n.rw, "sha2", withTLS) // fills the server's password cache
@@ -211,8 +211,9 @@ func TestLoginWithoutTLSSucceedsAfterServerCacheIsFlushed(t *testing.T) {
 	}
 }
 
-// The proxy of a forwarded session must detect the close of a TLS connection together with the last
-// response, just as it does for a plaintext connection.
+// The master's proxy can close a forwarded session together with its last response. The forwarding
+// proxy must notice the close as soon as it has read that response, over TLS as well as over
+// plaintext.
 func TestEndOfTLSConnectionIsDetectedWithLastResponse(t *testing.T) {
 	ports, err := pki.New(pki.Options{Derive: derive, Cluster: "test"})
 	if err != nil {

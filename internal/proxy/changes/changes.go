@@ -30,7 +30,7 @@ const (
 // passed to Index.Record before the call.
 type Cascades func(ctx context.Context) (map[string][]string, error)
 
-// Index is the record of changes. It is safe for concurrent use.
+// Index records the log position of each table's last change. It is safe for concurrent use.
 type Index struct {
 	cascades   Cascades
 	generation atomic.Uint64
@@ -88,8 +88,8 @@ func (x *Index) Unchanged(names []statement.Name, after uint64) bool {
 	return x.all <= after && !slices.ContainsFunc(names, func(n statement.Name) bool { return x.tables[n] > after || x.children[n] })
 }
 
-// listChildren loads the child tables, whose changes by foreign key actions are not logged. After a
-// failure, the next call of Unchanged tries again.
+// listChildren loads the names of the child tables that foreign key actions can change without a
+// record in the log. After a failure, the next call of Unchanged tries again.
 func (x *Index) listChildren(generation uint64) {
 	ctx, cancel := context.WithTimeout(context.Background(), loadTimeout)
 	defer cancel()

@@ -20,11 +20,13 @@ type Confirmation struct {
 	LockedUntil uint64 `json:"locked_until"`
 }
 
-// ErrLocked means that a read may have seen rows that the master was hiding; see Confirmation.
+// ErrLocked means that a read on a follower may have seen rows that LOCK TABLES was still hiding
+// from other sessions on the master; see Confirmation.
 var ErrLocked = errors.New("tables are locked on the master")
 
-// Confirmer obtains confirmations. Concurrent callers share one request, and no request is needed while
-// the log does not grow. It is safe for concurrent use.
+// Confirmer asks the master to confirm that its server has committed the log through a position.
+// Concurrent callers share one request, and no request is needed while the log does not grow. It is
+// safe for concurrent use.
 type Confirmer struct {
 	// Chosen returns the newest log position that this node knows to be chosen.
 	Chosen func() uint64

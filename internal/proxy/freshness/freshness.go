@@ -108,7 +108,8 @@ func (r *Reads) join(lag time.Duration) *round {
 	return r.next
 }
 
-// runRounds runs rounds for as long as callers are waiting.
+// runRounds serves the callers of Wait in rounds, until no caller is waiting. Each round requests
+// the read index once, and waits until the local server has reached that log position.
 func (r *Reads) runRounds() {
 	for {
 		r.mu.Lock()

@@ -65,7 +65,8 @@ func (m *Monitor) Run(ctx context.Context) {
 	}
 }
 
-// takeSample adds a sample, unless no leader confirms the read index in time.
+// takeSample asks for the read index, a log position that covers all acknowledged writes, and
+// queues it with the time of the request. It adds no sample if no leader responds in time.
 func (m *Monitor) takeSample(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
@@ -75,7 +76,8 @@ func (m *Monitor) takeSample(ctx context.Context) {
 	}
 }
 
-// advance publishes the newest sample that the server has reached.
+// advance finds the newest sample whose log position the server has applied, and makes it the basis
+// of Staleness. It removes that sample and all older samples from the queue.
 func (m *Monitor) advance() {
 	applied := m.applied()
 	for i, s := range slices.Backward(m.pending) {

@@ -18,8 +18,9 @@ var (
 const pollInterval = 50 * time.Millisecond
 
 // minWait is the minimum time that a statement waits for a permit under a concurrency limit, even
-// if its rule allows no wait. It is needed because a forwarding node returns a permit only shortly
-// after its client has received the response.
+// if its rule allows no wait. A forwarding node returns a permit shortly after its client has
+// received the response. Without the wait, the next statement could be refused because of a
+// statement that has already ended.
 const minWait = 20 * time.Millisecond
 
 // gate admits the statements of one rule, in the order of their arrival.

@@ -177,8 +177,9 @@ func (c *Catalog) EffectsSince(ctx context.Context, used *statement.NameSet, sin
 	return 0, fmt.Errorf("load stored programs: %w", ctx.Err())
 }
 
-// KnownEffectsSince is like EffectsSince, but does not wait. The second result is false if the catalog
-// may be missing some programs.
+// KnownEffectsSince returns the effects that a session may have had through stored programs since
+// the given time. Unlike EffectsSince, it does not wait until the catalog is complete. The second
+// result is false if the catalog may be missing some programs.
 func (c *Catalog) KnownEffectsSince(used *statement.NameSet, since time.Time) (effects statement.Effects, complete bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

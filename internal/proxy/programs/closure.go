@@ -62,7 +62,8 @@ func closure(all []definition) effectsByName {
 	return result
 }
 
-// sees reports whether the program can refer to objects of a schema.
+// sees reports whether the program can refer to objects of a schema: the schema is the program's
+// own, or its name appears in the program.
 func (d *definition) sees(schema statement.Name) bool {
 	if d.schema == anySchema || schema == anySchema || schema == d.schema {
 		return true

@@ -11,9 +11,11 @@ import (
 // proxy which resources a forwarded session holds. The response is one packet.
 const ComInspect = 0xf0
 
-// ComFresh and ComConfirm are the command codes that surround a query on a connection with the hop
-// version header.Reads. The follower's proxy responds to each with an OK packet; see
-// docs/internals/proxy.md.
+// ComFresh and ComConfirm are command codes that only proxies use, when the splitting port runs a
+// query on a follower (hop version header.Reads). ComFresh precedes the query, and waits until the
+// follower has caught up. ComConfirm follows the query, and waits until the master has committed
+// everything that the query can have seen. The follower's proxy responds to each with an OK packet;
+// see docs/internals/proxy.md.
 const (
 	ComFresh   = 0xf2
 	ComConfirm = 0xf3

@@ -118,8 +118,8 @@ func (c *Conversation) FromServer(b []byte) (out []byte, done bool, err error) {
 // Out-of-band messages can precede that response; see SkipMessages.
 func (c *Conversation) Suspend() { c.suspended = c.viaMember }
 
-// SkipMessages consumes the messages that precede the response to a COM_CHANGE_USER, and returns
-// the bytes for the Handshake.
+// SkipMessages consumes the out-of-band messages that another member's proxy sends before the
+// response to a COM_CHANGE_USER. It returns the remaining bytes, which the Handshake must parse.
 func (c *Conversation) SkipMessages(b []byte) []byte {
 	if !c.suspended {
 		return b

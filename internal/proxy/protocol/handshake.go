@@ -199,7 +199,9 @@ func (h *Handshake) login(packet []byte) (Step, error) {
 	return step, nil
 }
 
-// adjust sets the capabilities that the server sees in a handshake response or an SSL request.
+// adjust edits the capability flags in a client's handshake response or SSL request before the
+// packet goes to the server. It sets the flags for TLS, compression and session tracking as the
+// proxy needs them.
 func (h *Handshake) adjust(packet []byte, tls bool) {
 	caps := binary.LittleEndian.Uint32(packet[wire.HeaderSize:]) &^ wire.CapSSL
 	if tls {

@@ -9,9 +9,10 @@ import (
 )
 
 // schemaPattern refuses a GRANT or REVOKE on a schema name pattern while the cluster still runs
-// with partial_revokes, because the statement would have no effect; see account.Clients.Convert. A
-// REVOKE of a pattern with a percent sign is accepted. An earlier release may have derived grants
-// from that pattern, and the master extends the REVOKE to those grants.
+// with partial_revokes, because the statement would have no effect; see account.Clients.Convert.
+//
+// As an exception, it accepts a REVOKE of a pattern with a percent sign. An earlier release may
+// have derived grants from that pattern, and the master extends the REVOKE to those grants.
 func (r *review) schemaPattern(t sqltext.Tokens) error {
 	level := t.Skip(t.Find(1, "on")+1, "table")
 	name := t.At(level).Value()

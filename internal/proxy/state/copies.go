@@ -138,9 +138,10 @@ func hasExpression(column sqltext.Tokens) bool {
 	return false
 }
 
-// tableLike refuses a CREATE TABLE ... LIKE that would not replicate exactly. If the source table
-// is temporary, the server logs the output of SHOW CREATE TABLE as if the client had sent that
-// text.
+// tableLike refuses a CREATE TABLE ... LIKE that would not replicate exactly. This can happen if
+// the source table is temporary. The server then logs the output of SHOW CREATE TABLE instead of
+// the statement. Followers parse that output with the client's sql_mode and character set, which
+// can change its meaning.
 func (r *review) tableLike(source sqltext.Tokens) error {
 	values, err := r.values("@@sql_mode", "@@character_set_client")
 	if values == nil {

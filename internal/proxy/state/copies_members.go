@@ -120,9 +120,10 @@ func (r *review) temporaryDefinition(source sqltext.Tokens) (string, error) {
 	return rows[0][1], nil
 }
 
-// wideTemporary is like wideSource for one temporary table, and considers only the columns that the
-// callback reports as copied. The table either has the given definition, or is created by an
-// earlier statement of the command.
+// wideTemporary returns the name of an ENUM or SET column of a temporary table that has a member
+// with a 4-byte character, or "" if there is none. It considers only the columns that the callback
+// reports as copied. The table either has the given definition, or is created by an earlier
+// statement of the command.
 func (r *review) wideTemporary(source sqltext.Tokens, definition string, copied func(column sqltext.Token) bool) (string, error) {
 	_, table, _ := source.QualifiedName(0)
 	if planned, ok := r.temporaries[table]; ok {
@@ -158,8 +159,9 @@ func (r *review) wideTemporary(source sqltext.Tokens, definition string, copied 
 	return "", nil
 }
 
-// doubtfulMembers returns the numeric values of the members that the server shows with a question mark, as
-// rows of a VALUES statement.
+// doubtfulMembers finds the members of an ENUM or SET column whose displayed text has a question
+// mark, which may stand for a 4-byte character. It returns their numeric values as rows of a VALUES
+// statement.
 func doubtfulMembers(column sqltext.Tokens) (rows []string) {
 	for i, m := range members(column) {
 		n := uint64(i + 1)

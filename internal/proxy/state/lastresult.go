@@ -77,7 +77,9 @@ func (l *lastResult) setDiagnostics(count uint16, notices []string) {
 	}
 }
 
-// raiseReplacement makes the server's diagnostics area agree with the error that the client got.
+// raiseReplacement is needed after the proxy has sent the client an error in place of the server's
+// error. It raises the same error in the server with SIGNAL, so that the diagnostics area shows
+// what the client got.
 func (l *lastResult) raiseReplacement(server server) error {
 	if l.replacement == nil {
 		return nil

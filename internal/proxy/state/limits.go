@@ -22,7 +22,8 @@ func (c *Command) Executed() string {
 // maxLikelyText limits prepared.likelyText.
 const maxLikelyText = 64 << 10
 
-// likelySource returns the text that a PREPARE statement has prepared, as far as it is known without a query.
+// likelySource returns the SQL text that a PREPARE statement has probably prepared, without
+// querying the server. It returns "" if the text is unknown or too long.
 func (c *Command) likelySource(st *statement.Statement) string {
 	text := st.Source.Value
 	if st.Source.Kind != sqltext.String && c.recorded == 0 {
@@ -45,9 +46,10 @@ func (c *Command) Schemas() []string {
 	return schemas
 }
 
-// HidesInterruption reports whether the command could still change data after a KILL QUERY. This
-// can happen if it calls a function such as SLEEP(), which returns a value instead of failing when
-// it is killed. A single DML statement with autocommit is safe, because its commit fails.
+// HidesInterruption reports whether KILL QUERY might fail to stop the command from changing data.
+// This can happen if the command calls a function such as SLEEP(), which returns a value instead of
+// an error when it is killed. The result is false for a single DML statement with autocommit: the
+// KILL makes its commit fail, so it changes nothing.
 func (c *Command) HidesInterruption(programs Programs) bool {
 	if tx := &c.session.tx; c.OnlyReads(programs) || len(c.Analysis.Statements) == 1 && tx.autocommit() && !tx.active() &&
 		c.Analysis.Has(statement.Insert, statement.Update) {
@@ -81,7 +83,8 @@ func (s *Session) HoldsTransactionLocks() (holds, certain bool) {
 	return s.tx.active() && (!s.held.untouched || s.trackers.overridden), !s.trackers.pending
 }
 
-// Refresh reads the transaction state that the last response has left unknown.
+// Refresh asks the server for the state of the session's transaction. It is needed if the last
+// response did not report that state.
 func (s *Session) Refresh(conn Conn) error {
 	if err := s.CatchUp(conn); err != nil {
 		return err

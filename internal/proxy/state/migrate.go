@@ -41,9 +41,10 @@ func (s *Session) Settle(conn Conn) error {
 	return nil
 }
 
-// Review checks that Capture can read the whole state of the session, and otherwise returns an
-// Obstacle. Settle must have succeeded. If inventory is nil, the state must be fully known from the
-// session's own statements.
+// Review is the step of a migration between Settle, which must have succeeded, and Capture. It
+// returns an Obstacle unless Capture can read the whole state of the session. The inventory lists
+// the session's resources as the server reports them. If it is nil, the state must be fully known
+// from the session's own statements.
 func (s *Session) Review(ctx context.Context, inventory *Inventory, programs Programs) error {
 	if inventory != nil {
 		s.held.inspected(inventory)

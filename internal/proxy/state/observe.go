@@ -87,9 +87,11 @@ const (
 	codeRoutineDenied  = 1370 // ER_PROCACCESS_DENIED_ERROR
 )
 
-// Failed implements protocol.ErrorEditor. If the proxy has made the transaction read-only, the
-// client gets the error of a follower. If the account may not call the procedure that has replaced its
-// statement, the client gets the error of the original statement.
+// Failed implements protocol.ErrorEditor. It replaces two errors that the proxy's own changes have
+// caused. If a write fails because the proxy has made the transaction read-only, the client gets
+// the error that a follower would return. If the proxy has rewritten a statement to a procedure
+// call and the account may not call that procedure, the client gets the privilege error of the
+// original statement.
 func (c *Command) Failed(e *wire.Error) *wire.Error {
 	switch {
 	case e.Code == codeReadOnlyTransaction && c.session.forcedReadOnly:
@@ -316,7 +318,8 @@ func (c *Command) recordSet(st *statement.Statement, result outcome) {
 }
 
 // recordCollation records the connection collation that a statement has set (see
-// Statement.Collation). The parameter latest is true if no later statement has been executed.
+// Statement.Collation). The parameter latest is false if the server has executed further statements
+// since then. In that case, the collation is marked to be read from the server again.
 func (s *Session) recordCollation(collation string, latest bool) {
 	t := &s.trackers
 	switch {

@@ -70,7 +70,9 @@ func (s *Session) Holds() error {
 	return s.held.check()
 }
 
-// MayHold is like Holds, but also counts the temporary tables and locks that could not be recorded.
+// MayHold reports whether the session may hold a resource that cannot migrate, such as a lock.
+// Unlike Holds, it also counts temporary tables and locks that the session may have created without
+// the proxy learning their names.
 func (s *Session) MayHold() bool {
 	return s.Holds() != nil || s.unknown&(statement.CreatesTemporaryTables|statement.TakesLocks) != 0
 }
@@ -93,9 +95,9 @@ func (s *Session) Check() error {
 	return nil
 }
 
-// CheckPrograms complements Check. It returns an Obstacle if the session may have run a stored
-// program that can change session state. It works only while the cluster has a master, and waits
-// until the catalog of stored programs is complete.
+// CheckPrograms returns an Obstacle if the session may have run a stored program that can change
+// session state. It complements Check, which considers only the session's own statements. It works
+// only while the cluster has a master, and waits until the catalog of stored programs is complete.
 func (s *Session) CheckPrograms(ctx context.Context, p Programs) error {
 	effects, err := s.programEffects(ctx, p)
 	if err != nil {

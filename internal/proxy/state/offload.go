@@ -18,8 +18,10 @@ import (
 // follower, the query runs in autocommit mode, even if it is part of a read-only transaction. The
 // master can therefore always run the query instead.
 
-// reportQuerySettings extends reportSettings by the variables that affect the result of a portable
-// query. Their global values can change between the logins at the master and at a follower.
+// reportQuerySettings makes the server report the variables that affect the result of a query on a
+// follower, in addition to those in reportSettings. It assigns each variable to itself. The proxy
+// needs the session's values, because the global defaults can change between the logins at the
+// master and at a follower.
 var reportQuerySettings = func() (assignments string) {
 	for name := range strings.FieldsSeq(`time_zone lc_time_names default_week_format div_precision_increment group_concat_max_len
 		max_sort_length sql_select_limit sql_auto_is_null max_execution_time cte_max_recursion_depth windowing_use_high_precision
@@ -29,7 +31,8 @@ var reportQuerySettings = func() (assignments string) {
 	return assignments
 }()
 
-// Catalog reports what stored programs can do without waiting; see programs.Catalog.
+// Catalog reports the possible effects of stored programs. Its methods do not wait; see
+// programs.Catalog.
 type Catalog interface {
 	Effects(names []statement.Name) (effects statement.Effects, complete bool)
 	KnownEffectsSince(used *statement.NameSet, since time.Time) (effects statement.Effects, complete bool)
@@ -45,8 +48,8 @@ type splitting struct {
 	called           statement.Effects
 	calledGeneration uint64
 	calledNames      int
-	// profile caches the result of profileOf. The profile records the settings for which it is
-	// valid.
+	// profile caches the part of the session's state that its connection to a follower must
+	// reproduce; see profileOf. The cached value records the settings for which it is valid.
 	profile *profile
 }
 
@@ -74,13 +77,14 @@ func (n *snapshot) apply(st *statement.Statement, result outcome, inTransaction 
 	}
 }
 
-// portability is what a prepared statement remembers for Command.Offload.
+// portability caches what Command.Offload needs to decide whether a prepared statement can run on a
+// follower.
 type portability struct {
 	read     *statement.Read
 	analyzed bool
-	// generation is the generation of definitions (see Command.Offload) in which the master last
-	// prepared or executed the statement. After a change of definitions, only the master knows
-	// whether to tell the client that the columns have changed.
+	// generation counts the changes of definitions (see Command.Offload) at the time when the
+	// master last prepared or executed the statement. After a further change, only the master knows
+	// whether the client must be told that the result columns have changed.
 	generation uint64
 	agrees     *settings // session settings under which the statement would be prepared in the same way
 }
@@ -156,8 +160,9 @@ func (o *Offload) joinsTransaction() bool {
 	return !t.active() || s.split.snapshot.floor != 0 || !s.split.snapshot.uncertain && !strings.Contains(t.characteristics, "SNAPSHOT")
 }
 
-// mayOffload reports whether the session has only state that a follower can reproduce, or that cannot
-// affect a portable query.
+// mayOffload reports whether the session's state allows its queries to run on a follower. Each part
+// of the state must be either reproducible on the follower, or irrelevant to the queries that
+// followers run (see statement.Read).
 func (s *Session) mayOffload(catalog Catalog) bool {
 	t, p := &s.trackers, &s.split
 	if s.Holds() != nil || t.check() != nil || t.overridden || t.deferred != nil || s.role.unknown ||
@@ -230,8 +235,10 @@ func (o *Offload) Floor() uint64 {
 // Join returns false if the query must run on the master after all. A *wire.Error means that the master has
 // refused to open the tables.
 func (o *Offload) Join(conn Conn, floor uint64) (bool, error) {
-	// Every account can read this view of an InnoDB table. The optimizer removes the subquery after its
-	// tables have been opened.
+	// This query makes the transaction take its snapshot, by reading a view of an InnoDB table that
+	// every account can read. The client's query is appended as a subquery. The server opens the
+	// subquery's tables, which acquires their metadata locks, and the optimizer then removes the
+	// subquery.
 	const consistentRead = "SELECT 1 FROM information_schema.character_sets WHERE TRUE OR EXISTS "
 	c, s := o.command, o.command.session
 	server, text := server{conn, s.caps}, c.Text

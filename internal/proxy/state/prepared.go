@@ -23,7 +23,9 @@ type prepared struct {
 	settings *settings // the settings in effect when the statement was prepared; nil if unknown
 	analysis *statement.Analysis
 	notices  []string // the warnings about rewrites, which each execution repeats
-	// likelyText stands in for an unknown text when rules are matched. It is not reliable enough for a migration.
+	// likelyText is the probable text of a statement whose exact text is unknown. It is used only
+	// to match statement rules, because it is not reliable enough to prepare the statement again
+	// after a migration.
 	likelyText string
 	// show holds the first words of a SHOW statement whose text was not recorded.
 	show string
@@ -54,8 +56,8 @@ type preparedStatements struct {
 	size    int
 }
 
-// keep adds the size of a statement's text to ps.size. If the sum would exceed maxSize, keep
-// discards the text instead.
+// keep counts a statement's text toward the session's memory limit, maxSize. If the text would
+// exceed that limit, keep discards the text instead.
 func (ps *preparedStatements) keep(p *prepared) {
 	if ps.size+len(p.text) > maxSize {
 		p.text = ""
@@ -178,8 +180,8 @@ func (ps *preparedStatements) check() error {
 // without truncation.
 const maxInspectedText = 1020
 
-// inspected updates the named prepared statements to match the server's list, which maps statement
-// names to texts.
+// inspected updates the record of the session's named prepared statements to match what the server
+// has reported. The argument maps each reported statement's name to its text.
 func (ps *preparedStatements) inspected(listed map[string]string) {
 	for name, p := range ps.byName {
 		if _, ok := listed[name]; !ok && !p.missing {

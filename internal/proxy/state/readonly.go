@@ -65,8 +65,10 @@ func (c *Command) writes(inventory func() *Inventory) statement.Writes {
 	if c.Analysis.Kind() == statement.Execute {
 		if listed := inventory(); listed != nil {
 			if text := listed.Prepared[c.Analysis.Statements[0].Name]; text != "" && len(text) < maxInspectedText {
-				// If the text writes to tables, let the server decide, because the default schema
-				// may have changed since the statement was prepared.
+				// Use the analysis only if the prepared text names no table to write to. Table
+				// names cannot be resolved here, because the default schema may have changed since
+				// the statement was prepared. In that case, the server decides whether the
+				// statement writes.
 				if w := statement.WritesOf(text, c.Mode); len(w.Tables) == 0 {
 					return w
 				}

@@ -18,7 +18,7 @@ type savepoints struct {
 	called   bool // a procedure was called, and may have set a savepoint
 }
 
-// mayBeLost reports whether a savepoint may exist that restore would not recreate.
+// mayBeLost reports whether the session may have a savepoint that a migration would not recreate.
 func (p *savepoints) mayBeLost() bool { return p.unknown || len(p.names) > 0 && !p.verified }
 
 // add records a savepoint. An empty name means that the savepoint's name is unknown.

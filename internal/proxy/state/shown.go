@@ -31,8 +31,9 @@ func (c *Command) preparedShow(st *statement.Statement) string {
 	return ""
 }
 
-// ShowsCreateTable reports whether the command executes SHOW CREATE TABLE. Its response must be small
-// enough to be buffered, so the result is false if another statement of the command can read a table.
+// ShowsCreateTable reports whether the command executes SHOW CREATE TABLE and has a response that
+// is small enough to be buffered. The result is therefore false if another statement of the same
+// command can read a table.
 func (c *Command) ShowsCreateTable() bool {
 	if c.Code() != wire.ComQuery || c.Analysis.Kind() == statement.Execute {
 		return c.executesShow("create", "table")

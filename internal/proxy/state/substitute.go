@@ -11,9 +11,10 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// SubstitutePrepare changes the PREPARE statements of an admitted command, so that they prepare
-// substitutes. The callback returns the substitute for a text, or "" if the text needs none. The
-// session records the substitute, and a migration prepares it again.
+// SubstitutePrepare lets the caller replace the SQL text that each PREPARE statement of an admitted
+// command prepares. The callback receives the original text, and returns its replacement, or "" to
+// keep the original. The session records the replacement, so a migration also prepares the
+// replacement.
 func (c *Command) SubstitutePrepare(substitute func(text []byte) string) error {
 	if c.Code() != wire.ComQuery || !c.Analysis.Has(statement.Prepare) {
 		return nil

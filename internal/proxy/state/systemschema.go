@@ -66,11 +66,11 @@ func (c *Command) protectSystemSchema(server server, programs Programs) error {
 // codeTableDenied is ER_TABLEACCESS_DENIED_ERROR.
 const codeTableDenied = 1142
 
-// preferServerError checks whether MySQL itself would reject a DML statement that the proxy is
-// about to refuse, so that the client gets MySQL's own error. The statement begins at the given
-// offset in the command's text. preferServerError prepares the statement to find such an error. It
-// returns nil if the command can safely be sent, because the server will reject its first
-// statement.
+// preferServerError lets the client get MySQL's own error, if MySQL would also reject a DML
+// statement that the proxy is about to refuse. It finds such an error by preparing the statement,
+// which begins at the given offset in the command's text. It returns the error to send to the
+// client. It returns nil if the command can safely be sent, because the server will reject its
+// first statement.
 func (c *Command) preferServerError(in *inspection, offset int, refusal *wire.Error) (*wire.Error, error) {
 	text := c.Text[offset:]
 	lexer := sqltext.NewLexer(text, c.Mode)
@@ -104,9 +104,10 @@ func (c *Command) preferServerError(in *inspection, offset int, refusal *wire.Er
 	return refusal, err
 }
 
-// callsDynamicSQL reports whether the command may run dynamic SQL through a stored program. Unlike
-// Indirect, it waits until the catalog includes all committed programs, because a client can call a
-// routine before the catalog has read its definition from the log.
+// callsDynamicSQL reports whether the command may run dynamic SQL through a stored program. It
+// first waits until the catalog of stored programs includes all committed definitions, which
+// Command.Indirect does not do. The wait is needed because a client can call a routine before the
+// catalog has read its definition from the log.
 func (c *Command) callsDynamicSQL(programs Programs) bool {
 	var names statement.NameSet
 	names.Add(statement.NameOf(c.Schema))
@@ -119,8 +120,9 @@ func (c *Command) callsDynamicSQL(programs Programs) bool {
 	return err != nil || (effects|c.Indirect(programs))&statement.RunsDynamicSQL != 0
 }
 
-// Shortened is returned by Admit if a statement after the first is refused. Like the server, the
-// proxy executes the earlier statements: the caller must dispatch Payload instead of the command.
+// Shortened is the error that Admit returns for a multi-statement command if it refuses a statement
+// other than the first. MySQL would execute the statements before the refused one, so the proxy
+// must too. The caller must dispatch Payload in place of the original command.
 type Shortened struct{ Payload []byte }
 
 func (*Shortened) Error() string { return "a later statement of the command is refused" }
@@ -148,7 +150,8 @@ func allowedPrefix(text string, mode sqltext.Mode, check func(string) (*wire.Err
 	return length, refusal, err
 }
 
-// mayChangeSystemSchema is a cheap test that excludes almost all commands.
+// mayChangeSystemSchema reports whether the command might change the mysql schema. It is a cheap
+// preliminary test, which returns false for almost all commands.
 func (c *Command) mayChangeSystemSchema() bool {
 	switch a := c.Analysis; {
 	case a.Has(statement.Prepare):

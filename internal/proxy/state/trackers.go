@@ -79,10 +79,12 @@ type trackers struct {
 	failure  string          // if not empty, explains why the proxy may have missed state changes that it cannot read later
 	// staleSchema is set if a change of the default schema may not have been reported.
 	staleSchema bool
-	// unsettled is a prepared statement whose settings are not known yet. PREPARE created it while
-	// variables were stale, for example after SET CHARACTER SET in the same command. unsettledIn
-	// holds the settings that were recorded at that time. If they are unchanged when the stale
-	// variables are read, the values that are read also apply to the statement.
+	// unsettled is a prepared statement for which the proxy does not yet know the session settings
+	// at the time of its PREPARE. This happens if some variables had changed but had not been read
+	// again, for example after SET CHARACTER SET in the same command.
+	//
+	// unsettledIn holds the settings that were on record at the PREPARE. If the record is unchanged
+	// when the proxy reads the changed variables, their values also apply to the statement.
 	unsettled   *prepared
 	unsettledIn *settings
 }
@@ -203,7 +205,9 @@ func (s *Session) variableChanged(name, value string, transient bool) {
 			s.settings = s.settings.with(name, value)
 			delete(s.trackers.stale, name)
 		}
-		// The reported value is temporary or incomplete, so read the variable later; see Statement.Collation.
+		// The reported value may not describe the session: it comes from inside a procedure, or it
+		// is a character set without its collation (see Statement.Collation). Read the variable
+		// later.
 		if transient || name == "character_set_connection" {
 			s.trackers.markStale(name)
 		}

@@ -22,8 +22,8 @@ type transaction struct {
 	// yet. The proxy opens an empty transaction as a placeholder, so that the client sees the
 	// status flags that it expects.
 	aborted bool
-	// inexact is set if the placeholder transaction has different status flags from the lost
-	// transaction.
+	// inexact is set if the empty transaction that the proxy has opened in place of a lost
+	// transaction has different status flags from the lost one.
 	inexact bool
 	// redefined is set if the session's default transaction characteristics have changed during the
 	// open transaction. That transaction keeps the former characteristics.
@@ -127,8 +127,9 @@ func (t *transaction) statements() []string {
 	return strings.FieldsFunc(t.characteristics, func(r rune) bool { return r == ';' })
 }
 
-// retrack updates the transaction state after the client has temporarily disabled the transaction
-// tracker.
+// retrack restores the characteristics of the next transaction after the client has temporarily
+// disabled the server's transaction tracker. If the characteristics may have changed in the
+// meantime, or a transaction is open, retrack marks them as unknown instead.
 func (t *transaction) retrack(server server, before transaction) error {
 	if t.untracked = t.untracked || t.changed || t.active(); t.untracked {
 		return nil
@@ -162,8 +163,9 @@ func (t *transaction) rejects(c *Command) bool {
 	case !t.aborted, !protocol.HasResponse(code), code == wire.ComReset, code == wire.ComChangeUser:
 		return false
 	case code == wire.ComQuery, code == wire.ComStmtExecute:
-		// Allow only ROLLBACK. Reject even that if the default characteristics have changed, because a chained
-		// transaction would need the former characteristics.
+		// Allow only ROLLBACK. If the session's default transaction characteristics have changed,
+		// reject ROLLBACK too: a ROLLBACK AND CHAIN would have to begin a transaction with the
+		// former characteristics.
 		return c.Analysis.Kind() != statement.Rollback || t.redefined
 	}
 	return t.mayHaveBegun || t.inexact || t.redefined // reject other commands only if the status flags of their response could be wrong

@@ -30,8 +30,8 @@ type review struct {
 
 	assigned  []string // system variables that earlier statements of the command assign
 	redefined []string // prepared statements that earlier statements of the command redefine
-	// temporaries maps the temporary tables that earlier statements of the command create to the tokens
-	// after their names.
+	// temporaries holds the temporary tables that earlier statements of the command create. The key
+	// is a table's name, and the value is the rest of its CREATE statement.
 	temporaries map[string]sqltext.Tokens
 }
 
@@ -153,9 +153,11 @@ func (r *review) statement(t sqltext.Tokens) error {
 	return nil
 }
 
-// checkDefiner refuses a view or a stored program whose implicit definer cannot be logged. The server logs
-// the definer in UTF-8 within the client's text, and the node converts it to the client's character set in
-// place; see queryevent.RepairCharset.
+// checkDefiner refuses to define a view or a stored program if the name of its implicit definer
+// cannot be replicated. The server inserts that name in UTF-8 into the logged statement, although
+// the rest of the statement is in the client's character set. The node corrects this by overwriting
+// the name with its converted form; see queryevent.RepairCharset. The correction is impossible if
+// the client's character set cannot represent the name, or needs more bytes for it.
 func (r *review) checkDefiner(t sqltext.Tokens, d ddl.Statement) error {
 	mode, altersView := r.c.session.Mode(), d.Is(ddl.Alter, ddl.View)
 	if mode.Encoding == sqltext.UTF8 || slices.Contains(r.assigned, "character_set_client") ||
@@ -234,8 +236,8 @@ func checkCertificate(t sqltext.Tokens, mode sqltext.Mode) error {
 	return nil
 }
 
-// emptyPassword refuses an ALTER USER that sets an empty password on MySQL 8.4, which logs it as a
-// statement that expires the password.
+// emptyPassword refuses an ALTER USER that sets an empty password on MySQL 8.4. That version logs
+// the statement in a form that expires the password on the followers.
 func (r *review) emptyPassword(t sqltext.Tokens) error {
 	empty := false
 	for i := range t {

@@ -104,8 +104,9 @@ func DependsOnSyntax(text string) bool {
 	return strings.ContainsAny(text, `\"`) || !charset.IsASCII(text)
 }
 
-// tokensUncertain is like DependsOnSyntax, but ignores quotes and backslashes in comments. The text
-// must begin at a statement boundary.
+// tokensUncertain reports whether the tokens of a text can depend on sql_mode or the character set.
+// Unlike DependsOnSyntax, it ignores quotes and backslashes in comments. The text must begin at a
+// statement boundary.
 func tokensUncertain(text string, mode sqltext.Mode) bool {
 	if !charset.IsASCII(text) {
 		return true

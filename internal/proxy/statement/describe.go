@@ -9,7 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// describe adds the effects that follow from the grammar of a statement.
+// describe sets the kind and the effects of a statement as far as they follow from its keywords and
+// structure, rather than from its expressions.
 func (s *Statement) describe(t sqltext.Tokens) {
 	switch t[0].Lower() {
 	case "select":

@@ -21,7 +21,8 @@ const (
 	asciiProcedureCall
 	nonASCIIProcedureCall
 
-	// InterruptibleCall is recorded for a call of one of interruptibleFunctions.
+	// InterruptibleCall is recorded for a call of a function such as SLEEP(), which returns early
+	// at KILL QUERY instead of failing; see interruptibleFunctions.
 	InterruptibleCall
 )
 

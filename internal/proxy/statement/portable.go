@@ -58,7 +58,9 @@ func hasServerHint(text string) bool {
 	return strings.Contains(hints, "set_var") || strings.Contains(hints, "resource_group")
 }
 
-// scanRead examines the remaining tokens of a query or of a view's definition.
+// scanRead examines the remaining tokens of a query or of a view's definition. It reports whether
+// any server with the same data can run the query (see Read), and whether the query reads a table
+// or a view.
 func scanRead(lexer sqltext.Lexer) (r Read, portable, hasTables bool) {
 	var second, previous sqltext.Token // the two tokens before the current one
 	var sources, common []Name         // the names that appear where a table is expected, and the names of common table expressions
@@ -147,9 +149,10 @@ var portableCalls = wordsByName(func(w string) Name { return CallName(false, w) 
 	point st_asbinary st_asgeojson st_astext st_contains st_distance st_distance_sphere st_geomfromtext st_intersects
 	st_latitude st_longitude st_srid st_within st_x st_y mbrcontains mbrintersects mbrwithin`)
 
-// portabilityOf returns the effects of a view or a stored function that determine whether a query
-// that uses it must run on the master. The parameter head is the number of tokens up to the end of
-// the program's name.
+// portabilityOf examines the definition of a view or a stored function, to determine whether a
+// query that uses it can run on a follower. If not, the result includes NeedsMaster. The result for
+// a view always includes HidesTables. The parameter head is the number of tokens up to the end of
+// the view's or function's name.
 func portabilityOf(view bool, text string, mode sqltext.Mode, head int) Effects {
 	if !view {
 		return NeedsMaster

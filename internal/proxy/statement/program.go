@@ -161,8 +161,9 @@ func (b *body) sessionStatement(t, next sqltext.Token) Effects {
 	return 0
 }
 
-// assignment examines the current token as the possible start of an assignment in a SET statement
-// or a SET clause.
+// assignment checks whether the current token begins an assignment in a SET statement or a SET
+// clause. If the assignment changes a user variable, a system variable or the role, it records that
+// effect.
 func (b *body) assignment() {
 	t, ahead := b.token, b.lexer
 	switch next := ahead.Next(); {

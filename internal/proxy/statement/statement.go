@@ -53,8 +53,9 @@ const (
 	// program with a string literal that begins with KILL, and that could be run as dynamic SQL.
 	Kills
 	QuotesKill
-	// NeedsMaster marks a stored function, and a view that is not portable; see Read. HidesTables
-	// marks every view. Both appear only in the effects of the programs that Read.Names refers to.
+	// NeedsMaster marks a stored program that keeps a query from running on a follower: any stored
+	// function, and a view whose query is not portable (see Read). HidesTables marks every view.
+	// Both appear only in the effects of the programs that Read.Names refers to.
 	NeedsMaster
 	HidesTables
 

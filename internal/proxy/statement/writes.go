@@ -12,7 +12,7 @@ import (
 // Writes describes the parts of a text that a server with super_read_only could refuse. Such a
 // server accepts changes to temporary tables and to the Performance Schema.
 type Writes struct {
-	// Certain is set if the text has a statement that such a server always refuses.
+	// Certain is set if the text has a statement that a server with super_read_only always refuses.
 	Certain bool
 	// Effects can hold MayWrite and EnablesWrites.
 	Effects Effects
@@ -32,8 +32,9 @@ func WritesOf(text string, mode sqltext.Mode) Writes {
 	return w.Writes
 }
 
-// CallName returns the Name under which the writes of a routine are recorded. It differs from the
-// routine's own Name, so that a table or a column with the same name is not taken for a call.
+// CallName returns the name hash under which calls of a routine, and that routine's writes, are
+// recorded. It differs from the hash of the plain name, so that a table or a column with the same
+// name is not mistaken for a call.
 func CallName(procedure bool, routine string) Name {
 	if procedure {
 		return NameOf(routine) ^ 0x5a5a5a00
@@ -41,8 +42,9 @@ func CallName(procedure bool, routine string) Name {
 	return NameOf(routine) ^ 0x3c3c3c00
 }
 
-// appendCallNames appends the Names of a call or a definition of a routine. A non-ASCII name has a second
-// Name without accents, because the server ignores them.
+// appendCallNames appends the name hashes under which a routine is recorded, for a call or for a
+// definition. If the routine's name is not ASCII, it also appends the hash of the name without
+// accents, because the server ignores accents in routine names.
 func appendCallNames(names []Name, procedure bool, routine string) []Name {
 	if !charset.IsASCII(routine) {
 		names = appendName(names, CallName(procedure, sqltext.FoldRoutineName(routine)))
@@ -135,7 +137,8 @@ func (w *writeScanner) statement(s sqltext.Tokens) {
 	}
 }
 
-// expressions records what can appear anywhere in a statement.
+// expressions scans a statement for the constructs that can appear at any position, and records
+// them: identifiers, routine calls, and clauses that write or that make transactions writable.
 func (w *writeScanner) expressions(s sqltext.Tokens) {
 	for i, t := range s {
 		if t.IsName() {
