@@ -14,7 +14,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// These constants limit the range of log entries that an anchor covers.
+// These constants limit the range of log entries from which an Anchor, the fingerprint of a log's
+// history, is computed.
 const (
 	anchorEntries = 64
 	anchorBytes   = 8 << 20

@@ -108,15 +108,15 @@ func (a *Archive) Spans(ctx context.Context, from paxos.Instance) ([]Span, error
 	return spans, nil
 }
 
-// PutLog is like PutLogAfter, but does not store the anchor of the preceding instance in the
-// object.
+// PutLog writes consecutive entries as one log object. Unlike PutLogAfter, it does not record the
+// fingerprint of the preceding log history in the object.
 func (a *Archive) PutLog(ctx context.Context, entries []paxos.Entry, newest time.Time, to Recipients) (Span, error) {
 	return a.PutLogAfter(ctx, Anchor{}, entries, newest, to)
 }
 
-// PutLogAfter writes consecutive entries as one log object. The given Anchor must be the anchor of
-// the instance before the first entry. The given time must be an upper bound on all commit times up
-// to the last entry; see Span.Newest.
+// PutLogAfter writes consecutive entries as one log object. The given Anchor is stored with them,
+// and must be the fingerprint of the log's history up to the instance before the first entry. The
+// given time must be an upper bound on all commit times up to the last entry; see Span.Newest.
 func (a *Archive) PutLogAfter(ctx context.Context, link Anchor, entries []paxos.Entry, newest time.Time, to Recipients) (Span, error) {
 	s := Span{First: entries[0].Instance, Last: entries[len(entries)-1].Instance, Newest: newest}
 	name := s.path()

@@ -132,8 +132,9 @@ func compareTimes(log journal.Log, spans []Span, after paxos.Instance) (Comparis
 // maxCompared limits the spans that compareTimes reads.
 const maxCompared = 1024
 
-// ownsTime reports whether s.Newest is certain to be the time of a commit in span s. Otherwise that
-// time may have been carried over from an earlier span.
+// ownsTime reports whether the time in the name of log object s (s.Newest) is certain to be the
+// time of a commit in that object. The time is only an upper bound, so it may instead have been
+// carried over from an earlier object.
 func ownsTime(s Span, earlier []Span) bool {
 	return slices.ContainsFunc(earlier, func(p Span) bool { return p.Last+1 == s.First }) &&
 		!slices.ContainsFunc(earlier, func(p Span) bool { return !p.Newest.Before(s.Newest) })

@@ -90,7 +90,8 @@ func TestCompareDetectsDivergedLogHistory(t *testing.T) {
 		case len(archived) <= common:
 			check(second, Prefix)
 		case len(archived) <= len(second) && !anchors && skew < 0:
-			// The comparison may be inconclusive, because the first object's time may be carried over from the common history.
+			// The comparison may be inconclusive. The time in the name of the first log object may
+			// come from the part of the log that both histories share.
 			check(second, Diverged, Unverified)
 		case len(archived) <= len(second):
 			check(second, Diverged)

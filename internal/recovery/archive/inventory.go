@@ -241,9 +241,9 @@ func (v *Inventory) Defects() []error {
 	return defects
 }
 
-// lostManifest reports whether the manifest of a completed backup has been lost. A receipt
-// (completion marker) without a manifest does not always mean a loss: earlier releases of this
-// program leave the receipt behind when they delete the oldest backup.
+// lostManifest reports whether the manifest of a completed backup has been lost. A backup's
+// completion marker (its receipt) can exist without the manifest even if nothing was lost. Earlier
+// releases of this program leave that marker behind when they delete the oldest backup.
 func (v *Inventory) lostManifest(backup Copy) bool {
 	if slices.ContainsFunc(v.Copies, func(c Copy) bool { return c.ID == backup.ID }) {
 		return false

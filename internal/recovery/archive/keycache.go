@@ -103,7 +103,8 @@ func (a *Archive) cachingRecipients(name string, to Recipients) Recipients {
 	return Recipients{append([]age.Recipient{first}, to.list[1:]...)}
 }
 
-// cachingRecipient passes the file key to a callback. It does not affect the encrypted output.
+// cachingRecipient wraps an age recipient in order to learn the key with which an object is
+// encrypted. It passes that key to a callback, and does not affect the encrypted output.
 type cachingRecipient struct {
 	age.Recipient
 	onKey func(key []byte)

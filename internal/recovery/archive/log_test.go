@@ -312,7 +312,7 @@ func FuzzDecodeLog(f *testing.F) {
 
 // The golden files pin version 1 of the object format, because later releases must be able to read
 // existing archives.
-func TestGoldenObjects(t *testing.T) {
+func TestObjectFormatMatchesGoldenFiles(t *testing.T) {
 	entries := []paxos.Entry{
 		{Instance: 4711, Kind: paxos.Noop},
 		{Instance: 4712, Kind: paxos.Normal, Data: []byte("a value")},

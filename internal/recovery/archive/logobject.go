@@ -47,8 +47,8 @@ func encodeLog(cluster string, entries []paxos.Entry) []byte {
 	return b
 }
 
-// logObject is the content of a log object. Its link is the anchor of the preceding instance, or
-// zero if the object does not record that anchor.
+// logObject is the content of an archived range of the log. The field link is the fingerprint of
+// the log's history just before the first entry (see Anchor), or zero if the object records none.
 type logObject struct {
 	link    Anchor
 	entries []paxos.Entry

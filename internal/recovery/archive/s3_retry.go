@@ -64,7 +64,8 @@ func (b *bucket) transient(err error) bool {
 	}
 	switch r.Code {
 	case "ExpiredToken", "InvalidToken", "TokenRefreshRequired", "InvalidAccessKeyId", "SignatureDoesNotMatch":
-		// A rejection may only mean that the keys are being rotated, so retry.
+		// The store may reject the credentials only because they are being rotated. Retry if it has
+		// accepted credentials before, and if they come from a file or are temporary.
 		return b.authorized.Load() && (b.options.CredentialsFile != "" || b.keys.temporary.Load())
 	case "RequestTimeout", "BadDigest", "IncompleteBody", "OperationAborted":
 		return true

@@ -119,7 +119,7 @@ func TestInvalidKeysAreRejected(t *testing.T) {
 }
 
 // A key file may hold several keys, for example after key rotation.
-func TestKeyFileWithMultipleKeys(t *testing.T) {
+func TestKeyFileMayHoldSeveralKeys(t *testing.T) {
 	var files [][]byte
 	var sealed [][]byte
 	for range 2 {

@@ -31,7 +31,7 @@ func TestTimeoutStoreSatisfiesStoreContract(t *testing.T) {
 }
 
 // Every operation on a hung directory times out, and the number of blocked goroutines is bounded.
-func TestHungFolderTimesOut(t *testing.T) {
+func TestOperationsOnHungDirectoryTimeOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := hungStore{newMemStore(), make(chan struct{})}
 		s := newTimeoutStore(g, baseTimeout(time.Second))

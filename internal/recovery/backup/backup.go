@@ -188,7 +188,8 @@ func (b *Backup) open(c config.Backup, cluster string) (*session, error) {
 	return &session{b: b, config: c, store: store, timeline: archive.Timeline{Cluster: cluster}, to: to}, nil
 }
 
-// repeat retries work with exponential backoff until ctx is canceled.
+// repeat calls the function work until ctx is canceled. After each failure, it records the error
+// and waits with exponential backoff.
 func (b *Backup) repeat(ctx context.Context, what string, longest time.Duration, work func(context.Context) error) {
 	backoff := retry.Backoff{Min: minBackoff, Max: longest}
 	for ctx.Err() == nil {

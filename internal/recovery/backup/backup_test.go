@@ -34,7 +34,7 @@ func problemTexts(b *Backup) (list []string, hints string) {
 
 // An unavailable target is reported as a problem with a hint. When the target is available again,
 // the problem clears and the log is archived, even though mysqld is down.
-func TestArchivingResumesWhenTargetReturns(t *testing.T) {
+func TestArchivingResumesWhenTargetIsAvailableAgain(t *testing.T) {
 	target := filepath.Join(t.TempDir(), "mnt")
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {

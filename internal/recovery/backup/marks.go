@@ -22,8 +22,9 @@ func (m *marks) add(c archive.Current) {
 	m.list = append(m.list, c)
 }
 
-// reached returns the last sample that the archive covers, given the last archived instance. It
-// removes that sample and all earlier samples from the queue.
+// reached tells which point in time the archive has reached, given the last archived log instance.
+// It returns the newest queued sample whose instance has been archived, and removes that sample and
+// all earlier samples from the queue.
 func (m *marks) reached(through paxos.Instance) (last archive.Current, ok bool) {
 	for len(m.list) > 0 && m.list[0].Through <= through {
 		last, ok = m.list[0], true

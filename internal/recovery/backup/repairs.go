@@ -34,7 +34,9 @@ type auditPass struct {
 	number uint64
 }
 
-// divergence caches the result of lastExact, for reuse in the later rounds of a long repair.
+// divergence caches the last time at which a table's rows were presumably identical on all servers;
+// see lastExact. A long row repair has many log entries, and the cache avoids a search of the log
+// for each of them.
 type divergence struct {
 	pass  auditPass
 	table consistency.Table
@@ -67,10 +69,11 @@ func (w *logWriter) recordRepair(ctx context.Context, e paxos.Entry, now time.Ti
 	return w.archive.PutRepair(ctx, repair)
 }
 
-// lastExact returns the last time at which a table's rows were presumably identical on all servers.
-// It searches the log backward for an ALTER of the table, from the entry that begins a repair to
-// the previous consistency check of that table. If it finds an ALTER, it returns the time just
-// before that ALTER. Otherwise it returns the given time.
+// lastExact returns the last time at which a repaired table's rows were presumably identical on all
+// servers. Rows typically begin to differ at an ALTER TABLE. lastExact therefore searches the log
+// backward for an ALTER of the table. The search starts at the instance notice, the entry that
+// begins the repair, and stops at the previous consistency check of that table. If it finds an
+// ALTER, it returns the time just before that ALTER. Otherwise it returns the given time.
 func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, now time.Time) time.Time {
 	exact, altered, repairing := now, false, map[auditPass]bool{}
 	// reachedEnd records, for each pass of a consistency check, whether that pass covered the last

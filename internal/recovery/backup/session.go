@@ -110,8 +110,9 @@ func (s *session) awaitLog(ctx context.Context, next paxos.Instance) bool {
 	return retry.Sleep(ctx, batchDelay) == nil
 }
 
-// advance records the writer's position, first in the archive and then in the status. The last
-// argument is the position record that was last written to the archive.
+// advance records how far the log has been uploaded, first in the archive and then in the backup
+// status. The parameter stored holds the record that was last written to the archive, and advance
+// keeps it up to date.
 func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Current) error {
 	if chosen, at, ok := s.b.o.Chosen(); ok {
 		s.chosen.add(archive.Current{Through: chosen, At: at})

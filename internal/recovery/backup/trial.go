@@ -73,7 +73,8 @@ func planTrial(last archive.Trial, newest archive.Copy, decryptable bool, every 
 	since := now.Sub(last.At)
 	switch {
 	case last.Wrong != "" && last.Copy == newest.ID:
-		// The backup failed its trial restore: replace it at once after the first failure, and then once per interval.
+		// The backup failed its trial restore. After the first failure, take and verify a new
+		// backup immediately. After further failures, do so once per verification interval.
 		try = last.Failures == 1 || since >= every
 		return try, try
 	case last.Wrong != "", since >= every:
@@ -84,7 +85,8 @@ func planTrial(last archive.Trial, newest archive.Copy, decryptable bool, every 
 	return try, try && !decryptable
 }
 
-// planTrial calls the package-level planTrial with this node's state and settings.
+// planTrial reports whether this node should run a trial restore now, and whether it must take a
+// new full backup first. The parameter asked is true if a trial restore has been requested.
 func (s *session) planTrial(newest archive.Copy, asked bool) (try, newBackup bool) {
 	if s.b.o.Trials.Record == nil || !s.b.o.Trials.Follows() || newest.ID == "" {
 		return false, false
@@ -97,7 +99,8 @@ func (s *session) planTrial(newest archive.Copy, asked bool) (try, newBackup boo
 	case every == 0 || s.replacement.pending() || time.Now().Before(s.nextTrialAt):
 		return false, false
 	case s.config.Time != "" && s.trial.Wrong == "":
-		// backup.time is set, so run a trial restore only right after a full backup, which is near the configured time.
+		// The setting backup.time fixes the time of day for full backups. Run a trial restore only
+		// right after a full backup, so that the trial also runs near that time.
 		return decryptable && s.trial.Copy != newest.ID && time.Since(s.trial.At) >= every/2, false
 	}
 	return planTrial(s.trial, newest, decryptable, every, time.Now())

@@ -13,7 +13,8 @@ import (
 
 const (
 	verifyPoll = 500 * time.Millisecond
-	// verifyGrace is how long a request may be absent from the status before it counts as lost.
+	// verifyGrace is how long a requested trial restore may be absent from the cluster's status
+	// before the request counts as lost.
 	verifyGrace = 10 * time.Second
 	// verifyAttempts limits how often the request is repeated if the backup sender keeps changing.
 	verifyAttempts = 5

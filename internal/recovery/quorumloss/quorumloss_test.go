@@ -22,7 +22,7 @@ func voters(ids ...paxos.NodeID) paxos.Members {
 
 // Recovery is rejected if the members not declared lost still form a majority, in the current
 // membership or in any in-flight membership.
-func TestRecoveryRejectedWhileMajorityRemains(t *testing.T) {
+func TestRecoveryIsRejectedWhileMajorityRemains(t *testing.T) {
 	five := Report{Self: 2, Members: voters(1, 2, 3, 4, 5)}
 	grown := Report{Self: 1, Members: voters(1, 2), Changes: []paxos.Members{voters(1, 2, 3)}}
 	for _, c := range []struct {

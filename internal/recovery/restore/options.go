@@ -55,9 +55,9 @@ type optionHistory struct {
 	missingZone string
 }
 
-// newOptionHistory returns a history that begins at the given journal.Base. The second argument
-// holds the earliest cluster-wide options that the log records, or nil. The master had the same
-// options before they were recorded.
+// newOptionHistory returns a history of the master's server options that begins at the log position
+// of base. The parameter first holds the earliest cluster-wide options that the log records, or
+// nil. These options also apply to the log before that record, because the master already had them.
 func newOptionHistory(file config.Config, first config.Common, base journal.Base) *optionHistory {
 	h := &optionHistory{file: file.WithCommon(first), epoch: base.Epoch.Instance}
 	h.observe(0, cmp.Or(base.Settings, &journal.Settings{}), false)
@@ -94,9 +94,10 @@ func (h *optionHistory) at(i paxos.Instance) config.Common {
 	return h.periods[next-1].options
 }
 
-// differs reports whether the server must restart to get the options in effect at an instance. It
-// returns false for instances up to h.restartedAt. The restart can lose transactions of those
-// instances, and applying them again must not cause another restart.
+// differs reports whether the replaying server must restart, because the master had other options
+// at log instance i. It returns false for instances up to the one that caused the latest restart
+// (h.restartedAt). A restart can lose the transactions of those instances, and applying them again
+// must not cause another restart.
 func (h *optionHistory) differs(ctx context.Context, server *mysqld.Server, i paxos.Instance) (bool, error) {
 	h.mu.Lock()
 	later, changed, zone := i > h.restartedAt, !maps.Equal(h.at(i), h.applied), h.missingZone
@@ -121,9 +122,10 @@ func setNamedZone(ctx context.Context, server *mysqld.Server, zone string) (know
 	return err == nil, err
 }
 
-// use returns the options in effect at an instance, and records that the server is being started
-// with them. The first start does not set h.restartedAt. The backup's data can be older than the
-// given instance, so earlier instances may still require a restart with other options.
+// use returns the master's options at log instance i, and records that the replaying server is
+// being started with them. Only a restart sets h.restartedAt. The first start leaves it zero,
+// because the backup's data can be older than instance i, so that earlier instances may still
+// require a restart with other options.
 func (h *optionHistory) use(i paxos.Instance) config.Common {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -35,7 +35,8 @@ func TestOptionHistoryTracksTimeZoneOfMaster(t *testing.T) {
 		t.Errorf("a backup taken before the change took effect has the time zone %s", got)
 	}
 
-	// The server first starts with the options at the end of the backup, but its data can be older.
+	// The server first starts with the options that were in effect at the end of the backup. The
+	// backup's data can be older than that log position.
 	h.use(41)
 	if differs, _ := h.differs(t.Context(), nil, 31); !differs {
 		t.Error("a transaction before the end of the backup is applied with later options")

@@ -67,9 +67,9 @@ func (r *restorer) replay(ctx context.Context, p *replay, fail func(error)) (*gt
 			end <- last
 		}
 	}()
-	// The log position at which the replay starts can be older than the backup's data. Read the log
-	// through the end of the backup first, so that the server starts with the options in effect at
-	// that end. The error is ignored, because the restore point can precede the end of the backup.
+	// The server must start with the options that were in effect at the end of the backup. The
+	// replay can begin at an earlier log position, so first read the log up to the end of the
+	// backup. The error is ignored, because the restore point can precede the end of the backup.
 	_ = p.log.WaitChosen(reading, p.from.Through)
 	if err := p.journal.Advance(ctx); err != nil {
 		return nil, err

@@ -91,7 +91,8 @@ func (r *reference) tuple(of row) string {
 	return strings.Join(values, ",")
 }
 
-// record saves the foreign key values that must be checked because of an action.
+// record saves the foreign key value that the undo of one row change adds to a child table or
+// removes from a parent table. The saved values are checked after all rows have been written.
 func (r *reference) record(a *action) error {
 	if a.skipped {
 		r.displaced = r.displaced || a.restored != nil && r.tuple(a.restored) != r.tuple(a.expected)

@@ -253,8 +253,8 @@ func (k keyed) keepsLaterChanges(a *action) bool {
 	return false
 }
 
-// update returns the edit that reverts the changed columns of a row, and sets a.after. The image
-// argument supplies the row's current key.
+// update returns the edit that reverts the changed columns of a row. It also stores the resulting
+// row in a.after. The parameter found is a row image that supplies the row's current key.
 func (k keyed) update(a *action, found rowevent.Image) edit {
 	e := edit{before: k.keyImage(found), after: k.keyImage(a.to)}
 	if !k.keepsLaterChanges(a) {

@@ -66,8 +66,9 @@ func (k keyless) revert(ctx context.Context) error {
 	return k.revertBatch(ctx, batch)
 }
 
-// pair decodes a spooled record into a pair. It refuses a step that cannot be expressed as a delete
-// and an insert.
+// pair decodes a row change from the spool file into two row images: the row that the undo deletes,
+// and the row that it inserts. It refuses a change that cannot be reverted by a delete and an
+// insert.
 func (k keyless) pair(record []byte) (pair, error) {
 	s, err := k.step(record)
 	if err != nil {
@@ -166,8 +167,9 @@ func (k keyless) insert(ctx context.Context, images []string) error {
 	return k.write(ctx, k.target, edits)
 }
 
-// markMissing scans the table to find the steps whose row does not exist. It compares hashes of the
-// rows. A hash collision does no harm, because the server compares all bytes when it deletes a row.
+// markMissing marks the changes in a batch that cannot be reverted, because the table no longer has
+// the row that the change produced. It scans the table and compares hashes of the rows. A hash
+// collision does no harm, because the server compares all bytes when it deletes a row.
 func (k keyless) markMissing(ctx context.Context, batch []pair) error {
 	columns := k.stored(k.isLogged)
 	hash := func(r row) uint64 { return maphash.String(hashSeed, strings.Join(r, ",")) }

@@ -61,7 +61,8 @@ type step struct {
 	lost error
 	// transaction is a number that all steps of one transaction share.
 	transaction uint64
-	// superseded is set if the same transaction deleted the row afterward; see deletions.
+	// superseded is set if the transaction that made this change later deleted the same row. The
+	// type deletions explains why this matters.
 	superseded bool
 }
 
@@ -93,7 +94,7 @@ func (t *target) step(record []byte) (*step, error) {
 func isEmptyDiff(c rowevent.Cell) bool { return c.State == rowevent.Diff && len(c.Bytes) == 0 }
 
 // blank returns an empty row image, with one cell for each of the table's current columns. It
-// returns nil if its argument is nil.
+// returns nil if its argument is nil, so that a missing before-image or after-image stays missing.
 func (t *target) blank(like rowevent.Image) rowevent.Image {
 	if like == nil {
 		return nil

@@ -36,7 +36,8 @@ type target struct {
 	references []*reference
 }
 
-// describe reads the current definition and maps the logged columns to it.
+// describe reads the table's current definition from the server, and maps the columns of the logged
+// rows to the current columns.
 func (t *target) describe(ctx context.Context, s table.Session) (err error) {
 	if t.definition, err = table.Describe(ctx, s, t.name); err != nil {
 		return err
@@ -118,8 +119,9 @@ func (r row) pick(columns []int) []string {
 	return values
 }
 
-// comparable converts a value of a table.Row to the comparable form used by the row type. Long
-// values are replaced by their digest.
+// comparable converts a value of column i, as read from the server, to a string that can be
+// compared for equality; see the type row. The string is an SQL literal, or a digest for a long
+// value.
 func (t *target) comparable(i int, value []byte) string {
 	c := &t.columns[i]
 	switch {
