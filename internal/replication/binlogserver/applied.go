@@ -9,8 +9,8 @@ import (
 )
 
 // A dump delays each transaction until the local server has executed it. These constants bound the
-// interval at which the dump polls the server meanwhile. Waiting inside the server would react
-// faster, but would keep a follower from merging transactions into batches.
+// interval at which the dump polls the server meanwhile. A blocking wait in the server would react
+// faster than polling, but would keep a follower from merging transactions into batches.
 const (
 	minAppliedPoll = 2 * time.Millisecond
 	maxAppliedPoll = 50 * time.Millisecond

@@ -140,7 +140,9 @@ func (d *downgrader) convertBuffered() []byte {
 	return event
 }
 
-// statement converts the text of a whole query event in place, or returns the events that replace it.
+// statement converts the SQL text of a whole query event, in place, for the server that the cluster
+// was migrated from. If that server must not execute the statement, this method returns the events
+// that replace it.
 func (d *downgrader) statement(event []byte) (instead []byte, replaced bool) {
 	q, ok := queryevent.Parse(event)
 	if !ok || q.Text == "BEGIN" || !binlog.Verify(event) {
@@ -158,7 +160,8 @@ func (d *downgrader) statement(event []byte) (instead []byte, replaced bool) {
 	return nil, false
 }
 
-// edit changes the header and the fixed fields in the beginning of an event.
+// edit converts the header and the fixed fields at the beginning of an event, in place, so that the
+// server that the cluster was migrated from can apply the event.
 func (d *downgrader) edit(event []byte) {
 	const typeAt, serverAt, flagsAt, gtidSize = 4, 5, 17, 1 + 16 + 8
 	binary.LittleEndian.PutUint32(event[serverAt:], d.serverID)

@@ -75,9 +75,9 @@ func queryReaderOptions(x Session, serverID uint32) (reader, error) {
 	return r, nil
 }
 
-// maxName is the length in bytes to which a reader's name is truncated. An operator can have the
-// log retained for a reader, by name. The names allowed for that purpose are shorter than maxName,
-// so a truncated name never matches one of them by accident.
+// maxName is the length in bytes to which the name of a binary log reader is truncated. An operator
+// can name a reader for which the cluster must retain the log. Such a name must be shorter than
+// maxName, so a truncated name never matches it by accident.
 const maxName = 200
 
 func readerName(given []byte) string {
@@ -385,7 +385,8 @@ func (d *dump) open(f journal.Files, pos uint64) error {
 	return nil
 }
 
-// startOf is like Server.startOf, but remembers the latest result.
+// startOf returns the first transaction of a binary log file. It calls Server.startOf, and caches
+// the latest result.
 func (d *dump) startOf(number uint64) (_ fileStart, err error) {
 	if d.start.number != number {
 		d.start, err = d.s.startOf(d.ctx, number)

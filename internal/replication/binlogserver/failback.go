@@ -8,8 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// FormerSource is the server that the cluster was migrated from. When it replicates from the cluster
-// for a failback, it is served a form of the log that it can apply; see downgrader.
+// FormerSource is the server that the cluster was migrated from. For a failback, that server
+// replicates from the cluster, and receives the log in a converted form that it can apply; see
+// downgrader.
 type FormerSource struct {
 	// UUID is the former source's server_uuid, by which its requests for the log are recognized.
 	UUID string

@@ -29,11 +29,13 @@ func withoutGrantor(b []byte, agent string) []byte {
 // newPrivileges are those privileges of an administrator that MySQL 8.0 does not have.
 var newPrivileges = []string{"ALLOW_NONEXISTENT_DEFINER", "FLUSH_PRIVILEGES", "SET_ANY_DEFINER"}
 
-// withNewPrivilegesInComment edits a global GRANT: it moves the privileges listed in newPrivileges
-// into an executable comment. Debezium before 3.3 stops at a privilege that it does not know. This
-// does not affect a MySQL server, which logs GRANT ALL with the keyword ALL, but the cluster logs
-// the list of privileges. Debezium skips the comment, whereas a replica executes it. The spaces in
-// the list are removed to make room for the comment.
+// withNewPrivilegesInComment keeps a global GRANT from stopping Debezium before 3.3, which fails at
+// any privilege that it does not know. A plain MySQL server does not cause this failure, because it
+// logs GRANT ALL with the keyword ALL. The cluster, however, logs the full list of privileges.
+//
+// The function moves the privileges listed in newPrivileges into an executable comment. Debezium
+// skips the comment, whereas a replica executes it. The spaces in the list are removed to make room
+// for the comment.
 //
 // The slice b must start at the beginning of the transaction. It is not modified.
 func withNewPrivilegesInComment(b []byte) []byte {

@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// mayUseVariables is a fast check for whether a text may read any of clusterVariables. It does not
-// copy the text.
+// mayUseVariables is a fast check for whether a text may read a system variable that must show the
+// cluster's value, such as gtid_purged; see clusterVariables. It does not copy the text.
 func mayUseVariables(text []byte) bool {
 	begins := func(text []byte, word string) bool {
 		return len(text) >= len(word) && bytes.EqualFold(text[:len(word)], []byte(word))
@@ -170,8 +170,9 @@ func listedBy(filter sqltext.Tokens) []string {
 	return slices.DeleteFunc(slices.Clone(clusterVariables), func(name string) bool { return !sqltext.MayShowVariable(filter, name) })
 }
 
-// editShow replaces SHOW VARIABLES with a query of the Performance Schema table from which mysqld
-// answers that statement.
+// editShow rewrites SHOW VARIABLES so that it displays the cluster's values. The replacement
+// queries the Performance Schema table on which SHOW VARIABLES is based, and substitutes those
+// values.
 func editShow(e *sqltext.Editor, head, filter sqltext.Tokens, from source) {
 	cases := ""
 	for _, name := range listedBy(filter) {
@@ -194,7 +195,8 @@ func editShow(e *sqltext.Editor, head, filter sqltext.Tokens, from source) {
 	e.Replace(head, query)
 }
 
-// reference is an expression that reads one of clusterVariables or earlierResults.
+// reference is an expression whose value the node replaces. It reads either a variable with a
+// cluster-wide value (clusterVariables), or a result of the previous statement (earlierResults).
 type reference struct {
 	tokens sqltext.Tokens
 	name   string
@@ -223,7 +225,8 @@ func references(s sqltext.Tokens) (list []reference) {
 	return list
 }
 
-// earlierReferences returns the references to earlierResults.
+// earlierReferences finds the expressions in a statement that refer to the result of the session's
+// previous statement, such as ROW_COUNT(); see earlierResults.
 func earlierReferences(s sqltext.Tokens) (list []reference) {
 	for i := range s {
 		name, end := s[i].Lower()+"()", i+3

@@ -29,7 +29,9 @@ var earlierResults = []string{"row_count()", "found_rows()", "@@warning_count", 
 // values holds values as text, by their name in clusterVariables or earlierResults.
 type values map[string]string
 
-// valuesFor returns the values of some clusterVariables. If earlier is set, it also returns earlierResults.
+// valuesFor returns the cluster's values of the named variables; see clusterVariables. If earlier
+// is set, it also returns the values that describe the session's previous statement, such as
+// ROW_COUNT().
 func (s *Server) valuesFor(run query, names []string, earlier bool) (values, error) {
 	v := values{}
 	if earlier {
@@ -74,8 +76,8 @@ func (v values) literal(name string) string {
 	return ""
 }
 
-// variables lets mysqld execute a query about clusterVariables, with the cluster's values in place of
-// its own.
+// variables lets mysqld execute a query that reads variables such as gtid_purged (see
+// clusterVariables), with the cluster's values in place of mysqld's own.
 func (s *Server) variables(x Session, text string) error {
 	q := parseVariableQuery(text)
 	if q.tooLong {
@@ -89,9 +91,10 @@ func (s *Server) variables(x Session, text string) error {
 	return err
 }
 
-// Substitute handles a prepared statement that reads clusterVariables. It returns the text to
-// prepare instead, or "" if the statement reads none of them. The returned text takes the values
-// from user variables, which Bind sets before each execution.
+// Substitute rewrites a statement that a client prepares, so that the statement reads the cluster's
+// values of variables such as gtid_purged (see clusterVariables) instead of mysqld's values. The
+// returned text takes the values from user variables, which Bind sets before each execution. The
+// result is "" if the statement reads none of these variables.
 func (s *Server) Substitute(text []byte) string {
 	if !mayUseVariables(text) {
 		return ""
@@ -108,8 +111,8 @@ func (s *Server) Substitute(text []byte) string {
 	})
 }
 
-// Bind sets the user variables that a statement from Substitute reads. Call it before each
-// execution of that statement.
+// Bind stores the cluster's current values in the user variables that a prepared statement reads
+// after Substitute has rewritten it. Call it before each execution of that statement.
 func (s *Server) Bind(variables []string, run func(sql string) (rows [][][]byte, err error)) error {
 	isRead := func(name string) bool { return slices.Contains(variables, userVariable(name)) }
 	names := slices.DeleteFunc(slices.Concat(clusterVariables, earlierResults), func(name string) bool { return !isRead(name) })
@@ -133,7 +136,9 @@ func userVariable(name string) string { return "@phxsql_" + strings.Trim(name, "
 // own value applies. The parameter own is an expression for mysqld's value.
 type source func(name, own string) string
 
-// typed returns the expression that replaces a reference, or "" to keep the reference.
+// typed returns the SQL expression that replaces a reference to the named variable or function in a
+// client's query. The expression casts a numeric value from a string to its proper type. The result
+// is "" if the reference must stay unchanged.
 func (from source) typed(name string) string {
 	if isAlwaysOn(name) {
 		return "(1)"
@@ -154,7 +159,8 @@ func (from source) typed(name string) string {
 	}
 }
 
-// shown returns the expression for the value in SHOW VARIABLES, or "" to keep the value.
+// shown returns the SQL expression for the value that SHOW VARIABLES displays for the named
+// variable, or "" if mysqld's own value applies.
 func (from source) shown(name string) string {
 	if isAlwaysOn(name) {
 		return "_utf8mb4'ON'"

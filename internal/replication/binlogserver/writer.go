@@ -59,8 +59,8 @@ func (o *eventWriter) begin(h binlog.Header, head []byte) error {
 	return o.write(head)
 }
 
-// body writes the next bytes of the current event. If they include checksum bytes, it corrects them
-// for the changed position.
+// body writes the next bytes of the current event. The event's header has been given a new file
+// position, so body also corrects any checksum bytes in b.
 func (o *eventWriter) body(b []byte) error {
 	if o.drop {
 		return nil

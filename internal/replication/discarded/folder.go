@@ -155,9 +155,9 @@ func (f Folder) names(want func(string) bool) ([]string, error) {
 	return names, nil
 }
 
-// Judge checks a pending binary log. It copies the unchosen transactions into a new subdirectory,
-// and removes the pending file. It returns the subdirectory's path, or "" if all transactions were
-// chosen.
+// Judge compares a saved binary log with the replicated log. It copies the transactions that the
+// replicated log lacks (those that were never chosen) into a new subdirectory, and removes the
+// saved file. It returns the subdirectory's path, or "" if all transactions were chosen.
 func (f Folder) Judge(p Pending, known Known, through uint64, now time.Time) (k Kept, path string, err error) {
 	r, err := os.Open(p.path)
 	if err != nil {

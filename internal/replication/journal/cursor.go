@@ -42,8 +42,9 @@ func Resume(j *Journal, executed *gtid.Set) (*Cursor, error) {
 	}, nil
 }
 
-// Forgotten returns the GTIDs that the replica lost in a crash, although it had executed their
-// transactions. The result includes only transactions that have since been trimmed from the log.
+// Forgotten returns the GTIDs that are missing from the replica's GTID set because of a crash,
+// although the replica had executed their transactions. The result includes only transactions that
+// have since been trimmed from the log.
 func (c *Cursor) Forgotten() *gtid.Set { return c.forgotten }
 
 // Next returns the instance that the next call of Read will consume.
@@ -99,9 +100,10 @@ func (c *Cursor) Pass(g gtid.GTID) (has bool) { return c.gaps.has(g) }
 // count as later transactions, because a replica can have them out of order.
 func (c *Cursor) InGap() bool { return c.gaps.within() }
 
-// Undecided scans the log for XA transactions in the gaps of the replica's GTID set. It returns the
-// GTID of an XA PREPARE if the replica lacks both that XA PREPARE and the matching XA COMMIT or XA
-// ROLLBACK. Other XA PREPAREs must not be sent to the replica again.
+// Undecided determines which XA PREPAREs must be sent to the replica again, among those that are
+// missing from its GTID set although it has later transactions. It returns the GTID of an XA
+// PREPARE if the replica also lacks the matching XA COMMIT or XA ROLLBACK. The other XA PREPAREs
+// must not be sent again.
 func (c *Cursor) Undecided() (*gtid.Set, error) {
 	return findUndecided(c.log, c.start, c.gaps.have, c.gaps.proof)
 }

@@ -57,7 +57,8 @@ func (f *StatementFeed) statement(s Statement) {
 	}
 }
 
-// firstChunk handles the start of a transaction that spans several entries.
+// firstChunk examines the start of a transaction that spans several log entries, and notes whether
+// that transaction may be a statement such as DDL.
 func (f *StatementFeed) firstChunk(events []byte) {
 	_, complete := queryevent.First(binlog.AfterGTID(events))
 	f.large = !complete || queryevent.IsStatement(events)

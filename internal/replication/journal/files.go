@@ -21,9 +21,10 @@ import (
 // fileSize is the size at which a file is rotated.
 const fileSize = 128 << 20
 
-// FilesKey is a setting whose change starts a new binary log file. Its value is the new file's
-// number, which is far above all earlier file numbers. The change also gives binary log coordinates
-// to members whose coordinates were unknown; see Files.
+// FilesKey is a replicated setting whose change starts a new file in the cluster's binary log. Its
+// value is the new file's number, which is far above all earlier file numbers. A member may not
+// know its current binary log file and position (see Files). After the change, every member knows
+// both.
 const FilesKey Key[uint64] = "binlog.file"
 
 // FileName returns the name under which clients see a file.

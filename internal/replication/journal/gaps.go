@@ -29,9 +29,10 @@ type gaps struct {
 	left   uint64    // the number of transactions in gaps.proof that the log reader has not passed yet
 }
 
-// newGaps returns a gap tracker for a replica. Its arguments are the replica's executed set, the
-// subset that shows the replica's position (see Journal.proof), and the transactions that precede
-// the point at which reading starts.
+// newGaps returns a tracker for the gaps in a replica's GTID set. The parameter have is the
+// replica's executed set. The parameter proof is the subset that shows how far the replica has
+// executed the log; see Journal.proof. The parameter before holds the transactions that precede the
+// position at which reading starts.
 func newGaps(have, proof, before *gtid.Set) gaps {
 	later := proof.Minus(before)
 	return gaps{have: have, proof: proof, passed: before.Clone(), left: later.Count()}
