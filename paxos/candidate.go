@@ -33,7 +33,8 @@ const (
 
 func (s stage) String() string { return [...]string{"following", "canvassing", "preparing"}[s] }
 
-// attempt holds the request and the responses of one election attempt or ballot raise.
+// attempt holds the request and the responses of one election attempt. A leader that repeats phase
+// 1 with a higher ballot also uses an attempt.
 type attempt struct {
 	stage      stage
 	ballot     Ballot
@@ -54,8 +55,8 @@ type position struct {
 
 func (d *candidate) set(able bool, delay time.Duration) { d.able, d.delay = able, delay }
 
-// abstain ends the current election attempt. This member then neither leads nor votes until resume
-// is called.
+// abstain ends the current election attempt, and stops this member from leading and voting. The
+// method resume ends this state.
 func (d *candidate) abstain() { d.abstains, d.try = true, attempt{} }
 
 func (d *candidate) resume() { d.abstains = false }

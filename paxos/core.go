@@ -122,9 +122,11 @@ const (
 	EventReadIndex EventKind = 8 // requests a ReadIndex, identified by Token; a response is not guaranteed
 	EventLease     EventKind = 9 // sets the duration of future leases to Lease; ignored unless Lease is in (0, MaxLease]
 	// EventAbstain stops a member from voting and leading; the member only learns chosen entries.
-	// It is for members that have lost their stored promises or votes. EventResume ends this state.
-	// Resuming is safe once the member has learned a membership that was proposed after
-	// EventAbstain, because a membership change invalidates all earlier votes.
+	// It is for a member that has lost its stored promises or votes, and could therefore contradict
+	// them.
+	//
+	// EventResume ends this state. It is safe once the member has learned a membership that was
+	// proposed after EventAbstain, because a membership change invalidates all earlier votes.
 	EventAbstain EventKind = 10
 	EventResume  EventKind = 11
 )

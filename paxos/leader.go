@@ -116,8 +116,9 @@ func (l *leadership) adopt(try *attempt) {
 	}
 }
 
-// restart discards the acknowledgments of the previous ballot, and resumes replication from the
-// positions reported in the promises.
+// restart resets the leader's record of each member's progress after phase 1. It discards the
+// acknowledgments of the previous ballot. Replication resumes from the positions that the members
+// reported in their promises.
 func (l *leadership) restart(positions []position) {
 	l.raising, l.barrier, l.last = false, 0, l.log.chosen
 	for i := range l.peers {
@@ -332,8 +333,8 @@ func (l *leadership) countVotes() Instance {
 	return votes[n-l.log.members.Quorum()]
 }
 
-// passBarrier reports whether the proposed membership entry has been chosen. If so, it clears the
-// barrier that blocks further proposals.
+// passBarrier reports whether the membership change that this leader proposed has been chosen. No
+// other value may be proposed until then, so passBarrier also lifts that restriction (the barrier).
 func (l *leadership) passBarrier() bool {
 	if l.barrier == 0 || l.log.chosen < l.barrier {
 		return false

@@ -128,8 +128,9 @@ func (g *grants) recordBound(d time.Duration) {
 	g.env.record(Record{Kind: RecordLease, Lease: d})
 }
 
-// onBoundDurable notes that a RecordLease is durable. It has no effect if a newer RecordLease has
-// been written since.
+// onBoundDurable records that a lease duration has reached the disk, in a RecordLease. It has no
+// effect if a newer RecordLease has been written since, because that record could replace the
+// duration.
 func (g *grants) onBoundDurable(m *Message) {
 	if m.Through == Instance(g.records) {
 		g.durableBound = m.Lease
@@ -175,9 +176,9 @@ func (g *grants) keepEarlier() {
 // valid reports whether the newest lease has not expired.
 func (g *grants) valid() bool { return g.env.now < g.end }
 
-// blocks reports whether a valid lease forbids a promise to the candidate that sent m. A lease does
-// not block its own holder. It also does not block a successor for whom the holder has renounced
-// the lease.
+// blocks reports whether a lease that this member has granted forbids a promise to the candidate
+// that sent m. An unexpired lease blocks all candidates, with two exceptions: the lease's holder,
+// and a successor to which the holder has transferred leadership.
 func (g *grants) blocks(m *Message) bool {
 	return g.env.now < g.end && leaseBlocks(g.to, m) || g.env.now < g.earlierEnd && leaseBlocks(g.earlierTo, m)
 }
@@ -287,8 +288,8 @@ func (l *leadership) leaseEnd() Time {
 	return l.lease
 }
 
-// lapsedForLong reports whether the lease has been expired for the whole grace period, in which
-// case the leader steps down. Until then it may still regain the lease.
+// lapsedForLong reports whether the leader should step down because its lease has stayed expired
+// for too long; see grants.grace. Until then, the leader may still regain the lease.
 func (l *leadership) lapsedForLong() bool {
 	l.countGrants()
 	if l.env.now < l.lease {

@@ -17,8 +17,9 @@ type ReadIndex struct {
 	Instance Instance
 }
 
-// readIndex responds immediately on a leader that can serve reads, and queries the leader on a
-// follower. If no leader is known or the lease has expired, the request is dropped.
+// readIndex finds out how far this member must apply the log before a linearizable read. A leader
+// that can serve reads answers immediately, and a follower asks the leader. If no leader is known,
+// or this member leads without a valid lease, the request is dropped.
 func (c *Core) readIndex(token uint64) {
 	switch {
 	case c.lead.canServeReads():

@@ -317,7 +317,8 @@ func (s *story) step(n *storyNode, ev Event) {
 	s.effects(n)
 }
 
-// effects executes a member's effects until none are left.
+// effects takes the pending Effects from a member's Core and executes them, until the Core produces
+// no more.
 func (s *story) effects(n *storyNode) {
 	for {
 		eff := n.core.Take()

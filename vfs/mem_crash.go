@@ -109,7 +109,8 @@ func (n *memNode) crash(rng *rand.Rand) {
 	n.writes, n.arena = n.writes[:0], n.arena[:0]
 }
 
-// tear decides for each sector of a write whether it survives.
+// tear simulates a partial write: each sector of the write reaches the disk with a probability of
+// one half.
 func (n *memNode) tear(w memWrite, rng *rand.Rand) {
 	if w.n < 0 {
 		return // a size change cannot be torn, so treat it as lost

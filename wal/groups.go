@@ -99,8 +99,8 @@ func (x *groups) dropState(id Group, key uint8) {
 	}
 }
 
-// copies calls f with the current trim record and state records of each group. Every new segment
-// begins with these records.
+// copies calls f with a record for each group's current trim point and for each of its states.
+// Every new segment begins with these records, so that older segments can be removed.
 func (x *groups) copies(f func(*Record)) {
 	for _, id := range x.order {
 		g := x.byID[id]

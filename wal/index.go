@@ -143,8 +143,9 @@ func (g *groupIndex) set(index uint64, at location) {
 	g.first, g.last = min(g.first, index), max(g.last, index)
 }
 
-// evict frees the index page that contains an entry, if all entries of that page are in the given
-// segment. The segment must have an index file.
+// evict frees the page of the in-memory index that holds the given entry's location. It does so
+// only if all entries of that page are stored in the given segment. That segment must have an index
+// file, from which the locations can be loaded again.
 func (g *groupIndex) evict(index uint64, segment uint32) {
 	if index < g.first || index > g.last {
 		return

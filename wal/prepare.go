@@ -45,8 +45,9 @@ type files struct {
 	fail        func(error) error // marks the log as permanently failed
 }
 
-// bulkSync is the threshold for large syncs, in bytes per sync. At or above it, filling new
-// segments with zeros in advance no longer pays off.
+// bulkSync is the number of bytes per sync from which a sync counts as large. While syncs are
+// large, new segments are not filled with zeros in advance, because that would cost more than it
+// saves.
 const bulkSync = 48 << 10
 
 // take returns the file for the segment with the given number. It uses the spare file if that file

@@ -26,8 +26,8 @@ import (
 const (
 	chunkSize   = 1 << 20
 	chunkHeader = 40
-	// chunkWindow limits the total size of the chunks that are proposed but not yet chosen.
-	// Proposals of other values wait until the last chunk of a large value is queued.
+	// chunkWindow limits the total size of the chunks that are proposed but not yet chosen. While a
+	// large value is being proposed in chunks, other proposals wait until its last chunk is queued.
 	chunkWindow = 16 << 20
 )
 
@@ -168,8 +168,8 @@ chunks:
 	return o
 }
 
-// proposeChunk queues one chunk of a value; it is not used for the last chunk. If any chunk of the
-// value fails, the first error is sent to the given channel.
+// proposeChunk queues one chunk of a large value, other than the last chunk. If the chunk is not
+// chosen, the error is sent to the channel lost, which keeps only the first such error.
 func (g *group) proposeChunk(ctx context.Context, p *chunk, lost chan error) error {
 	size := int64(len(p.data)) + callSize
 	if err := g.window.Acquire(ctx, size); err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// gateWidth is the total weight of the semaphore group.gate. The proposer of a chunked value
-// acquires the whole weight, to keep other proposers from queuing values.
+// gateWidth is the total weight of the semaphore group.gate. A proposer that splits its value into
+// chunks acquires the whole weight, so that no other value is queued between the chunks.
 const gateWidth = 1 << 30
 
 // callSize is the approximate memory use of a proposal, excluding its value.
@@ -91,8 +91,9 @@ type candidacy struct {
 	delay time.Duration
 }
 
-// applyCandidacy passes this member's candidacy settings to the underlying replicated log. It must
-// be called again after Bootstrap and Install, which reset those settings.
+// applyCandidacy tells the underlying replicated log whether this member may lead, and how long it
+// waits for other candidates. It must be called again after Bootstrap and Install, which reset
+// those settings.
 func (g *group) applyCandidacy() {
 	c := g.candidacy.Load()
 	g.log.SetCandidacy(c.able, c.delay)

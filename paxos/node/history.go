@@ -23,8 +23,9 @@ type membership struct {
 	members paxos.Members
 }
 
-// maxHistory limits the number of memberships that a history keeps. If a snapshot is older than all
-// kept memberships, a new checkpoint is taken.
+// maxHistory limits the number of memberships that a history keeps. A snapshot that is older than
+// all of them cannot be offered, because its membership is unknown. The state machine then takes a
+// new checkpoint.
 const maxHistory = 16
 
 // begin resets the history. Its arguments are the state machine's applied instance, the log's last

@@ -71,7 +71,8 @@ func (n *Node) handleSnapshot(_ context.Context, _ paxos.NodeID, payload []byte)
 	return json.Marshal(o)
 }
 
-// offer gets a snapshot from the state machine and adds the metadata that the receiver's log needs.
+// offer prepares a snapshot for another member. It gets the snapshot's reference from the state
+// machine, and adds the metadata that the other member's log needs.
 func (g *group) offer(s Snapshotter) (offer, error) {
 	g.applyMu.Lock()
 	defer g.applyMu.Unlock()

@@ -70,8 +70,8 @@ func runSplitComparison(ctx context.Context, e *environment) error {
 	return nil
 }
 
-// compareEntrances measures one workload, and prints a table. Ratios are relative to the first
-// entrance in the same round.
+// compareEntrances measures one workload on several sets of client ports (entrances), and prints a
+// table. Each ratio is relative to the first set's result in the same round.
 func (e *environment) compareEntrances(ctx context.Context, entrances []entrance, title, test string, threads int) error {
 	samples := make([][]sample, len(entrances))
 	for round := range e.rounds {

@@ -18,8 +18,9 @@ const (
 	// takeoverTest is the workload of the takeover benchmark. It is read-only, so replication does
 	// not warm up the followers' caches.
 	takeoverTest = "oltp_point_select"
-	// takeoverLead is how long the first master serves the load before the switchover. At the disk
-	// speed that the Makefile sets, three servers need 35 s to read the workload's pages.
+	// takeoverLead is how long the first master serves the load before the switchover. It must be
+	// long enough to fill the caches: at the disk speed that the Makefile sets, three servers need
+	// 35 s to read the workload's pages.
 	takeoverLead = 50 * time.Second
 	// baselineSeconds is the period, just before the switchover, over which the old master's
 	// throughput is measured as the baseline.

@@ -155,8 +155,8 @@ func (p *plan) run() error {
 	return nil
 }
 
-// floors measures the disk baselines. It runs in every round, so that the baselines are subject to
-// the same noise as the systems.
+// floors measures raw disk writes and syncs, as baselines for the consensus libraries. It runs in
+// every round, so that the baselines are subject to the same noise as the libraries.
 func (p *plan) floors(r *report) {
 	const size, limit = 1024, 300 * time.Millisecond
 	for name, measure := range map[string]func() (result, error){
@@ -176,8 +176,8 @@ func (p *plan) floors(r *report) {
 // first measurement.
 const settle = 500 * time.Millisecond
 
-// session starts a new cluster of one system, and measures it once for each configured number of
-// proposers. All measurements use the same value size.
+// session starts a new cluster of one consensus library, and measures it once for each configured
+// number of proposers. All measurements use the same value size.
 func (p *plan) session(r *report, sys string, groups, size, port int) error {
 	c, err := startCluster(filepath.Join(p.dir, fmt.Sprintf("%s-%d", sys, port)), sys, groups, port)
 	if err != nil {

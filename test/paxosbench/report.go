@@ -133,8 +133,8 @@ func (r *report) printCell(w io.Writer, c cell) {
 	fmt.Fprintf(w, " %s | %s |\n", ratio, floors)
 }
 
-// inFloors returns the first system's median latency as a multiple of the median latency of the
-// disk's append baseline. It returns 0 if either figure is missing.
+// inFloors returns the median commit latency of paxos/node, as a multiple of the median time of a
+// raw append and sync on the same disk. It returns 0 if either figure is missing.
 func (r *report) inFloors(c cell) float64 {
 	floor := median(r.floors[floorAppend], p50)
 	if floor == 0 {

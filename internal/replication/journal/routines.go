@@ -88,7 +88,8 @@ func (j *Journal) checkpointBefore(have *gtid.Set, bytes uint64) checkpoint {
 	return list[n]
 }
 
-// dropped tracks the statements that create and drop routines.
+// dropped is the state of a log scan that finds the stored routines that were dropped and not
+// created again.
 type dropped struct {
 	gaps  gaps
 	found map[queryevent.Routine]bool

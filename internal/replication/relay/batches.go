@@ -52,17 +52,17 @@ type batcher struct {
 	stream batch.Stream
 	window batch.Window
 	sent   int // batches since the last renewal
-	// The field due measures the load. It is the time at which the source would finish sending all
-	// transactions so far, if it sent only one transaction per idleSpacing. The further this time
-	// is in the future, the busier the source is.
+	// The field due measures the write load. Suppose that the source could send only one
+	// transaction per idleSpacing. The field is the time at which it would then finish sending all
+	// transactions so far. The further this time is in the future, the higher the load is.
 	due time.Time
 }
 
 // errRenewed ends a dump after replication was restarted. The replica then reconnects.
 var errRenewed = errors.New("replication was restarted to discard its relay logs")
 
-// gather tries to add a complete transaction to the pending batch, and reports whether it
-// succeeded.
+// gather tries to merge a complete transaction into the batch that will be sent to the replica
+// next. It reports whether it succeeded.
 func (d *dump) gather(events []byte) bool {
 	o := &d.s.o
 	return o.Batches != nil && len(events) <= maxPacked && !d.cursor.InGap() && o.BatchedApply() && d.batcher.window.Add(events)

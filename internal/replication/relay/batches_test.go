@@ -312,8 +312,9 @@ func (b *batchRig) checkBounds() {
 	}
 }
 
-// checkRenewalUnderLocks restarts replication while a client holds the locks that backup tools
-// take. The restart may fail, but must leave replication running.
+// checkRenewalUnderLocks calls Batches.Renew, which restarts the follower's replication, while a
+// client holds the locks that backup tools take. The call may fail, but replication must keep
+// running.
 func (b *batchRig) checkRenewalUnderLocks() {
 	for _, statement := range []string{"LOCK INSTANCE FOR BACKUP", "FLUSH TABLES WITH READ LOCK"} {
 		release := b.lock(statement)

@@ -172,8 +172,8 @@ func (s *stream) advance(n int) error {
 	s.mode = between
 	switch was {
 	case skipping:
-		// Propose all earlier transactions first, because an acknowledgement of this position also
-		// acknowledges those transactions.
+		// Propose all earlier transactions first. Acknowledging the end position of the skipped
+		// transaction also acknowledges all transactions before it.
 		if err := s.proposeGroup(); err != nil {
 			return err
 		}

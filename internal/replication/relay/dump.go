@@ -96,7 +96,8 @@ func (s *Source) newDump(ctx context.Context, w *framer, r dumpRequest, period t
 	}
 }
 
-// admit validates a replica's GTID set and returns a cursor at its starting position.
+// admit checks that a replica with the given GTID set has neither diverged from the log nor skipped
+// any row changes. It returns a cursor at the log position where that replica must start reading.
 func (s *Source) admit(ctx context.Context, set *gtid.Set) (*journal.Cursor, error) {
 	if err := s.checkDivergence(ctx, set); err != nil {
 		return nil, err

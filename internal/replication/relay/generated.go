@@ -26,8 +26,9 @@ func (d *dump) variableColumns(t *rowevent.Table) (columns []string, err error) 
 	return columns, failed
 }
 
-// Settled reports whether the whole log has been sent to the replica, and the replica has executed
-// all statements and XA transactions in the log. The argument is the replica's executed GTID set.
+// Settled reports whether the replica has no DDL or XA transaction left to apply. That requires
+// that the whole log has been sent to the replica, and that the replica has executed all statements
+// and XA transactions in it. The argument is the replica's executed GTID set.
 func (s *Source) Settled(executed *gtid.Set) bool {
 	sent := paxos.Instance(s.through.Load()) >= s.log.Chosen()
 	defined := s.defined.Load()

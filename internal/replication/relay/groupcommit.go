@@ -108,7 +108,7 @@ func (c *writerCount) note(connection uint32) {
 
 func (c *writerCount) estimate() int { return max(c.current, c.previous) }
 
-// advance begins a new sampling period if the current one is over.
+// advance begins a new period of counting the writing sessions, if the current period is over.
 func (c *writerCount) advance(now time.Time) {
 	switch age := now.Sub(c.began); {
 	case age > 2*groupSample: // writes have paused, so the count is outdated

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// groupLoad describes sessions that commit in a closed loop. Their work is serial, as on one CPU.
+// groupLoad describes a simulated load, in which each session starts its next transaction as soon
+// as the previous one commits. The sessions work one at a time, as on one CPU.
 type groupLoad struct {
 	writers int
 	// working is the number of commits that can arrive before a group is proposed. The remaining

@@ -25,8 +25,8 @@ func (k *keylessRig) similarRows(t *testing.T) {
 	}
 }
 
-// collidingResults runs an UPDATE in which a row's new values have the same checksum as the next
-// row to be updated.
+// collidingResults checks that the follower does not confuse two rows that have the same checksum.
+// It runs an UPDATE that gives one row the same checksum as the next row to be updated.
 func (k *keylessRig) collidingResults(t *testing.T) {
 	k.run(t, "CREATE TABLE words (a TEXT, j JSON)",
 		`INSERT INTO words VALUES ('plumless', NULL), ('plumless', NULL), (NULL, '"x"'), (NULL, '"buckeroo"')`,
@@ -34,8 +34,9 @@ func (k *keylessRig) collidingResults(t *testing.T) {
 	k.compare(t, "words", "t.words")
 }
 
-// chainedJSONTypes runs an UPDATE in which a row's new values equal the next row to be updated,
-// except for the type of a JSON value.
+// chainedJSONTypes checks that the follower does not confuse two rows that differ only in the type
+// of a JSON value. It runs an UPDATE that makes one row equal to the next row to be updated, except
+// for that type.
 func (k *keylessRig) chainedJSONTypes(t *testing.T) {
 	const rows = "INSERT INTO chained VALUES (0, JSON_ARRAY(1.5)), (1, JSON_ARRAY(1.5e0))"
 	k.run(t, "CREATE TABLE chained (v INT, j JSON)", "CREATE TABLE chained_log (v INT)", rows, "UPDATE chained SET v = 3 * v + 1")

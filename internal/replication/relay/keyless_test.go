@@ -107,8 +107,8 @@ func (k *keylessRig) followerRowsRead(t *testing.T) int {
 // events.
 const keylessRows = 2000
 
-// rowsRead checks that the follower does not scan the table once per row event. That would read
-// each row 50 times.
+// rowsRead checks that the follower does not scan a table without a key once per row event. In this
+// test, such scans would read each row 50 times.
 func (k *keylessRig) rowsRead(t *testing.T) {
 	k.run(t, "CREATE TABLE history (id INT)")
 	for _, c := range []struct{ name, keys, options, prepare, reset string }{

@@ -55,8 +55,8 @@ func (s *Source) CheckOrder(ctx context.Context, executed *gtid.Set) error {
 
 func (o *SourceOptions) omitsSkipped() bool { return o.OmitSkipped != nil && o.OmitSkipped() }
 
-// eachMissing calls f for each transaction that is in the log value v but missing on the replica. v
-// must be the value that the cursor returned last.
+// eachMissing calls f for each transaction in the log value v that the replica lacks. v must be the
+// value that the cursor returned last.
 func eachMissing(cursor *journal.Cursor, v *entry.Value, f func(t *entry.Txn, first []byte, all io.Reader) error) error {
 	if v.Kind == entry.Chunk {
 		if cursor.Pass(v.Txns[0].GTID) {

@@ -62,8 +62,9 @@ type SourceOptions struct {
 	// the source forms larger batches.
 	Saturated func() bool
 
-	// CaughtUp returns the instance that the journal must reach before a replica can be declared
-	// diverged. The second result is false if that instance is not known yet.
+	// CaughtUp returns the log position that this node must have processed before it may conclude
+	// that the replica has transactions that are not in the log. The second result is false if that
+	// position is not known yet.
 	CaughtUp func() (paxos.Instance, bool)
 	// Errant, if set, identifies the errant transactions that the replica is allowed to have.
 	Errant ErrantFunc

@@ -48,9 +48,9 @@ func (d *dump) guardSpatialIndexes() (end func()) {
 	}
 }
 
-// prepareIndexes hides or shows SPATIAL indexes as needed before a transaction is sent. The byte
-// slice holds the transaction's first events. Each call of the given function returns a new reader
-// of all the transaction's events.
+// prepareIndexes hides or shows the replica's SPATIAL indexes as needed before a transaction is
+// sent. The parameter first holds the transaction's first events. Each call of open returns a new
+// reader of all the transaction's events.
 func (d *dump) prepareIndexes(first []byte, open func() io.Reader) error {
 	indexes, g := d.s.o.SpatialIndexes, &d.spatial
 	if indexes == nil {

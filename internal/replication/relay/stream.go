@@ -76,8 +76,8 @@ func (s *stream) first() error { return s.next() }
 func (s *stream) run() error {
 	for {
 		if s.idle() && !s.awaitMore() {
-			// Propose the current group now. The next group accumulates while the current group is
-			// replicated.
+			// Propose the transactions collected so far. Further transactions accumulate while
+			// these are being replicated.
 			if err := s.proposeGroup(); err != nil {
 				return err
 			}

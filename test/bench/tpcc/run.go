@@ -58,8 +58,8 @@ func Run(ctx context.Context, db *sql.DB, scale Scale, terminals int, seed uint6
 	return total, errors.Join(append(errs, ctx.Err())...)
 }
 
-// terminal runs transactions on one connection. After an error, it skips the remaining statements of
-// the transaction.
+// terminal is one TPC-C client, which runs transactions on its own connection. After an error, it
+// skips the remaining statements of the transaction.
 type terminal struct {
 	Scale
 	random

@@ -26,7 +26,8 @@ func TestLeaseChangeUnderLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitLease(t, c, 4*time.Second, 6*time.Second)
-	// A failover within 2 s is too early, because at least 4 s of the lease remained just before the kill.
+	// At least 4 s of the lease remained just before the kill. A failover within 2 s would
+	// therefore mean that the new master did not wait for the lease to expire.
 	if took := failOver(ctx, t, c, w); took < 2*time.Second {
 		t.Errorf("another master took over after %v, the lease was 6s long", took)
 	}

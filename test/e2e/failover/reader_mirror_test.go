@@ -44,8 +44,8 @@ type mirror struct {
 type library struct {
 	name    string
 	command []string
-	// These fields tell whether the library can resume after compressed transactions by GTID, and by
-	// position.
+	// These fields tell whether the library can resume reading after a compressed transaction. One
+	// is for resuming by GTID, and the other for resuming by file and offset.
 	compressedByGTID, compressedByOffset bool
 }
 
@@ -141,8 +141,9 @@ func (m *mirror) read(lines *bufio.Reader) {
 	}
 }
 
-// commit applies a transaction. A lost or repeated transaction shows as a before image that the
-// mirror lacks, or as an after image that it already has.
+// commit applies a transaction to the in-memory copy of the tables. It also detects a lost or
+// repeated transaction: the transaction then removes a row that the copy lacks, or adds a row that
+// the copy already has.
 func (m *mirror) commit(changes []string, position string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -71,9 +71,9 @@ func autoNodes(t *testing.T) ([]*autoNode, []string) {
 	return nodes, hosts
 }
 
-// startBlank starts the node without a node ID. To save CPU time, the node gets an initialized
-// MySQL data directory, except in the long suite. This starting state is realistic: a crash just
-// before a node creates a cluster leaves the same state.
+// startBlank starts the node with no earlier data and no configured node ID. Except in the long
+// suite, the node gets an already initialized MySQL data directory, to save CPU time. That state is
+// realistic: it also results if a node crashes just before it creates a cluster.
 func (n *autoNode) startBlank() {
 	fixture.NoError(n.t, os.RemoveAll(n.dir))
 	if !testenv.Long() {

@@ -213,7 +213,8 @@ func TestMemberWithConflictingHistoryIsFenced(t *testing.T) {
 		t.Fatal(out)
 	}
 
-	// The fenced member's history can be continued as a separate cluster.
+	// The fenced member has data that conflicts with the cluster's. 'phxsql fork' must be able to
+	// start a separate cluster from that data.
 	fixture.NoError(t, reverted.KillAll())
 	fixture.NoError(t, lagging.KillAll())
 	if out, err := exec.Command(fixture.Program, "fork", "--config", first.Config(), "--from", st.Cluster, "--same-host").CombinedOutput(); err != nil {

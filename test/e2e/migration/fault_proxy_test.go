@@ -60,8 +60,8 @@ func (c *faultProxy) setCut(cut bool) {
 	}
 }
 
-// after returns a channel that is closed once the server has sent the given number of additional
-// bytes. If cut is set, the partition starts at that point.
+// after returns a channel that is closed once the server has sent size more bytes. If cut is set,
+// the proxy also starts a simulated network partition at that point.
 func (c *faultProxy) after(size int64, cut bool) <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -132,8 +132,8 @@ func (c *faultProxy) hold(text string) (reached <-chan struct{}, release func())
 	return h.reached, func() { close(h.released) }
 }
 
-// requestFilter writes the client's bytes to the server, and delays the request that hold has
-// selected.
+// requestFilter forwards the client's bytes to the server. It delays a request that contains the
+// text passed to faultProxy.hold.
 type requestFilter struct {
 	c *faultProxy
 	net.Conn

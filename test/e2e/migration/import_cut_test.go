@@ -68,6 +68,7 @@ func (m *partitionedImport) run(want string, args ...string) {
 }
 
 // importWithFault runs an import, and calls f concurrently once some of the rows have been copied.
+// If cut is set, the connection to the source server is also partitioned at that point.
 func (m *partitionedImport) importWithFault(cut bool, f func() error) {
 	m.t.Helper()
 	partlyCopied := m.localLink.after(3<<20, cut)

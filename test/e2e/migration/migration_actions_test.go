@@ -25,7 +25,8 @@ const (
 	unloggedLate action = "unlogged-late" // does the same after the cut-over has compared the row
 )
 
-// refusalOf holds the error with which the cut-over must be refused after a destructive action.
+// refusalOf maps each action that damages the source server to the error with which the cut-over
+// must then be refused.
 var refusalOf = map[action]*regexp.Regexp{
 	purgeUnread:  regexp.MustCompile(`has purged binary log files`),
 	resetLog:     regexp.MustCompile(`binary log was reset`),
@@ -115,9 +116,10 @@ func (m *migration) writeUnlogged() (written bool) {
 	return err == nil
 }
 
-// writeAfterComparison makes an unlogged change on the source server as soon as the running
-// cut-over has compared all rows. If the source server is already read-only by then, the change
-// fails, and the test no longer expects the cut-over to be refused.
+// writeAfterComparison tests that the cut-over detects a very late change. It waits until the
+// running cut-over has compared all rows, and then makes an unlogged change on the source server.
+// If the source server is already read-only by then, the change fails, and the test no longer
+// expects the cut-over to be refused.
 func (m *migration) writeAfterComparison(c *command, began time.Time) {
 	m.await(c, func() bool {
 		st, _ := m.status() // ignore the error, because a member may be restarting

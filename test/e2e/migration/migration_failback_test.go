@@ -19,9 +19,9 @@ var afterCutOver = []string{
 	"DELETE FROM plain.beats ORDER BY id LIMIT 1",
 }
 
-// failBack makes the source server a replica of the cluster, writes on the cluster, and then makes
-// the source server writable again in place of the cluster. The argument lists the scheduled events
-// that the source server had before the cut-over.
+// failBack reverses the migration. It makes the former source server a replica of the cluster, and
+// writes on the cluster. It then moves the writes back to the source server. The argument lists the
+// scheduled events that the source server had before the cut-over.
 func (m *migration) failBack(events inventory.Inventory) {
 	for _, statement := range afterCutOver[:2] {
 		m.execOnCluster(statement)

@@ -26,8 +26,9 @@ import (
 // This file performs the operator's migration steps from the manual, and kills processes during
 // those steps.
 
-// acceptedFindings are the findings of the import's check that the test accepts. Accepting
-// not_innodb is safe, because the load does not write to non-InnoDB tables during the copy.
+// acceptedFindings lists the warnings of 'import --check' that the test overrides with --accept.
+// Accepting not_innodb is safe, because the load does not write to non-InnoDB tables during the
+// copy.
 var acceptedFindings = []string{"not_innodb"}
 
 func (m *migration) importArgs(more ...string) []string {
@@ -252,9 +253,11 @@ func (m *migration) resetPasswords() {
 	}
 }
 
-// cutOver finishes the import without --force. After a failed attempt, either the source server or
-// the cluster must accept writes without intervention. It returns false if the cut-over is refused as
-// expected after a destructive action.
+// cutOver finishes the import without --force, and retries after a failure. After each failure,
+// either the source server or the cluster must accept writes without intervention.
+//
+// cutOver returns false if the cut-over is correctly refused, because the test has damaged the
+// source server on purpose; see refusalOf.
 func (m *migration) cutOver() (done bool) {
 	if m.from.cluster != nil {
 		m.mustRun(m.from.cluster.Run(m.ctx, "read-only", "on"))

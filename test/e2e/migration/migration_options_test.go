@@ -37,8 +37,8 @@ var optionGroups = [][]string{
 	{"wait-timeout=120 net-write-timeout=10", "max-allowed-packet=256M", "loose-default-authentication-plugin=mysql_native_password"},
 }
 
-// blockingOptions maps a finding to the server option that causes it. The remedy is to remove the
-// option.
+// blockingOptions maps a finding of 'import --check' to the source server's option that causes it.
+// The remedy is to remove that option.
 var blockingOptions = map[string]string{
 	"binlog_format": "binlog-format=MIXED", "binlog_row_image": "binlog-row-image=MINIMAL", "binlog_filter": "binlog-ignore-db=letters",
 }

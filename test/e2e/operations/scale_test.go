@@ -131,8 +131,9 @@ func (s *scaleRun) epoch() uint64 {
 	return m.Epoch
 }
 
-// measure runs an operation and adds a row for it to the report. The operation is allowed to cause
-// the given number of switchovers.
+// measure runs an operation and adds a row for it to the report. The row compares the operation's
+// cost with that of the earlier operation named by baseline. The operation is allowed to cause the
+// given number of switchovers.
 func (s *scaleRun) measure(name, baseline string, switchovers uint64, operation func() error) {
 	before := s.epoch()
 	began, stop := time.Now(), watchProcesses()

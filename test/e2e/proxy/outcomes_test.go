@@ -85,7 +85,7 @@ func knownOutcomes(t *testing.T, c *drill.Cluster, kills int) {
 	w.verify(ctx, c)
 }
 
-// survive kills the master while clients of the other nodes write.
+// survive kills the master while clients write through the other nodes.
 func (w *writers) survive(ctx context.Context, c *drill.Cluster, master *drill.Node) {
 	w.stop = make(chan struct{})
 	var idle []*idleSession

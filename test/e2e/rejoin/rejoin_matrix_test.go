@@ -108,8 +108,9 @@ func (m *matrix) report() string {
 	return b.String()
 }
 
-// slowest formats the recovery time of a cell. Each cell runs with every flush setting, and slowest
-// reports the longest of those times.
+// slowest formats the recovery time for one combination of role, in-flight work and failure. The
+// combination is tested with every value of engine.strict_flush, and slowest reports the longest of
+// those times.
 func (m *matrix) slowest(role string, fl inFlightWork, d failureMode) string {
 	back, copied, done := 0.0, "", false
 	for _, f := range flushes {

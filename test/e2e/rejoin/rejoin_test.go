@@ -276,7 +276,8 @@ func (a *attempt) awaitChosen(from, more paxos.Instance) {
 	}
 }
 
-// abandon heals the partition after an attempt that did not get all work in flight.
+// abandon cleans up after a failed attempt, in which some statements were not in flight at the
+// intended moment. It heals the partition, and waits until the cluster is healthy.
 func (a *attempt) abandon() {
 	a.t.Helper()
 	if err := a.node.Rejoin(); err != nil {

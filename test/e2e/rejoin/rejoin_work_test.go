@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// session is one client, with its preparatory statements and the statement that is in flight.
+// session is one client. It first runs the statements in the field before. The field last is the
+// statement that is in flight when the node fails.
 type session struct {
 	before []string
 	last   string
@@ -29,7 +30,8 @@ type inFlightWork struct {
 	chosen   bool           // the work may already have been replicated to the other nodes
 	oneWaits bool           // on a master, only one of the sessions can be waiting in its commit at a time
 	after    paxos.Instance // how many of the work's log entries are chosen before the node fails
-	// prepared returns the XA transactions that must be in the prepared state at the end, in order.
+	// prepared returns, in order, the XA transactions that must be in the prepared state at the end
+	// of the test case.
 	prepared func(done bool) []string
 	verify   func(a *attempt)
 }

@@ -118,9 +118,9 @@ func TestConcurrentAlter(t *testing.T) {
 		variants = append(variants, variant{false, false, true}, variant{false, true, false}, variant{true, false, false})
 	}
 	for _, v := range variants {
-		// A follower may finish the ALTER TABLE before the master, and then receive a write that
-		// comes before the ALTER TABLE in the log. In that case, the follower has to restart the
-		// ALTER TABLE.
+		// A follower may finish the ALTER TABLE before the master does. It may then receive a write
+		// that precedes the ALTER TABLE in the log. In that case, the follower has to run the ALTER
+		// TABLE again.
 		r := rig.until(v.inPlace, func(a alterCase) bool { return a.commutes == v.commutes && !a.fails }, v.writes, phaseHeld, nil)
 		blocked := v.writes && (v.inPlace || strings.Contains(strings.Join(r.create, ""), "FOREIGN"))
 		if got, want := r.committedConcurrently(), v.commutes || !blocked; got != want {
@@ -286,8 +286,9 @@ func (r *alterRound) reach(phase alterPhase, holder *alterSession) (reached bool
 	if reached = r.await(r.follower, alterChannel); !reached || phase == phaseRunning {
 		return reached, end
 	}
-	// Wait until the follower starts altering the table, because it also waits for a lock before that stage. The
-	// stage can be too brief to observe.
+	// An in-place ALTER also waits for a lock before it starts altering the table. To avoid
+	// mistaking that wait for the later one, wait for the stage "altering table" first. That stage
+	// can be too brief to observe.
 	if r.inPlace {
 		r.awaitFor(10*time.Second, r.follower, alterChannel+" AND (PROCESSLIST_STATE = 'altering table' OR PROCESSLIST_STATE LIKE 'alter table (%')")
 	}
@@ -316,9 +317,9 @@ func (r *alterRound) reach(phase alterPhase, holder *alterSession) (reached bool
 	return true, end
 }
 
-// await waits until a thread of a node's mysqld matches an SQL condition, and reports whether a
-// thread matched. It gives up when the ALTER TABLE returns, or when a follower has not started the
-// statement within startTimeout.
+// await waits until a thread of a node's mysqld matches an SQL condition, and reports whether any
+// thread matched. It gives up early in two cases: the client's ALTER TABLE has returned, or a
+// follower has not started the statement within startTimeout.
 func (r *alterRound) await(n *drill.Node, condition string) bool {
 	return r.awaitFor(time.Minute, n, condition)
 }
@@ -345,9 +346,9 @@ func (r *alterRound) awaitFor(longest time.Duration, n *drill.Node, condition st
 	return false
 }
 
-// startTimeout returns how long the test waits for a follower to start the ALTER TABLE. A follower
-// might never start an in-place ALTER, because the master announces only statements that run long
-// enough.
+// startTimeout returns how long the test waits for a follower to start the ALTER TABLE concurrently
+// with the master. A follower might never do so for an in-place ALTER, because the master tells
+// followers only about statements that run long enough.
 func (r *alterRound) startTimeout() time.Duration {
 	if r.inPlace {
 		return 4 * time.Second

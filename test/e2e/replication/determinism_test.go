@@ -271,8 +271,9 @@ func membersAgree(t *testing.T, ctx context.Context, c *drill.Cluster, db *sql.D
 	checkResultOnMembers(t, ctx, c, schema, query, want)
 }
 
-// autoIncrementUnderWrites tests overlapping transactions whose commit order differs from the order
-// in which they inserted their rows.
+// autoIncrementUnderWrites adds an AUTO_INCREMENT column to a table while transactions write to it.
+// The transactions overlap, so their commit order differs from the order in which they inserted
+// their rows.
 func autoIncrementUnderWrites(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 2*time.Minute)
 	db, err := c.Open(c.Nodes[1].RW, "")

@@ -79,7 +79,7 @@ func runFollowerRound(t *testing.T, c *followerCluster, p *failoverdiff.Plan, to
 }
 
 // note counts a failover and logs its duration. If the round uses tables without a key, it also
-// logs the failover's time budget.
+// logs how long such a failover is allowed to take.
 func (s *followerTotals) note(r *followerRound, took, onMaster time.Duration) {
 	next := fixture.Master(r.t, r.Cluster, r.ctx)
 	if next == r.old {

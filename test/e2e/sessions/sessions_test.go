@@ -189,7 +189,8 @@ func sessionTarget(t *testing.T, c *drill.Cluster, port func(*drill.Node) string
 	return sessiondiff.Target{DB: db, Endpoints: endpoints}
 }
 
-// quietOracle keeps the stock server's error log out of the failure report.
+// quietOracle is the testing.TB for the stock MySQL server with which the cluster is compared. It
+// never reports that the test has failed, so that server's error log is not printed.
 type quietOracle struct{ testing.TB }
 
 func (quietOracle) Failed() bool { return false }

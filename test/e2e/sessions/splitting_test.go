@@ -168,7 +168,8 @@ func (s *splitting) onFollower(t *testing.T, run func()) {
 	})
 }
 
-// A read-only transaction keeps its snapshot, although its first query has run on a follower.
+// A read-only transaction must keep reading from the same snapshot, even if its first query ran on
+// a follower.
 func (s *splitting) snapshots(t *testing.T) {
 	for _, n := range s.nodes {
 		s.write(t, "UPDATE split.t SET n = 0")
@@ -203,7 +204,8 @@ func (s *splitting) awaitLockWait(t *testing.T, statement string, ended chan err
 	})
 }
 
-// DDL waits for a transaction that has read the table on a follower.
+// DDL on a table must wait for an open transaction that has read the table, even if the read ran on
+// a follower.
 func (s *splitting) metadataLocks(t *testing.T) {
 	const swap = "RENAME TABLE split.t TO split.x, split.other TO split.t, split.x TO split.other"
 	s.write(t, "UPDATE split.t SET n = 0", "CREATE TABLE split.other LIKE split.t", "INSERT INTO split.other VALUES (1, 99)")

@@ -98,8 +98,8 @@ func refusedUpgrade(t *testing.T, c *drill.Cluster, why string) {
 	}
 }
 
-// masterStaysOld checks the case in which only one follower runs a later MySQL series. A switchover
-// must not select that follower.
+// masterStaysOld checks that a switchover does not select the only follower that runs a later MySQL
+// series. The parameter first is that follower.
 func masterStaysOld(t *testing.T, c *drill.Cluster, first *drill.Node) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 2*time.Minute)

@@ -68,7 +68,8 @@ func TestGrantsDuringUpgrade(t *testing.T) {
 	master := fixture.Master(t, c, ctx)
 	const converted = `0 one shop\_1,web shop%`
 	await("the conversion", func() bool { return schemaGrants(ctx, c, master.RW) == converted })
-	// With partial_revokes on, the follower would turn these statements into partial revokes.
+	// The lagging follower must turn partial_revokes off before it applies these statements.
+	// Otherwise they would create partial revokes on that follower.
 	must(lagging.Stop(ctx), c.Exec(ctx, "GRANT SELECT ON d.* TO most", "REVOKE ALL ON d.* FROM most", "REVOKE IF EXISTS INSERT ON e.* FROM most"),
 		lagging.Start())
 	fixture.RequireAudit(t, c, 0)
