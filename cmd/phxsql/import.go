@@ -19,7 +19,7 @@ type importOptions struct {
 	source sourceFlags
 	check  bool
 	output format
-	// finish is an output line. It tells the user which command ends the replication.
+	// finish is the line of output that tells the user which command ends the replication.
 	finish string
 }
 

@@ -12,7 +12,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/apiserver"
 )
 
-// The standby commands have the flags of the import commands, except that a standby always replicates.
+// The standby commands must have the same flags as the import commands. The one exception is the
+// choice of whether to replicate, because a standby cluster always does.
 func TestStandbyCommandsHaveFlagsOfImport(t *testing.T) {
 	flags := func(command string) string {
 		cmd, _, err := newRoot(stdio{}).Find(strings.Fields(command))

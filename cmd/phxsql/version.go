@@ -21,8 +21,8 @@ var release string
 // -ldflags "-X main.version=1.2.3+20261225120000.01234567".
 var version = ""
 
-// buildVersion returns the release, followed by the commit if it is known. Members only display
-// each other's versions; they announce their features separately.
+// buildVersion returns the release, followed by the commit if it is known. The version is for
+// display only. Members do not infer each other's features from it, but announce them separately.
 func buildVersion() string {
 	if version != "" {
 		return version

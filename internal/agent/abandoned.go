@@ -8,9 +8,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// abandonedAfter is how long a forwarded transaction may be idle while the forwarding member is
-// unreachable. After that time, the transaction is rolled back. If this node itself was paused, the
-// time is long enough to receive new announcements from the other members.
+// abandonedAfter is how long a transaction may stay idle after the member that forwarded its
+// session to this node has become unreachable. The transaction is then rolled back. All members
+// also appear unreachable just after this node's own process was suspended. The delay is long
+// enough to hear from them again in that case.
 const abandonedAfter = 5 * time.Second
 
 // endAbandonedTransactions rolls back the transactions that unreachable members have left open on

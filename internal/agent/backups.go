@@ -107,9 +107,11 @@ func (b *backups) usedByOthers(target string) bool {
 }
 
 // repaired returns the log position through which the local server has performed all row repairs
-// that consistency checks have requested. On a follower, this is the position that the node's
-// replication source has reached, because the source pauses at each repair request until the repair
-// is done. The master never needs repairs, because its rows are authoritative.
+// that consistency checks have requested.
+//
+// On a follower, this is the position through which the node has sent the log to its mysqld. The
+// node stops sending at each repair request until that repair is done, so all earlier repairs are
+// complete. The master never needs repairs, because its rows are authoritative.
 func (b *backups) repaired() paxos.Instance {
 	if b.a.serves() {
 		return b.a.group.Chosen()

@@ -19,7 +19,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callReaders asks a member for the binary log readers connected to it: nothing -> []api.Reader.
+// callReaders is the peer call that asks a member for the binary log readers connected to it. It
+// has no request body, and returns []api.Reader.
 const callReaders = "binlog_readers"
 
 // binlogReaders serves the clients that read the binary log, and the admin API calls about them.

@@ -20,8 +20,8 @@ const callBeginFile = "binlog_begin_file"
 // beginFileRequest asks the leader to start a new binary log file. A member sends this request if
 // it can serve no existing file from its beginning.
 type beginFileRequest struct {
-	// Through is the log position that the member's journal has reached. Any binary log file that
-	// starts after this position satisfies the request.
+	// Through is the position up to which the requesting member has read the log. If a binary log
+	// file already starts after this position, no new file is needed.
 	Through paxos.Instance `json:"through"`
 	// Number is the number for the new file. It is 0 if the member does not know the current file's
 	// number.

@@ -183,7 +183,7 @@ func parseTLSVersions(list string) (lowest, highest uint16) {
 }
 
 // withdrawAuthority removes the cluster's CA certificate, ca.pem, from mysqld's data directory.
-// While that file exists, mysqld does not generate its own certificates.
+// This lets mysqld generate its own certificates, which it does not do while a ca.pem exists.
 func withdrawAuthority(dir string) error {
 	path := filepath.Join(dir, "data", "ca.pem")
 	if b, err := os.ReadFile(path); err == nil && pki.IsAuthority(b) {

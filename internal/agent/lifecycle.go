@@ -155,10 +155,11 @@ func (a *Agent) start() {
 	t.startCritical(func(ctx context.Context) error { return a.admin.Serve(ctx, a.listeners.admin) })
 }
 
-// shutdown is the graceful part of stopping a node. All components are still running, and the
-// control loop transfers leadership and shuts mysqld down. If this node is the master, the
-// resulting switchover migrates or closes the client sessions. Otherwise shutdown first closes each
-// session itself, at a point where the client loses no work.
+// shutdown is the graceful part of stopping a node, and runs while all components are still
+// running. It has the control loop transfer leadership and shut mysqld down.
+//
+// On the master, the resulting switchover migrates or closes the client sessions. On any other
+// node, shutdown first closes each session itself, at a point where the client loses no work.
 func (a *Agent) shutdown() {
 	a.stopping.Store(true)
 	if s := a.loop.Last(); s != nil && s.View.Gate != decide.GateOpen {

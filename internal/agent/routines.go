@@ -55,9 +55,10 @@ func (d *localServer) removeLeftoverGrants(ctx context.Context) error {
 	return d.Repairs.CompleteDrops(ctx, list)
 }
 
-// finishDropsLater runs finishDrops if StartReplica had to postpone it. It does nothing until the
-// log contains all of the server's transactions, and then briefly stops the applier. The caller
-// does not hold d.role.
+// finishDropsLater completes interrupted DROP statements for stored routines (see finishDrops), if
+// StartReplica could not do so because the local log was incomplete. It does nothing until the log
+// contains all of the server's transactions. It then stops the replication applier briefly for the
+// cleanup. The caller does not hold d.role.
 func (d *localServer) finishDropsLater(ctx context.Context) error {
 	// Skip the cleanup during a role change, which calls finishDrops itself.
 	if d.dropsFinished.Load() || d.dropped == nil || d.Alters.Holding() || !d.role.TryLock() {

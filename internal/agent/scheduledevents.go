@@ -21,7 +21,8 @@ const maxEventRetryDelay = 15 * time.Second
 // scheduledEvents enables the server's scheduled events while it is the master. It works in the
 // background, so that no event, whatever its name or schema, can block a promotion.
 type scheduledEvents struct {
-	// disabled reports which events must stay disabled. It is set before the server first starts.
+	// disabled returns a function that reports whether a given scheduled event must stay disabled.
+	// The field is set before the server first starts.
 	disabled func(ctx context.Context) (func(schema, name string) bool, error)
 	// allowed returns engine.run_events and a channel that is closed when the settings change.
 	allowed func() (bool, <-chan struct{})

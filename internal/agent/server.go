@@ -143,10 +143,10 @@ func (d *localServer) lastReason() string {
 	return e.Reason
 }
 
-// OwnPrepared makes the server take over the prepared XA transactions that it has received through
-// replication. The takeover happens once, before the server becomes the master, and can require a
-// restart of the server, as does a change of its startup options. OwnPrepared first completes any
-// interrupted DROP statements for stored routines; see finishDrops.
+// OwnPrepared prepares the server to become the master: it makes the server take over the prepared
+// XA transactions that it has received through replication. This happens once per promotion. It can
+// restart the server, either for the takeover or because the startup options have changed.
+// OwnPrepared first completes any interrupted DROP statements for stored routines; see finishDrops.
 func (d *localServer) OwnPrepared(ctx context.Context) error {
 	d.role.Lock()
 	err := errors.Join(d.finishDrops(ctx), d.reconcilePrepared(ctx))
@@ -210,9 +210,9 @@ func (d *localServer) StartReplica(ctx context.Context) error {
 	case <-ctx.Done():
 		return fmt.Errorf("roll back ALTER TABLE: %w", ctx.Err())
 	}
-	// Start replication even if the log is still incomplete. After an outage of all members, the
-	// log becomes complete only once there is a leader, and a member must replicate before it can
-	// become the leader.
+	// Ignore ErrLogShort, which means that the local log lacks some of the server's transactions.
+	// Waiting for them could deadlock after an outage of all members: the log is completed only
+	// once there is a leader, and a member must replicate before it can become the leader.
 	if err := d.finishDrops(ctx); err != nil && !errors.Is(err, journal.ErrLogShort) {
 		return err
 	}

@@ -25,8 +25,8 @@ type splitCluster struct {
 	readers atomic.Pointer[readerList]
 }
 
-// readerList caches the result of splitCluster.Readers. It is valid for one result of
-// peers.ReadServers.
+// readerList caches the master and the followers to which the splitting port sends reads; see
+// splitCluster.Readers. The cache is valid until peers.ReadServers returns a different list.
 type readerList struct {
 	first     *peers.ReadServer
 	master    uint64

@@ -20,7 +20,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callSwitchover asks the master to transfer leadership: switchoverRequest -> nothing.
+// callSwitchover is the peer call that asks the master to transfer leadership. It takes a
+// switchoverRequest, and has no response body.
 const callSwitchover = "switchover"
 
 type switchoverRequest struct {
@@ -90,8 +91,9 @@ func (s *switchovers) objection(to paxos.NodeID) decide.Problem {
 	return decide.Problem{}
 }
 
-// Switchover makes a member the master. It can be called on any member. A member that the caller
-// has named keeps the role even if another is preferred.
+// Switchover makes a member the master. It can be called on any member. If the caller names the
+// target, the target stays the master afterward: the role is not moved back automatically to a
+// preferred member.
 func (s *switchovers) Switchover(ctx context.Context, to string) error {
 	target, err := s.find(to)
 	if err != nil {

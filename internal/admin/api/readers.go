@@ -38,7 +38,7 @@ func (r Reader) Session() string { return fmt.Sprintf("%d:%d", r.Server, r.ID) }
 type KeptReader struct {
 	// Name identifies the reader by its name or its account, as shown in a ReaderList.
 	Name string `json:"name"`
-	// Kept is the log position at which retention for this reader began.
+	// Kept is the log position at which the cluster began to retain the log for this reader.
 	Kept paxos.Instance `json:"kept"`
 	// Connection is a number that increases with each new connection of the reader. It is 0 if the
 	// reader has never connected.

@@ -25,7 +25,8 @@ type TokenRequest struct {
 
 var tokenName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$`)
 
-// check also replaces the role with its stored name, which members of all releases know.
+// check validates the request. It also replaces the role's name with the older equivalent (see
+// StoredRole), which members of all releases know.
 func (r *TokenRequest) check() error {
 	r.Role = StoredRole(r.Role)
 	switch {

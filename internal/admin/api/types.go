@@ -228,9 +228,9 @@ type Flow struct {
 	Lag Seconds `json:"lag_seconds"`
 	// Rate is the master's write limit in bytes per second; 0 is no limit.
 	Rate int64 `json:"rate"`
-	// For identifies a member that has received new data, if commits are throttled so that this
-	// member can catch up. The field is 0 if commits are throttled for the follower with the least
-	// lag.
+	// For is the member for whose sake commits are throttled, if that member has just received new
+	// data and must catch up. For is 0 in the ordinary case, in which commits are throttled for the
+	// follower with the least lag.
 	For paxos.NodeID `json:"for,omitempty"`
 	// Waited is the total time for which throttling has delayed commits since the node started.
 	Waited Seconds `json:"waited_seconds"`
@@ -238,8 +238,9 @@ type Flow struct {
 
 // RebuildProgress is the progress of a member that obtains new data, usually by cloning another member.
 type RebuildProgress struct {
-	// Phase is executing (replaying the log instead of cloning), copying (cloning), applying
-	// (catching up after the clone) or proving (verifying the rows against the master).
+	// Phase is one of "executing" (replaying the log instead of cloning), "copying" (cloning),
+	// "applying" (catching up after the clone) and "proving" (comparing the rows with the
+	// master's).
 	Phase string       `json:"phase"`
 	Donor paxos.NodeID `json:"donor"`
 	Bytes int64        `json:"bytes"` // bytes cloned or replayed so far
@@ -342,9 +343,9 @@ type LogEntry struct {
 	Node  paxos.NodeID `json:"node,omitempty"`
 	// ServerUUID identifies the master, in an entry that begins an epoch.
 	ServerUUID string `json:"server_uuid,omitempty"`
-	// Void is true if the entry has no effect, because a deposed master wrote it. The field is
-	// omitted if the answer is unknown, for example if the requested range does not include the
-	// start of the epoch.
+	// Void is true if the entry has no effect, because its author had already been replaced as the
+	// master. The field is omitted if that cannot be determined, for example if the requested log
+	// range does not include the entry that began the current epoch.
 	Void         *bool    `json:"void,omitempty"`
 	Transactions []LogTxn `json:"transactions,omitempty"`
 	// Last is true if this entry is the last chunk of its transaction.

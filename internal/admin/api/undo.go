@@ -23,8 +23,8 @@ type UndoRequest struct {
 // UndoResult describes an undo or its preview.
 type UndoResult struct {
 	Committed bool `json:"committed"`
-	// Rows is the number of row changes that are reverted. Changed is the number of conflicts. A
-	// conflict is a row change whose row was modified again later.
+	// Rows is the number of row changes that are reverted. Changed is the number of conflicts: row
+	// changes whose row a later transaction has modified again.
 	Rows    int `json:"rows"`
 	Changed int `json:"changed"`
 	// AlreadyReverted is the set of selected transactions that an earlier undo has reverted.

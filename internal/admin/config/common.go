@@ -26,8 +26,9 @@ const (
 	zoneKey      = "engine.time_zone"
 )
 
-// fixedAtInit lists the common options that cannot change after the data directory is initialized.
-// For these options, a member cannot adopt the cluster's value.
+// fixedAtInit lists the mysqld options that must be the same on all members, and that cannot change
+// after the data directory is initialized. A member whose value differs cannot adopt the cluster's
+// value.
 var fixedAtInit = map[string]bool{"lower_case_table_names": true, "innodb_page_size": true}
 
 // OptionsFixedAtInit returns the common options that cannot be changed after the data directory is

@@ -22,8 +22,8 @@ var errStopped = errors.New("this node is stopping")
 
 // Role prevents the server's role from changing while its accounts are modified.
 type Role interface {
-	// Keep locks the server's role, and returns a function that unlocks it. The result ok is false
-	// if the server's role or data is about to change.
+	// Keep prevents the server from changing its role (master or follower) until release is called.
+	// The result ok is false if the server's role or data is about to change.
 	Keep() (release func(), ok bool)
 	// RenewSource changes the password with which the server replicates.
 	RenewSource(ctx context.Context, password string) error

@@ -83,7 +83,8 @@ func TestResourcesAgreeWithOtherSourcesAndCanBeUnknown(t *testing.T) {
 		m.measure(t.Context())
 		return m.AddTo(&api.Load{}).Resources
 	}
-	// measured returns a complete measurement, and the reference values from before and after it.
+	// measured returns a measurement that includes the buffer pool counters. It also returns values
+	// that the test reads independently just before and just after, for comparison.
 	measured := func() (before, after reference, r *api.Resources) {
 		testenv.Eventually(t, "the counters of the buffer pool", func() bool {
 			before, r = readReference(t, db, pid), measure()

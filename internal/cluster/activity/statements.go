@@ -67,8 +67,9 @@ func sum(a, b measures) measures {
 	}, a.Latency.plus(b.Latency)}
 }
 
-// others returns the key of the aggregate entry for statement s. Statements that are not listed
-// individually are added to that entry.
+// others returns the key of the catch-all entry that sums the statements that are not listed
+// individually. There is one such entry for system statements and one for all other statements; the
+// result is the one to which s belongs.
 func others(s api.Statement) api.Statement { return api.Statement{System: s.System} }
 
 // trimmed returns totals that list at most n statements individually. The remaining statements are
@@ -147,8 +148,9 @@ func (s *statements) add(now time.Time, digests []sqladmin.Digest) (full bool) {
 	changed, last, readOnly := totals{}, make(map[digestKey]reading, len(digests)), false
 	for _, d := range digests {
 		before := s.before(d)
-		// Treat the first sample after a promotion as read-only too, because it includes the
-		// backlog that the server has just applied.
+		// Count the statements as run on a read-only server if the server was read-only in this
+		// sample or in the previous one. The first sample after a promotion still includes the
+		// replicated transactions that the server applied just before it became writable.
 		readOnly, d.ReadOnly = readOnly || d.ReadOnly, d.ReadOnly || s.readOnly
 		latency := before.latency
 		if d.Count != before.Count {

@@ -76,7 +76,8 @@ func encodeSince[T any](files map[string][]byte, r ring, s series[T], node paxos
 	return err
 }
 
-// readRing returns the saved steps, and the errors of the files that it has skipped.
+// readRing reads the history's saved time steps from a fixed set of files. It skips files that it
+// cannot read, and returns their errors too.
 func readRing[T any](dir string, r ring, node paxos.NodeID, now time.Time) (all series[T], skipped []error) {
 	for file := range r.files() {
 		var saved savedSteps[T]

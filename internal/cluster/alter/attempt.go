@@ -50,8 +50,9 @@ func newAttempt(f *Follower, n notice, p plan, start *gtid.Set) *attempt {
 	return a
 }
 
-// choose records the GTID under which the master committed the statement. It also records the
-// earlier transactions that the statement must wait for. The caller holds f.mu.
+// choose records that the master has committed the ALTER TABLE under GTID g. The set named before
+// holds the transactions that precede g in the log. Unless their order cannot affect the result,
+// the follower must apply them before it commits its own ALTER TABLE. The caller holds f.mu.
 func (a *attempt) choose(g gtid.GTID, before *gtid.Set) {
 	a.chosen = g
 	if !a.plan.commutes {

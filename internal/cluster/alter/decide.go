@@ -6,9 +6,9 @@ import (
 )
 
 const (
-	// blockLimit is the longest tolerated lock wait of ordinary replication, while the ALTER TABLE
-	// needs replication to advance. A longer wait probably means that the ALTER TABLE itself blocks
-	// replication.
+	// blockLimit is how long the replication applier may wait for a lock while the follower's ALTER
+	// TABLE is itself waiting for the applier. A longer wait probably means that the ALTER TABLE
+	// holds that lock, so that the two are deadlocked.
 	blockLimit = 2 * time.Second
 	// commitLimit is a deadlock timeout that applies after the ALTER TABLE has been allowed to
 	// commit. If both the ALTER TABLE and replication wait for locks for this long, the ALTER TABLE

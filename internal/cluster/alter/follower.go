@@ -94,8 +94,9 @@ func (f *Follower) Notice(at paxos.Instance, text []byte, given *gtid.Set) {
 	f.startPending()
 }
 
-// newest returns the most recent attempt. When a committed statement arrives in the log, it is
-// compared only with this attempt. The caller holds f.mu.
+// newest returns this follower's most recent attempt to run an announced ALTER TABLE. When the
+// master's committed statement arrives in the log, only this attempt is checked for a match. The
+// caller holds f.mu.
 func (f *Follower) newest() *attempt {
 	if f.pending != nil {
 		return f.pending
@@ -229,10 +230,10 @@ func (f *Follower) Settle(ctx context.Context) (end func(), err error) {
 	return end, nil
 }
 
-// Unsettled reports whether the server's data is currently unsafe to clone. A clone is unsafe if it
-// could contain a marker (the local GTID of a concurrent ALTER TABLE) that the recipient cannot
-// interpret. The marker can belong to a statement that has committed, or to a statement that is
-// still running.
+// Unsettled reports whether the server's data is currently unsafe to clone. A follower commits a
+// concurrent ALTER TABLE under a GTID of its own, which other members can interpret only once it is
+// in the log. Until then, a clone must not contain that GTID. Cloning is therefore unsafe while
+// such a statement runs, and for some time after it has committed.
 func (f *Follower) Unsettled(ctx context.Context) bool {
 	if f.o.Server.Alters.Holding() {
 		return true

@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// A follower commits a statement under its marker GTID, crashes, and then reads the notice again.
-// It must not run the statement again. The test provides no server, so starting the statement would
-// panic.
+// A follower commits a concurrent ALTER TABLE under a GTID of its own, and crashes. After the
+// restart, it again reads the log entry that announced the statement, and must not run the
+// statement a second time. The test provides no server, so starting the statement would panic.
 func TestStatementIsNotRepeatedAfterCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir, statement, executed := t.TempDir(), gtidOf(1), &gtid.Set{}

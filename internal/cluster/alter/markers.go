@@ -100,8 +100,9 @@ func (m *markers) pairs() map[gtid.GTID]gtid.GTID {
 	return m.of
 }
 
-// ahead reports whether the server has committed a statement under its marker GTID, but has not yet
-// received the master's GTID for that statement.
+// ahead reports whether the local server is ahead of replication: it has committed an ALTER TABLE
+// under a GTID of its own (the marker), but has not yet received the GTID that the master assigned
+// to the same statement.
 func (m *markers) ahead(executed *gtid.Set) bool {
 	for statement, marker := range m.pairs() {
 		if executed.Contains(marker) && !executed.Contains(statement) {

@@ -12,8 +12,9 @@ func gtidOf(n int) gtid.GTID {
 	return gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{1}}, GNO: int64(n)}
 }
 
-// In this test, every third statement is allowed to commit but does not commit. The agent restarts
-// after each statement.
+// A follower commits each concurrent ALTER TABLE under a GTID of its own, called a marker. If the
+// statement fails to commit, its marker may be reused, but must no longer be associated with that
+// statement. Here every third statement fails to commit, and the agent restarts after each one.
 func TestMarkerGTIDsAreReusedSafelyAcrossRestarts(t *testing.T) {
 	dir, executed := t.TempDir(), &gtid.Set{}
 	var last gtid.GTID // the newest statement that has committed

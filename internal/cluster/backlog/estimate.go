@@ -135,7 +135,8 @@ func (e *estimator) follow(o observation) (api.Operation, api.Estimate) {
 		}
 		return op, known(left)
 	}
-	// The remaining time is unknown, unless the transaction is short and has only been waiting for a lock.
+	// The remaining time is unknown. The exception is a short transaction that has only been
+	// waiting for a lock: its remaining time counts as zero.
 	return op, api.Estimate{Complete: o.lock != "" && elapsed == 0}
 }
 

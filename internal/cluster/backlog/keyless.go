@@ -17,9 +17,9 @@ const (
 	// not reported.
 	largeTable = 10_000
 	maxNamed   = 10
-	// keylessPeriod is the minimum pause between two queries for tables without a key. If the
-	// queries are slow, the pause grows to keylessDuty times the query duration, up to
-	// maxKeylessPause. The query duration is the shorter of the last two measurements.
+	// keylessPeriod is the minimum pause between two runs of the query that finds tables without a
+	// key. To limit its load, a slow query gets a longer pause: keylessDuty times its duration, up
+	// to maxKeylessPause. The duration used is the shorter of the last two runs.
 	keylessPeriod   = 5 * time.Second
 	keylessDuty     = 500
 	maxKeylessPause = time.Minute

@@ -51,8 +51,9 @@ type transaction struct {
 // transactions.
 type inspector struct{ buffer []byte }
 
-// inspect reads a transaction's events and returns a description. It returns nil for a short
-// transaction, unless the second argument is true.
+// inspect reads a transaction's binary log events, and describes the transaction. By default it
+// describes only transactions that are large or were slow on the master, and returns nil for
+// others. If the parameter always is true, it describes any transaction.
 func (in *inspector) inspect(events io.Reader, always bool) (*transaction, error) {
 	if in.buffer == nil {
 		in.buffer = make([]byte, headSize)

@@ -102,8 +102,9 @@ func (m *Manager) Discovery() (api.Discovery, error) { return m.report(), m.chec
 
 func (m *Manager) report() api.Discovery {
 	leading := m.o.Leading()
-	// Read the settings before the member list, so that an ID that is retired in the settings and absent from
-	// the list is certain never to become a member again.
+	// The order of the next two reads matters: first the settings, which list the retired node IDs,
+	// and then the member list. With this order, a retired ID that is missing from the member list
+	// is certain never to become a member again.
 	s, _ := m.o.Settings()
 	view := m.o.Group.Leader()
 	_, joining := m.o.PendingJoin.Get()

@@ -32,9 +32,10 @@ func writeTrace(cfg *config.Config, host, cluster string) error {
 	return datadir.WriteFile(tracePath(cfg, host), []byte(cluster+"\n"))
 }
 
-// risks returns a warning for each setting that would make a member act incorrectly after the loss
-// of its disk. The third argument is true if self.Hosts comes from the replicated log. The fourth
-// is the error from writing the trace file, if any.
+// risks returns a warning for each bootstrap setting that would make this member act incorrectly
+// after the loss of its disk. The parameter committed is true if self.Hosts comes from the
+// replicated log. The parameter traceErr is the error, if any, from writing the file that records
+// this host's membership outside its data directory.
 func risks(cfg *config.Config, self api.Discovery, committed bool, traceErr error) []api.Problem {
 	var ps []api.Problem
 	b, listed := cfg.Bootstrap, cfg.Bootstrap.Hosts()

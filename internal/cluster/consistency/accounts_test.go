@@ -62,7 +62,8 @@ func TestOrderOfPartialRevokesIsIgnored(t *testing.T) {
 	}
 }
 
-// An accounts chunk has an encoding that all releases can read; see docs/internals/entry.md.
+// The description of a chunk that compares accounts is written to the log. Its encoding must stay
+// readable by all releases; see docs/internals/entry.md.
 func TestAccountsChunkEncoding(t *testing.T) {
 	b, err := json.Marshal(Chunk{Table: Table{"mysql", "user"}, Range: table.Range{Key: []string{noKey}}, Rule: accountRule, Engine: "9.7.4"})
 	want := `{"schema":"mysql","name":"user","key":["(rule)"],"rule":"accounts/1","engine":"9.7.4"}`
@@ -97,7 +98,8 @@ func TestChecksumComparisonReturnsOnlyDifferingNames(t *testing.T) {
 	})
 }
 
-// Differences in routine grants are advisory, and are reported if both comparisons find them.
+// Differences in grants on stored routines are advisory: they are reported, but cause no repair or
+// rebuild. They are reported only if two successive comparisons both find them.
 func TestDifferencesInGrantsOnRoutinesAreAdvisory(t *testing.T) {
 	chunks := []Chunk{{Table: Table{"mysql", "procs_priv"}, Rule: accountRule}, {Table: Table{"mysql", "user"}, Rule: accountRule},
 		{Table: Table{"mysql", "procs_priv"}}}

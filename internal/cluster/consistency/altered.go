@@ -14,9 +14,9 @@ import (
 const (
 	// alteredAfter is the delay before an altered table is compared, and the first retry interval.
 	alteredAfter = time.Second
-	// alteredMemory is how long a follower remembers an ALTER TABLE. If the follower becomes the
-	// master in that time, it compares the table, because the old master may not have finished the
-	// comparison.
+	// alteredMemory is how long a follower remembers that a table was altered. After an ALTER
+	// TABLE, the master compares the table on all members, but may fail before it has finished. A
+	// follower that becomes the master within this time therefore compares the table itself.
 	alteredMemory = 10 * time.Minute
 	// maxAltered limits the number of altered tables that are tracked. Any further tables are
 	// compared only in the next full consistency check.
@@ -182,8 +182,8 @@ func (l *alteredTables) awaited() bool {
 	return l.waiters > 0
 }
 
-// unverified names an altered table that is not yet known to match the master on the given member.
-// It returns "" if there is no such table.
+// unverified returns the name of a recently altered table whose rows on the given member are not
+// yet known to match the master's. It returns "" if there is no such table.
 func (l *alteredTables) unverified(node paxos.NodeID) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

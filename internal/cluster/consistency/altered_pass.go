@@ -93,10 +93,10 @@ func (a *Auditor) waitAltered(ctx context.Context, d time.Duration) {
 	}
 }
 
-// resolve finds the real tables for each new entry in the list of altered tables. The lookup is
-// needed because an entry holds only a normalized name (see foldName). An entry that needs no
-// comparison is dropped. An entry is postponed if the server has not committed the entry's
-// statement yet.
+// resolve prepares a comparison for each newly altered table. An entry in the list of altered
+// tables holds only a normalized name (see foldName), so resolve looks up the server's tables that
+// have that name. It drops an entry if none of them needs to be compared. It postpones an entry if
+// the server has not yet committed the DDL statement that altered the table.
 func (a *Auditor) resolve(ctx context.Context, due []*alteredTable, running map[*alteredTable]*comparison) error {
 	due = slices.DeleteFunc(slices.Clone(due), func(t *alteredTable) bool { return running[t] != nil })
 	if len(due) == 0 {
@@ -157,8 +157,8 @@ func readCatalog(ctx context.Context, server Database) (tableListing, error) {
 	return found, nil
 }
 
-// toCompare returns the tables that must be compared after the DDL that t records. These are the
-// tables whose rows may differ between members as a result of that DDL.
+// toCompare returns the tables that must be compared because of the DDL statement that t tracks:
+// those whose rows may differ between members as a result of that statement.
 func (c tableListing) toCompare(t *alteredTable) (tables []Table) {
 	for _, e := range c[t.name] {
 		// If several tables have the same folded name, use the creation time to tell which was altered.
@@ -178,7 +178,9 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	var urgent bool
 	a.altered.update(t, func() bool {
 		wanted, urgent, t.due = without(without(others, t.agreed), c.failed), t.urgent, time.Now().Add(alteredAfter)
-		// Keep the entry for a while after a failed repair, so that the affected member learns that it must be rebuilt.
+		// Keep tracking the table while some member still has to be compared. After a failed
+		// repair, keep it a while longer, so that the affected member learns that it must be
+		// rebuilt.
 		return len(wanted) > 0 || time.Since(c.failure) < alteredMemberTimeout
 	})
 	wanted = slices.DeleteFunc(wanted, func(n paxos.NodeID) bool { return !a.alive(n) })
@@ -221,9 +223,10 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	return pause
 }
 
-// step compares the next chunks. If a member misses the comparison, the step is normally repeated
-// later. The pass instead continues without that member if skipMissing is set, or if the wait for
-// the member has timed out. In both cases, at least one other follower must have taken part.
+// step compares the next chunks of an altered table. If a member does not take part, the same
+// chunks are normally compared again later. The comparison continues without that member only if
+// another follower did take part, and either skipMissing is set or the wait for the member has
+// timed out.
 func (c *comparison) step(ctx context.Context, skipMissing bool) (status string, progressed bool) {
 	p := c.pass
 	before, rows := p.position, p.res.Rows

@@ -31,8 +31,9 @@ type Database interface {
 type Server interface {
 	Database
 	// Repair pauses replication, and calls f with a session that does not write to the binary log.
-	// The function f can store recovery statements by passing them to the callback named promise.
-	// Passing an empty list clears the stored statements. Any statements that remain stored are
+	//
+	// The callback named promise lets f store SQL statements that must run even if the repair is
+	// interrupted. Calling it with an empty list clears them. Statements that are still stored are
 	// executed when f returns, or after the server has stopped.
 	Repair(ctx context.Context, f func(s *sql.Conn, promise func(statements []string) error) error) error
 }
@@ -77,8 +78,8 @@ type Options struct {
 	Peers      *peers.Peers
 	State      func() State
 	Settings   func() config.Audit
-	// Readable reports whether all members run a release that can read consistency check notices in
-	// the log.
+	// Readable reports whether all members run a release that understands the log entries that
+	// announce the rounds of a consistency check.
 	Readable func() bool
 	// Record publishes an event to all members.
 	Record func(events.Event)
@@ -169,7 +170,9 @@ func (a *Auditor) Observe(s journal.Statement) {
 // nil if no rows were repaired.
 func (a *Auditor) Repaired() *api.Repaired { return a.repaired.Load() }
 
-// Serve runs passes and compares altered tables while this node is the master, until ctx ends.
+// Serve does the background work of the consistency check until ctx ends. While this node is the
+// master, it starts the scheduled and the requested checks. It also compares each table that DDL
+// has recently altered.
 func (a *Auditor) Serve(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -212,8 +215,9 @@ type schedule struct {
 	resume time.Time // when to look for an interrupted pass to resume; zero means at the end of the waiting period
 }
 
-// restart resets the schedule when this node becomes the master. A new master waits for one full
-// check interval before it starts a new pass. It resumes an interrupted pass sooner.
+// restart resets the schedule of consistency checks when this node becomes the master. A new master
+// waits for one full check interval before it starts a new check. If a check was interrupted, the
+// new master resumes it sooner, after resumeAfter.
 func (s *schedule) restart(now time.Time) { s.last, s.resume = now, now.Add(resumeAfter) }
 
 // due reports whether a pass is due. If an interrupted pass is to be resumed, it also returns that

@@ -54,8 +54,9 @@ func (p *pass) accepts(t Table) bool {
 	return slices.Contains(p.accept, t.String()) || slices.Contains(p.accept, api.AllTables)
 }
 
-// explained reports whether the master's rows of a table are known to be authoritative. In that
-// case, the master's rows win even against followers that match each other.
+// explained reports whether the master's rows of table t count as correct even if the followers
+// agree with each other and differ from the master. This is the case, for example, if the operator
+// has accepted the master's rows, or if recent DDL accounts for the difference.
 func (p *pass) explained(t Table) bool {
 	return p.accepts(t) || p.a.altered.explains(t) || slices.Contains(p.yielded, t) || slices.Contains(p.yielded, allTables)
 }

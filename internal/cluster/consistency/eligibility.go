@@ -15,8 +15,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callDiffers (differsRequest -> nothing) tells a member that its data differs from the master's.
-// The member responds once it has recorded the difference on disk and stopped serving reads.
+// callDiffers is the peer call that tells a member that its data differs from the master's. It
+// takes a differsRequest. The member sends an empty response once it has recorded the difference on
+// disk and stopped serving reads.
 const callDiffers = "audit_differs"
 
 type differsRequest struct {
@@ -44,10 +45,10 @@ func (e *Eligibility) Differences(master bool) string {
 	return "its data differs from the master's in " + summary(list)
 }
 
-// Authoritative is called if this member becomes the master although its data differed from the old
-// master's data. This member's rows now count as correct. The differing tables are therefore
-// compared on all other members, including members that are down and return later. Authoritative
-// does not block.
+// Authoritative is called if this member becomes the master although some of its tables differed
+// from the old master's. This member's rows now count as correct, so the other members may be
+// wrong. Those tables are therefore compared on all other members, including members that are down
+// and return later. Authoritative does not block.
 func (e *Eligibility) Authoritative() {
 	for _, f := range e.findings.remove(differs) {
 		if e.a.soon.Store(true); f.Table != allTables {

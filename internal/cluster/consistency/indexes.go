@@ -30,9 +30,9 @@ const indexRule = "indexes/1"
 
 // IndexSum is one member's result for the indexes of a chunk.
 type IndexSum struct {
-	// Searched is the checksum of the index names and of the keys that were looked up. Found is the
-	// checksum of the lookup results. The two members' Found values are compared only if their
-	// Searched values are equal. A differing row, which can be repaired, is therefore never
+	// Searched is a checksum of the questions asked: the index names and the keys that were looked
+	// up. Found is a checksum of the answers. Two members' Found values are compared only if their
+	// Searched values are equal. Otherwise a differing row, which can be repaired, could be
 	// mistaken for a differing index.
 	Searched uint64 `json:"searched,string"`
 	Found    uint64 `json:"found,string"`

@@ -126,9 +126,9 @@ type Verdict struct {
 	deferred []Table // tables whose repair was postponed
 }
 
-// Confirm takes the results of two comparisons of the same chunks, made at different log positions.
-// It returns the members whose rows differed both times. Two comparisons are required, because a
-// single comparison could be affected by a transient fault.
+// Confirm returns the members whose rows differed from the master's in both of two comparisons. The
+// comparisons cover the same chunks, at different log positions. One comparison is not enough,
+// because a transient fault could have affected it.
 func Confirm(chunks []Chunk, first, second []Difference) []Verdict {
 	by := map[paxos.NodeID]*Verdict{}
 	for _, d := range second {

@@ -118,7 +118,8 @@ func (m *roundTracker) arm(ctx context.Context, req request) *localRound {
 	return t
 }
 
-// observe records a logged statement in the current round.
+// observe passes a statement from the log to the comparison round that is in progress, if any, so
+// that the round knows about concurrent DDL.
 func (m *roundTracker) observe(q queryevent.Query) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -136,10 +137,10 @@ func (m *roundTracker) of(id string) *localRound {
 	return nil
 }
 
-// Hold runs this member's part of a round while replication is paused. It is called when the local
-// server has been sent exactly the transactions that precede the round's log position. Hold returns
-// after taking the snapshot, after repairing the rows, or after a failure. Replication resumes when
-// Hold returns.
+// Hold performs this member's part of a comparison round. The text argument is the log entry that
+// announces the round. Hold is called when the local server has been sent all transactions before
+// that entry, and none after it. Replication stays paused until Hold returns, which it does after
+// taking a snapshot, after repairing rows, or after a failure.
 func (a *Auditor) Hold(ctx context.Context, text []byte) {
 	r, err := DecodeRound(text)
 	if err != nil {

@@ -62,7 +62,8 @@ func (p *pacer) adapt(now time.Time, commit time.Duration, lagging bool, maxRate
 	}
 }
 
-// beginStep records that a step has started, and returns the maximum work for that step.
+// beginStep records that a step of a consistency check has started. It returns the maximum amount
+// of work that the step may do, which endStep adapts to the measured speed.
 func (p *pacer) beginStep() (work int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -70,9 +71,9 @@ func (p *pacer) beginStep() (work int) {
 	return p.work
 }
 
-// endStep records how long a step took, even if the step failed, and adjusts the work limit for
-// later steps accordingly. Whatever the comparison rate, rounds therefore stay short and finish
-// well before their timeout.
+// endStep adjusts how much work the next step of a consistency check may do, based on how long this
+// step took. Failed steps count too. The adjustment keeps each comparison round short and well
+// within its timeout, whatever the configured comparison rate.
 func (p *pacer) endStep(began, now time.Time, work int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -17,9 +17,9 @@ const (
 	maxReaders = 4
 )
 
-// readersFor returns the number of sessions that a member uses to read a round's chunks. The number
-// grows with the round's rate, up to half the number of CPU cores. Two sessions are allowed on any
-// machine.
+// readersFor returns how many sessions a member uses to read the chunks of a comparison round in
+// parallel. A higher comparison rate gets more sessions. The limit is half the number of CPU cores,
+// but at least two.
 func readersFor(r *Round) int {
 	if r.Check || r.Repair {
 		return 1

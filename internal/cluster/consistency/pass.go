@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// roundTime is the target duration of a round, and therefore of its snapshots.
+	// roundTime is the target duration of one comparison round. Members keep a snapshot open for
+	// the whole round, so this is also the target lifetime of those snapshots.
 	roundTime = 2 * time.Second
 	// passFailures is the number of consecutive failed rounds after which a pass is aborted.
 	passFailures = 20
@@ -182,8 +183,8 @@ func (p *pass) run(ctx context.Context, from *checkpoint) error {
 
 func (p *pass) done() bool { return len(p.ruled) == 0 && p.next == len(p.tables) }
 
-// step compares and repairs the next chunks. If several passes run concurrently, they take turns,
-// one step at a time.
+// step compares the next chunks of rows, and repairs those that differ. Several passes (runs over a
+// list of tables) can be in progress at once, but only one of them executes a step at a time.
 func (p *pass) step(ctx context.Context) error {
 	select {
 	case p.a.stepLock <- struct{}{}:
@@ -204,8 +205,8 @@ func (p *pass) step(ctx context.Context) error {
 	first, _ := p.current()
 	defer func() { p.a.claims.update(p, first, p.pause(began), time.Now()) }()
 	c := &roundBuilder{pass: p, maxWork: p.a.pacer.beginStep(), extended: p.a.prepareRound(ctx, request{}, p.only).extended()}
-	// Do not compare indexes in a pass over altered tables: only the row values are in doubt, and a switchover
-	// may be waiting.
+	// Skip the indexes when comparing tables after DDL. In that case, only the row values are in
+	// doubt, and a switchover may be waiting for the result.
 	c.indexes = !p.noRetry || p.rechecks != 0
 	defer func() { p.a.pacer.endStep(began, time.Now(), c.work) }()
 	before := p.position
@@ -392,8 +393,9 @@ func (p *pass) failed(ctx context.Context, err error) error {
 	return retry.Sleep(ctx, passPause)
 }
 
-// leads reports whether this node may continue the pass. The node must have been the leader since
-// the pass began, and its rows must be authoritative.
+// leads reports whether this node may continue to direct the comparison. The node must have been
+// the leader without interruption since the comparison began. Its rows must also be the reference
+// against which other members are compared.
 func (p *pass) leads() bool {
 	s := p.a.o.State()
 	return p.a.o.Membership.Leadership().Term == p.leader.Term && (s.Master || s.Proves && (p.only != 0 || p.rechecks != 0))

@@ -251,8 +251,8 @@ func allLater(chunks []Chunk, why string) Result {
 	return res
 }
 
-// verdicts records an event for each member whose rows differ or were repaired. The members receive
-// these events through the log.
+// verdicts reports the outcome of the comparison: it records an event for each member whose rows
+// differ or were repaired. The members receive these events through the log.
 func (p *pass) verdicts() {
 	for _, v := range p.found {
 		p.report(v)
@@ -271,8 +271,9 @@ func (p *pass) report(v *Verdict) {
 	p.recordVerdict(v, e)
 }
 
-// recordVerdict writes a member's verdict to the event history. If the event says that the member
-// has diverged, the member rebuilds its data.
+// recordVerdict writes the outcome of a consistency check for one member to the event history. If
+// the member's rows could not be repaired, the event is of kind Diverged, which makes that member
+// rebuild its data.
 func (p *pass) recordVerdict(v *Verdict, e *events.Audit) {
 	ev := events.Event{Kind: events.Repaired, Peer: v.Node, Cause: events.CauseDiverged, Audit: e}
 	log, hint := p.a.o.Logger.Warn, ""

@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The remarks of a pass list any advisory differences. They also list the members whose accounts
-// could not be compared, once per member and reason.
+// The result of a consistency check lists advisory differences, which cause no repair. It also
+// lists the members whose accounts could not be compared, once per member and reason.
 func TestSkippedAccountsAndAdvisoryDifferencesAreReported(t *testing.T) {
 	chunks := []Chunk{
 		{Table: Table{Schema: "mysql", Name: "user"}, Rule: "accounts/1"}, {Table: Table{Schema: "mysql", Name: "db"}, Rule: "accounts/1"},

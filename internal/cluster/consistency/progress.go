@@ -81,10 +81,10 @@ func (a *Auditor) interrupted(ctx context.Context) *checkpoint {
 	return nil
 }
 
-// checkpoint returns the state of the pass, and whether it is safe to store that state. Storing is
-// unsafe once the pass has found a member that needs a rebuild or a further repair. The pass
-// reports these members only when it ends. A resumed pass must therefore start early enough to find
-// their differences again.
+// checkpoint returns the position from which an interrupted check can resume, and whether it is
+// safe to store that position. It is unsafe once the check has found a member that needs a rebuild
+// or a further repair. Such members are reported only when the check ends. A check that resumed
+// after their differing rows would therefore never report them.
 func (p *pass) checkpoint() (checkpoint, bool) {
 	c := checkpoint{At: time.Now(), Rounds: p.rounds, Nodes: p.nodes, Result: api.AuditResult{
 		Rows: p.res.Rows, Incomplete: p.res.Incomplete, Skipped: p.res.Skipped[:min(len(p.res.Skipped), checkpointSkipped)],

@@ -111,8 +111,9 @@ func (e *Eligibility) recheckStep(ctx context.Context, r *recheck) (done bool, e
 	return ans.Next == nil || r.Table != allTables && ans.Next.Table != r.Table, nil
 }
 
-// rechecked clears a recorded difference after the table has been compared again successfully. The
-// record is kept if a new difference was found during that comparison.
+// rechecked is called when a table that differed from the master's has been compared again and now
+// matches. It deletes the record f of that difference, unless a new difference was recorded in the
+// meantime. If no differing table remains, the member returns to service.
 func (e *Eligibility) rechecked(f finding) {
 	same := func(now finding) bool { return now.Table == f.Table && now.version == f.version }
 	if len(e.findings.remove(same)) == 0 || len(e.findings.where(differs)) > 0 {
@@ -274,8 +275,8 @@ func (p *pass) current() (t Table, within bool) {
 	return p.tables[p.next], p.from.After != nil
 }
 
-// reportFailed reports members that need a rebuild, once failedReportDelay has passed since their
-// repair failed.
+// reportFailed reports each member whose repair failed more than failedReportDelay ago. The report
+// causes the member to be rebuilt.
 func (p *pass) reportFailed(now time.Time) {
 	for node, v := range p.found {
 		if v.Failed != "" && now.Sub(v.failedAt) > failedReportDelay {

@@ -66,9 +66,11 @@ func (r *Recording) Partial() bool {
 var ErrDiffered = errors.New("rows of this member differed from the master")
 
 // Record runs a consistency check and returns this member's checksums. If the timeout expires, it
-// returns the checksums recorded so far. Over time, these partial recordings cover different
-// tables. The reason is that a cluster large enough to reach the timeout nearly always has a check
-// in progress, so each recording starts at a different point.
+// returns the checksums recorded so far.
+//
+// Such partial recordings do not always cover the same tables. On a cluster that is large enough to
+// reach the timeout, a check is nearly always in progress already, and the recording starts
+// wherever that check has got to.
 func (a *Auditor) Record(ctx context.Context, timeout time.Duration) (*Recording, error) {
 	r := &Recording{rounds: map[string]recorded{}}
 	a.recording.Store(r)

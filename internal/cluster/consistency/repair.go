@@ -15,9 +15,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// RepairSettings is the statement that prepares a session for a repair, so that writing the
-// master's rows triggers no foreign key cascades. It is executed after the statement in the
-// constant Settings. The lock timeouts are short, because replication is paused during a repair.
+// RepairSettings is the statement that prepares a session for a repair. It turns off foreign key
+// checks, so that writing the master's rows triggers no cascades. It also sets short lock timeouts,
+// because replication is paused during a repair. Execute the statement named Settings first.
 const RepairSettings = `SET SESSION foreign_key_checks = OFF, unique_checks = ON, innodb_lock_wait_timeout = 1, lock_wait_timeout = 1,
 	sql_safe_updates = OFF, transaction_isolation = 'READ-COMMITTED'`
 
@@ -31,12 +31,11 @@ type Master interface {
 
 // Repair replaces the differing rows in the given chunks with the master's rows. Both servers must
 // be at the same log position, and the local server must have no other writers. Chunks that are not
-// done by the deadline are postponed. An error means that the session is lost and the open
-// transaction is rolled back. The caller must then execute the statements last passed to
-// Safeguards.Promise. If the error is errLong, the result is still valid.
+// done by the deadline are postponed.
 //
-// Rows are compared only by their checksums, and by how often each checksum occurs. The repair
-// therefore works with any key, and also for a table without a key.
+// An error means that the session is lost and its open transaction is rolled back. The caller must
+// then execute the recovery statements that Repair last stored with Safeguards.Promise. If the
+// error is errLong (the repair took too long), the returned Result is still valid.
 func Repair(ctx context.Context, s Session, chunks []Chunk, from Master, until time.Time, guards Safeguards) (Result, error) {
 	res := Result{Sums: make([]Sum, len(chunks)), Repaired: map[int]Repaired{}}
 	var lost error
@@ -202,7 +201,8 @@ func (r *repair) copyRows(ctx context.Context, own map[uint64]int) (count uint64
 	return max(count, uint64(len(rows))), r.withoutTriggers(ctx, func() error { return r.rewrite(ctx, own, groups) })
 }
 
-// begin takes the member out of service. It must be called before each change of the table.
+// begin takes this member out of service, so that it serves no reads while its rows are being
+// repaired. It must be called before each change to the table.
 func (r *repair) begin() error {
 	if err := r.guards.Begin(r.chunk.Table); err != nil {
 		return fmt.Errorf("%w: %w", errInService, err)

@@ -100,7 +100,8 @@ type participants struct {
 	why   string // the reason why a member does not take part, if any member is missing
 }
 
-// extended reports whether all participants can read every kind of chunk.
+// extended reports whether all members in the round run a release that supports every kind of
+// chunk, including the chunks that compare indexes.
 func (p participants) extended() bool {
 	for _, is := range p.ready {
 		if !is.Extended {
@@ -122,9 +123,10 @@ func (p participants) toRead(chunks []Chunk) (members []paxos.NodeID, checksum t
 	return members, checksum
 }
 
-// prepareRound announces a round to all members that store data. If the node ID argument is
-// nonzero, it announces the round to that member alone. A request without a round ID just ends the
-// previous round and queries the members' capabilities.
+// prepareRound announces a comparison round to all members that store data, and returns those that
+// can take part. If the last argument is not 0, only the member with that ID is asked. A request
+// without a round ID announces nothing: it ends the previous round, and asks which features the
+// members support.
 func (a *Auditor) prepareRound(ctx context.Context, req request, only paxos.NodeID) participants {
 	able := participants{ready: map[paxos.NodeID]ready{}}
 	req.Prove = only != 0
@@ -179,9 +181,10 @@ func (a *Auditor) appendRound(ctx context.Context, own *localRound, r *Round) er
 // request identifies a round in a call to a member.
 type request struct {
 	ID string `json:"id"`
-	// Prove is true if the round verifies the member's new data. A member with unverified data
-	// takes part only in these rounds. In other rounds its checksums would add nothing, because a
-	// clone repeats any errors of its donor.
+	// Prove is true if the purpose of the round is to verify a member's new data, for example after
+	// a clone. Until its data is verified, a member takes part only in such rounds. Its checksums
+	// would be no independent evidence in other rounds, because a clone repeats any errors of the
+	// member from which it was copied.
 	Prove bool `json:"prove,omitempty"`
 	// Large announces a round with a large chunk.
 	Large bool `json:"large,omitempty"`

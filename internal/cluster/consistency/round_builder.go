@@ -96,8 +96,9 @@ func (c *roundBuilder) rowWork() int {
 	return 1 + int(c.stats.RowLength/rowBytes) + indexWork*len(c.layout.indexes)
 }
 
-// indexChunk returns the chunk that compares the index entries for the rows of p. It returns false
-// if there are no indexes to compare.
+// indexChunk takes a chunk of rows, and returns a chunk that compares the index entries of the same
+// rows. It returns false if there are no indexes to compare, or if a member's release cannot
+// compare them.
 func (c *roundBuilder) indexChunk(p Chunk) (Chunk, bool) {
 	if len(c.layout.indexes) == 0 && (p.After != nil || len(c.layout.details) == 0) {
 		return p, false

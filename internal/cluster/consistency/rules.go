@@ -30,9 +30,10 @@ const (
 	maxShownNames = 5         // names shown to the user
 )
 
-// source describes a system table, and the data in it that a rule compares. Members exchange only
-// the rule's name, and report an unknown checksum for a name that they do not know. Any change to a
-// source therefore requires a new rule name.
+// source defines how a system table, such as a grant table, is compared between members: which rows
+// and which columns. Each such definition has a name, called its rule. Members exchange only that
+// name, and report an unknown checksum for a name that they do not know. Any change to a definition
+// therefore requires a new rule name.
 type source struct {
 	Table
 	rule    string

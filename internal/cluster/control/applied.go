@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// maxSamples limits the number of samples that appliedTracker keeps while the server is behind. At
-// the limit, every second sample is dropped and the sampling rate is halved. The applied position
-// then advances in larger steps.
+// maxSamples limits how many samples of the log's end position appliedTracker keeps while the
+// server lags. At the limit, half of the samples are dropped, alternately, and the sampling rate is
+// halved. The reported applied position then advances in larger steps.
 const maxSamples = 512
 
 // appliedTracker determines the log position through which the server has applied everything. Under
@@ -34,8 +34,9 @@ type logSample struct {
 	at      time.Time // when the sample was taken
 }
 
-// lag returns the replication lag, which is the age of the newest log sample that the server has
-// fully applied. It returns the maximum duration while the lag is unknown.
+// lag returns the replication lag. The tracker periodically samples the log's end position, and the
+// lag is the age of the newest sampled position that the server has reached. The lag is 0 if the
+// server has reached all of them, and the maximum duration while it is unknown.
 func (a *appliedTracker) lag(now time.Time) time.Duration {
 	switch {
 	case a.at.IsZero():

@@ -69,8 +69,9 @@ func (c *Control) Distrust() { c.l.post(func() { c.l.data.distrust() }) }
 // the data generation that was verified, and how describes the method.
 func (c *Control) Verified(data int, how string) { c.l.post(func() { c.l.verified(data, how) }) }
 
-// Refuse tells the loop that this node's data has failed verification. The parameter data is the
-// data generation that was compared, and where describes the difference from the master's data.
+// Refuse tells the control loop that this node's data has failed verification against the master's.
+// The first argument identifies the copy of the data that was compared, by its generation number.
+// The second argument describes the difference.
 func (c *Control) Refuse(data int, where string, master paxos.NodeID) {
 	c.l.post(func() { c.l.refuse(data, where, master) })
 }

@@ -101,7 +101,7 @@ func (d *data) applyFailed(reason string, applied paxos.Instance) {
 	d.cause, d.applied = events.CauseDiverged, cmp.Or(d.applied, applied)
 }
 
-// need records why the server cannot catch up from the log.
+// need records that the node needs a clone, and why its server cannot catch up from the log.
 func (d *data) need(reason string) { d.cloneReason = reason }
 
 func (d *data) lacks(oldest paxos.Instance) { d.peersFirst = oldest }
@@ -132,7 +132,8 @@ func (d *data) fetch(errant bool) { d.keep = errant || d.difference() != "" }
 // position.
 func (d *data) fetched(at paxos.Instance) { d.copied, d.cloneEnd = true, max(d.cloneEnd, at) }
 
-// blocked records why the data cannot be compared; empty means that the comparison is running.
+// blocked records why this node's data cannot currently be verified against another member's. An
+// empty reason means that the verification is running.
 func (d *data) blocked(reason string) { d.verifyBlocker = reason }
 
 // updateView updates the rebuild state that is passed to decide.Decide, given the kind of rebuild

@@ -34,8 +34,9 @@ type healthState struct {
 // answered records that the server has responded.
 func (h *healthState) answered() { h.silent = 0 }
 
-// refresh reevaluates the node's health. The duration argument is the time since the last call,
-// excluding pauses of this process. The boolean argument is true if the server is running.
+// refresh rebuilds the list of the node's health problems. The parameter runs is true if mysqld is
+// running. The parameter passed is the time since the last call, not counting any time for which
+// this process was suspended.
 func (h *healthState) refresh(o *Options, runs bool, passed time.Duration, now time.Time) {
 	h.list = nil
 	if o.DiskFull != nil && o.DiskFull() {
@@ -84,8 +85,8 @@ func (h *healthState) unfit() (names, reasons string) {
 	return strings.Join(n, " "), strings.Join(r, "; ")
 }
 
-// hung reports whether the server is running but unresponsive. An idle server is considered hung
-// sooner than a server that uses CPU.
+// hung reports whether mysqld is running but has stopped responding. A mysqld that uses no CPU is
+// declared hung after a shorter time than one that is busy.
 func (h *healthState) hung(o *Options, runs bool, passed time.Duration) bool {
 	h.silent += passed
 	switch {

@@ -99,8 +99,9 @@ func (d *leadership) waitsFor(term paxos.Ballot, number uint64) bool {
 func (d *leadership) placed(at paxos.Instance) { d.epochAt = at }
 func (d *leadership) refused()                 { d.epoch.State = decide.EpochNone }
 
-// endEpoch ends this node's epoch. Afterward, a new epoch is needed to determine which proposals of
-// the ended epoch were chosen.
+// endEpoch ends this node's epoch, that is, its term as the master. Log entries that the node
+// proposed during the epoch may still be undecided. Only the start of a new epoch determines which
+// of them were chosen.
 func (d *leadership) endEpoch() {
 	if d.epoch.State == decide.EpochChosen {
 		d.epoch.State = decide.EpochSpent

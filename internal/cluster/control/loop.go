@@ -162,8 +162,9 @@ func (l *loop) observe() {
 	}()
 }
 
-// observed processes the result of a poll of the server. It ignores any state that a slow action
-// may have changed during the poll.
+// observed processes the result of polling mysqld. If a slow action, one that runs in the
+// background, overlapped the poll, the server's state may have changed since it was read. In that
+// case, observed ignores the parts of the result that such an action can change.
 func (l *loop) observed(run, steps int, o Observation, err error) {
 	if !l.server.endPoll(run) {
 		return

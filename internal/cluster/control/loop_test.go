@@ -297,8 +297,9 @@ func expect(t *testing.T, w *world, want string) {
 	}
 }
 
-// New data is compared with the master's once the server has applied its initial backlog, even if
-// the server always lacks the newest transactions. Data that is far behind is not compared.
+// A cloned member's data is compared with the master's once the server has applied the backlog that
+// it had after the clone. This must happen even under constant load, when the server always lacks
+// the newest transactions. Data that is still far behind is not compared.
 func TestClonedMemberIsVerifiedUnderLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)

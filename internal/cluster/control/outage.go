@@ -49,7 +49,8 @@ func (o *outage) interrupted(unnoticed time.Duration, now time.Time) {
 	o.active, o.latest = true, o.own
 }
 
-// hear merges the outage that another member announced at the given time.
+// hear updates this node's record of when the cluster last accepted writes, using an outage that
+// another member announced at the given time. The later of the two records is kept.
 func (o *outage) hear(said *peers.Outage, at time.Time) {
 	if said == nil {
 		return
@@ -112,8 +113,10 @@ func (s *Snapshot) AnnouncedOutage(now time.Time) *peers.Outage {
 // covers that period.
 func (s *Snapshot) LastService() Service { return s.outage.latest }
 
-// Unconfirmed returns when the master of LastService last announced that it accepts writes. It
-// returns false if that master is this node, or if the end of its service is known.
+// Unconfirmed covers the case in which this node does not know when the last master (see
+// LastService) stopped accepting writes. It returns the time at which that master last announced
+// that it was accepting them. The result ok is false if this node was that master, or if the time
+// at which writes stopped is known.
 func (s *Snapshot) Unconfirmed() (announced time.Time, ok bool) {
 	return s.outage.announced, !s.outage.active && !s.outage.announced.IsZero()
 }
