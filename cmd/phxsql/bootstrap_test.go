@@ -37,7 +37,8 @@ func TestBootstrapChecksPreconditionsOfNewCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	check("holds backups of cluster EARLIER")
-	// The check must fail even with restore_from, because backup.target may hold newer backups than the backup to restore.
+	// Creating a cluster must be refused even if bootstrap.restore_from is set, because
+	// backup.target may hold newer backups than the one to restore.
 	cfg.Bootstrap.RestoreFrom = t.TempDir()
 	check("holds backups of cluster EARLIER")
 	cfg.Bootstrap.Create = false

@@ -20,8 +20,8 @@ const (
 	pointerDocs = "docs/operating" // the paths that messages of earlier releases name
 )
 
-// notCommands lists prefixes that the test must not parse as commands. In the manual, text with
-// these prefixes is a name or an identifier.
+// notCommands lists text that begins with "phxsql" in the manual, but is a name or an identifier.
+// The test must not parse it as a command.
 var notCommands = []string{"phxsql alias ", "phxsql cluster secret ", "phxsql node "}
 
 func TestDocumentedCommandsAreValid(t *testing.T) {

@@ -57,8 +57,9 @@ root runs the node as the service user.`,
 
 func (o *joinOptions) run(ctx context.Context, io stdio) error {
 	if program, err := os.Executable(); err == nil && !o.prepare {
-		// Call Relax before using up the join token, because Relax may re-execute this command. If Relax fails,
-		// the serve function reports the error later.
+		// proc.Relax, which sets the timer slack, may re-execute this command. Call it now, before
+		// the single-use join token is spent. Ignore an error here, because the serve function
+		// reports it later.
 		_ = proc.Relax(program)
 	}
 	cfg, err := o.Prepare(ctx)

@@ -19,8 +19,8 @@ import (
 // disk.
 const configCheckTimeout = 30 * time.Second
 
-// self holds the paths of this program and its configuration file. Both are read again at a
-// restart, so that an upgraded executable or a changed file takes effect.
+// self holds the paths of this program and its configuration file. Both files are read again at a
+// restart, so that an upgraded executable or a changed configuration takes effect.
 type self struct {
 	program string
 	config  string // empty if the configuration comes only from environment variables

@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callBackupNow asks the member that writes backups to start a full backup: api.BackupRequest ->
-// api.BackupResult.
+// callBackupNow is the peer call that starts a full backup on the member that writes backups. It
+// takes an api.BackupRequest, and returns an api.BackupResult.
 const callBackupNow = "backup_now"
 
 // callVerifyBackup asks the member that writes backups to start a trial restore. It uses the same
@@ -70,9 +70,9 @@ func (b *backups) elected() bool {
 	return backup.Elect(all) == b.a.cfg.Node.ID
 }
 
-// named reports whether the setting backup.member selects this node. Each member compares the
-// setting only with its own name and ID, and announces the result. The members therefore agree on
-// who writes the backups, even if their configuration files differ.
+// named reports whether the setting backup.member selects this node to write the backups. Each
+// member checks the setting only against its own name and ID, and announces the result. All members
+// decide from these announcements, so they agree even if their configuration files differ.
 func (b *backups) named() bool {
 	member := b.a.settings.Now().Backup.Member
 	return member != "" && (member == b.a.cfg.DisplayName() || member == strconv.FormatUint(uint64(b.a.cfg.Node.ID), 10))

@@ -14,11 +14,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callBeginFile asks the leader to start a new binary log file: beginFileRequest -> peers.Nothing.
+// callBeginFile is the peer call that asks the leader to start a new binary log file. It takes a
+// beginFileRequest, and has no response body.
 const callBeginFile = "binlog_begin_file"
 
 // beginFileRequest asks the leader to start a new binary log file. A member sends this request if
-// it can serve no existing file from its beginning.
+// it lacks the beginning of every existing file, and so has no complete file to offer to binary log
+// readers.
 type beginFileRequest struct {
 	// Through is the position up to which the requesting member has read the log. If a binary log
 	// file already starts after this position, no new file is needed.
@@ -30,20 +32,17 @@ type beginFileRequest struct {
 
 const (
 	fileCheckInterval = 10 * time.Second
-	// fileStep is added to the binary log file number each time a member requests a new file without
-	// a number. The step is large, so that the new number is unused on all members. Numbers otherwise
-	// advance only at a change of master, after a clone or after 128 MiB, which uses far fewer.
+	// fileStep is added to the binary log file number if a member requests a new file without
+	// knowing the current number. The step is so large that the new number is unused on all
+	// members. In normal operation the number grows far more slowly: only at a change of master,
+	// after a clone, or after 128 MiB.
 	fileStep = 1_000_000
 )
 
-// ensureFilesKnown asks the leader to start a new binary log file whenever this node's journal has
-// started without the beginning of the current one. That is the case after a clone, or if an older
-// release, which did not track files, has trimmed the node's log. Some readers search each listed
-// file from its beginning.
-//
-// No new file is requested when a running node purges the beginning of the current file. The purged
-// file would then disappear from the list, and readers that check the list would refuse to resume in
-// it.
+// ensureFilesKnown makes sure that this node can serve a binary log file from its beginning,
+// because some readers search each listed file from there. If the node started without the
+// beginning of the current file, it asks the leader to start a new file. That happens after a
+// clone, or if the log was trimmed by an older release that did not track files.
 func (b *binlogReaders) ensureFilesKnown(ctx context.Context) {
 	for range retry.Every(ctx, fileCheckInterval) {
 		req, served := beginFileRequest{Through: b.journal.Through()}, b.journal.Binlog()

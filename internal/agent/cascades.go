@@ -9,7 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
-// listReaders lists the readers of the binary log, and notes the changes that they do not receive.
+// listReaders lists the readers of the binary log. It adds a note if foreign key cascades change
+// rows without logging them, because readers other than replicas miss those changes.
 func (a *Agent) listReaders(ctx context.Context) (api.ReaderList, error) {
 	list, err := a.readers.Readers(ctx)
 	if err != nil {

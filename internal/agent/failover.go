@@ -46,8 +46,8 @@ func outageOf(a *Agent, members []api.MemberStatus, now time.Time) *api.Outage {
 }
 
 // outageUnder describes an outage in which the cluster has a leader, but no master. The result
-// distinguishes a leader that is about to become the master from a former master or failed member
-// whose lease has not expired yet.
+// distinguishes two cases. Either the leader is about to become the master, or it is a former
+// master or a failed member whose lease has not expired yet.
 func outageUnder(leader, lastMaster paxos.NodeID, members []api.MemberStatus) *api.Outage {
 	i := slices.IndexFunc(members, func(m api.MemberStatus) bool { return m.ID == leader })
 	if i < 0 {

@@ -37,8 +37,9 @@ type gates struct {
 	routesOutside bool          // the read-write port forwards to an external server
 }
 
-// allows reports whether a chunk of a response may be forwarded to a client. It is called for every
-// chunk.
+// allows reports whether the proxy may forward the next piece of a server response to a client.
+// This node must still hold the lease, in the same leadership term in which it began to admit
+// clients. The proxy calls allows for every piece.
 func (g *gates) allows() bool {
 	term := g.open.Load()
 	return term != nil && g.term() == *term && g.lease()

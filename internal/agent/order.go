@@ -28,9 +28,10 @@ type orderWatcher struct {
 
 func newOrderWatcher(a *Agent) orderWatcher { return orderWatcher{a.loop, a.journal, a.source, a.db} }
 
-// Run watches the server for skipped transactions until ctx is canceled. It reads the log only if
-// the server still lacks a transaction that was already chosen at the previous check. It reports a
-// transaction as skipped only if two checks find the same gap.
+// Run watches for transactions that the server has skipped during replication, until ctx is
+// canceled. It searches the log only if the server still lacks a transaction that was already in
+// the log at the previous check. It reports a skipped transaction only after two checks have found
+// the same one.
 func (w orderWatcher) Run(ctx context.Context) {
 	var earlier, checked *gtid.Set
 	var suspicion string

@@ -27,7 +27,8 @@ import (
 // file encrypted with the cluster's secret, so that clients can still log in after all members have
 // restarted.
 
-// callPasswords exchanges cached passwords: passwordsMessage -> passwordsMessage.
+// callPasswords is the peer call with which members exchange cached passwords. Both its request and
+// its response are a passwordsMessage.
 const callPasswords = "client_passwords"
 
 const (

@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callApplied asks a member to respond once its server has applied the log through a position:
-// appliedRequest -> nothing.
+// callApplied is the peer call that asks a member to respond once its server has applied the log
+// through a position. It takes an appliedRequest, and has no response body.
 const callApplied = "applied"
 
 type appliedRequest struct {

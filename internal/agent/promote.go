@@ -9,7 +9,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callPromote asks an ineligible member to become the master: api.PromoteRequest -> api.PromoteResult.
+// callPromote is the peer call that asks a member to become the master although its data differs or
+// is unverified. It takes an api.PromoteRequest, and returns an api.PromoteResult.
 const callPromote = "promote"
 
 // Promote forces the promotion of a member. It can be called on any member.
@@ -27,9 +28,9 @@ func (s *switchovers) Promote(ctx context.Context, req api.PromoteRequest) (res 
 }
 
 func (s *switchovers) onPromote(ctx context.Context, _ paxos.NodeID, req api.PromoteRequest) (api.PromoteResult, error) {
-	// Record the data loss before the promotion. The promotion fills the gap that a skipped
-	// transaction has left in the GTID set. If the promotion failed after that step, no other
-	// evidence of the loss would remain.
+	// Record the data loss now, before the promotion. A skipped transaction is evident only from a
+	// gap in the server's GTID set, and the promotion fills that gap. If the promotion then failed,
+	// nothing else would show that data was lost.
 	if last := s.loop.Last(); req.AcceptDataLoss && last != nil && last.Skipped != "" {
 		if err := s.auditor.Eligibility.Distrust(ctx, last.Skipped); err != nil {
 			return api.PromoteResult{}, err

@@ -91,8 +91,9 @@ func (f *readForwarder) Run(ctx context.Context) {
 	}
 }
 
-// need returns the reason why the read-only port should forward new sessions, and the least
-// preferred tier that is acceptable as a target. The reason is "" if the port should not forward.
+// need returns the reason why the read-only port should forward new sessions to another member, or
+// "" if it should not. The second result is the least preferred class of member that is acceptable
+// as the destination.
 func (f *readForwarder) need() (reason string, last readTier) {
 	a := f.a
 	mode, s := a.settings.Now().ReadPort.Forward, a.loop.Last()
@@ -119,8 +120,9 @@ func (f *readForwarder) choose(ctx context.Context) *readChoice {
 	if c := f.choice.Load(); c != nil {
 		current = c.readTarget
 	}
-	// An announcement does not show whether the member's client port is reachable, so a target is probed
-	// before its first use, and after a session has failed to reach it.
+	// Test the connection to a member before forwarding the first session to it, and again after a
+	// session has failed to reach it. The member's status announcements do not show whether its
+	// client port is reachable.
 	if failures := f.a.proxy.Stats().Reads.ForwardFailures; failures != f.failures {
 		f.failures = failures
 		delete(f.probes, current.id)
@@ -166,9 +168,10 @@ func (f *readForwarder) silent(id paxos.NodeID) bool {
 	return id != f.a.cfg.Node.ID && (!alive || !f.a.peers.Reaches(id))
 }
 
-// orderReadTargets sorts targets by preference. Within a tier, the current target comes first. The
-// others follow in cyclic order of their IDs, beginning after this node's, so that different nodes choose
-// different targets.
+// orderReadTargets sorts the members to which the read-only port may forward, the most preferred
+// first. Among equally suitable members, the one currently in use comes first. The others follow in
+// order of their IDs, beginning after this node's ID and wrapping around, so that different nodes
+// choose different members.
 func orderReadTargets(targets []readTarget, self, current paxos.NodeID) []readTarget {
 	distance := func(t readTarget) paxos.NodeID {
 		if t.id == current {

@@ -17,12 +17,12 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callReadOnly asks the leader to turn read-only mode on or off: api.ReadOnlyRequest ->
-// api.ReadOnlyResult.
+// callReadOnly is the peer call that asks the leader to turn read-only mode on or off. It takes an
+// api.ReadOnlyRequest, and returns an api.ReadOnlyResult.
 const callReadOnly = "read_only"
 
-// callSupersede asks the leader to record that another server has taken over from the cluster. It
-// takes the author of the change.
+// callSupersede is the peer call that asks the leader to record that another server has taken over
+// from the cluster. Its argument names who requested the change.
 const callSupersede = "read_only_supersede"
 
 const (

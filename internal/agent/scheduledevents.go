@@ -37,11 +37,11 @@ type scheduledEvents struct {
 	problem error // why some events are off, or nil
 }
 
-// EnableEvents starts enabling the replicated events in the background. Failures are retried until
-// DisableEvents or MakeReadOnly is called, or the server exits.
+// EnableEvents starts enabling the replicated scheduled events in the background. Failures are
+// retried until DisableEvents or MakeReadOnly is called, or the server exits.
 //
-// EnableEvents also deletes the relay logs, because it is the only step of a promotion that does
-// not delay clients.
+// EnableEvents also deletes the relay logs. That unrelated work is done here because this is the
+// only step of a promotion for which clients do not wait.
 func (d *localServer) EnableEvents(step context.Context) error {
 	d.events.stop()
 	ctx, cancel := context.WithCancel(context.Background())

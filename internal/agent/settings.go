@@ -55,8 +55,9 @@ func (r replicaOptions) Change(ctx context.Context, executed string, at journal.
 	if err := r.PrepareRestart(ctx, executed, at); err != nil {
 		return err
 	}
-	// Repeat the restart request, because the control loop ignores the request until the loop has
-	// seen that replication has started.
+	// Ask the control loop to restart mysqld, and repeat the request until the process ID changes.
+	// One request may not be enough, because the loop ignores it until it has seen replication
+	// running.
 	for range retry.Every(ctx, time.Second) {
 		if r.agent.db.PID() != pid {
 			break

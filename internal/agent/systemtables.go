@@ -16,9 +16,10 @@ const (
 	gtidCheckTimeout = 10 * time.Second
 )
 
-// reloadGrants ensures that a promotion does not bring back a revoked GRANT OPTION. Any failed
-// account statement reloads the master's cache of the grant tables, but not the caches of its
-// followers.
+// reloadGrants ensures that promoting this server does not bring back a revoked GRANT OPTION. A
+// server's cache of the grant tables can keep such an option until the cache is reloaded. Any
+// failed account statement reloads the cache on the master, but not on the followers, so a follower
+// may still have the option.
 func (d *localServer) reloadGrants(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, roleChangeTimeout)
 	defer cancel()

@@ -8,7 +8,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callCachedPages asks the master for the pages in its buffer pool: warmup.Request -> warmup.Chunk.
+// callCachedPages is the peer call that asks the master which pages are in its buffer pool. It
+// takes a warmup.Request, and returns a warmup.Chunk.
 const callCachedPages = "cached-pages"
 
 func newWarmer(a *Agent) *warmup.Warmer {

@@ -10,10 +10,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Describer converts log entries to readable form. It must receive the entries in order and without
-// gaps. It also determines whether each value is void (has no effect). A value has an effect only
-// if it belongs to the epoch that is current at the value's log position. The zero Describer has
-// seen no epoch yet.
+// Describer converts log entries to readable form. It also marks an entry as void (without effect)
+// if it was written in an epoch other than the one that is current at its log position. To track
+// the current epoch, a Describer must receive the entries in order and without gaps. The zero
+// Describer has seen no epoch yet.
 type Describer struct {
 	epoch uint64
 	begun bool // the start of an epoch has been seen

@@ -75,8 +75,9 @@ type queryRequest[Request any] interface {
 	check() error
 }
 
-// bodyRequest is a pointer to a request that is sent as a JSON body. The request type may also have
-// a params method (see queryRequest) and a role method (see typedRoute.RoleFor).
+// bodyRequest is a pointer to a request that is sent as a JSON body. The request type may have two
+// optional methods. The method params adds query parameters; see queryRequest. The method role
+// demands a higher access level; see typedRoute.RoleFor.
 type bodyRequest[Request any] interface {
 	*Request
 	check() error

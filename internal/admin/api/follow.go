@@ -36,9 +36,9 @@ type FollowStart struct {
 	// Include and Exclude select databases and tables, by patterns such as db or db.table*.
 	Include []string `json:"include,omitempty"`
 	Exclude []string `json:"exclude,omitempty"`
-	// Back is true if this request reverses an earlier cut-over from this cluster to the cluster
-	// that is now the source. In that case, GTIDs holds the source's GTID set as of that cut-over,
-	// and this cluster must have no transactions outside that set.
+	// Back is true if the request reverses an earlier cut-over: this cluster once handed over to
+	// another cluster, and now replicates from it. GTIDs then holds the other cluster's GTID set as
+	// of that cut-over. This cluster must have no transactions outside that set.
 	Back bool `json:"back,omitempty"`
 	// By is the caller's self-reported identity.
 	By string `json:"by,omitempty"`
@@ -254,7 +254,8 @@ type FollowResult struct {
 
 // FollowAbort stops replication from the source server.
 type FollowAbort struct {
-	// Force aborts the import although clients reach the source through the cluster's ports.
+	// Force aborts the import even if clients are using the source server through the cluster's
+	// ports.
 	Force bool   `json:"force,omitempty"`
 	By    string `json:"by,omitempty"`
 }

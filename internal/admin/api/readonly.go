@@ -8,7 +8,7 @@ type ReadOnlyRequest struct {
 	Enabled *bool `json:"enabled"`
 	// Superseded records that another server has taken over from this cluster. It requires Enabled.
 	Superseded bool `json:"superseded,omitempty"`
-	// Force turns the mode off although another server has taken over.
+	// Force turns read-only mode off even if another server has taken over from this cluster.
 	Force bool `json:"force,omitempty"`
 	// By is the caller's self-reported identity, for the settings history.
 	By string `json:"by,omitempty"`

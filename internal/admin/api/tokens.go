@@ -104,8 +104,8 @@ type RedeemRequest struct {
 	For *AddRequest `json:"-"`
 }
 
-// params returns the query parameters, and allocates r.For to hold their values. If the parameters
-// contain no node ID, the check method later resets r.For to nil.
+// params returns the query parameters, which describe the joining node. It allocates r.For to hold
+// their values. If they turn out to contain no node ID, RedeemRequest.check resets r.For to nil.
 func (r *RedeemRequest) params() []param {
 	if r.For == nil {
 		r.For = &AddRequest{}
@@ -129,6 +129,6 @@ type RedeemResult struct {
 	Secret string `json:"secret"` // content of the cluster's secret file
 }
 
-// TokenRepeated is the name of an error. It is returned if a node has already been admitted with a
-// token, and presents that token again.
+// TokenRepeated is the name of the error that a node gets if it presents the join token with which
+// it has already been admitted.
 const TokenRepeated = "token_repeated"

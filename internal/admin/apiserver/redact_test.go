@@ -41,8 +41,8 @@ func plant(v reflect.Value, name string) {
 	}
 }
 
-// plantedHandlers returns handlers whose responses are built by planted. Every caller gets the same
-// response object, as can happen on a real node.
+// plantedHandlers returns handlers whose responses have every field filled in; see the function
+// planted. Every caller gets the same response object, as can happen on a real node.
 func plantedHandlers() []Handler {
 	follow := planted[api.FollowStatus]()
 	follow.Compared.Differ = append(follow.Compared.Differ, "[earlier release]")

@@ -48,7 +48,8 @@ func TestCommandsWorkDuringSecretRotation(t *testing.T) {
 			c := api.NewClient([]string{addr}, api.ClientTLS(own))
 			_, err = c.Status(t.Context())
 			c.Close()
-			// A command fails only if its files lack the secret that the node presents.
+			// A command must fail only if neither of its secret files holds the secret that the
+			// node currently uses for its certificate.
 			mustFail := at < 2 && i == 3 || at > 1 && i == 0
 			if (err == nil) == mustFail {
 				t.Errorf("the node is at step %d, the files are at step %d: %v", at, i, err)

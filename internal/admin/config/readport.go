@@ -10,7 +10,8 @@ import (
 type ReadPort struct {
 	// Forward says when new sessions go to another member: ForwardNever, ForwardStale or ForwardMaster.
 	Forward string `toml:"forward" scope:"cluster"`
-	// MaxStaleness limits the staleness of reads that have no other requirement; 0 is no limit.
+	// MaxStaleness limits how stale a read on the read-only port may be, if no other freshness
+	// requirement applies to it. 0 means no limit.
 	MaxStaleness Duration `toml:"max_staleness" scope:"cluster"`
 }
 
@@ -27,8 +28,9 @@ const (
 	ForwardMaster = "master" // as with ForwardStale, and also while the node is the master
 )
 
-// minMaxStaleness is the lowest ReadPort.MaxStaleness. The measured staleness of a healthy follower
-// reaches about 1.5 seconds, and forwarding begins at half of the limit.
+// minMaxStaleness is the lowest allowed value of ReadPort.MaxStaleness. The read-only port starts
+// forwarding to another member at half of that setting, and even a healthy follower's measured
+// staleness reaches about 1.5 seconds. A much lower value would make healthy followers forward.
 const minMaxStaleness = 5 * time.Second
 
 func (r *ReadPort) check(k *checker) {

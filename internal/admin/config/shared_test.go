@@ -67,9 +67,9 @@ func TestAllInvalidClusterSettingsAreReported(t *testing.T) {
 	}
 }
 
-// The cluster's values of the common options override the values in the file, however the file
-// spells the option names. Other options keep their local values, as do common options that are
-// fixed when the data directory is initialized.
+// Some mysqld options must be the same on all members. For these, the cluster's value overrides the
+// node's file, however the file spells the option's name. The exceptions are options that are fixed
+// when the data directory is initialized. Those, and all other options, keep their local values.
 func TestClusterWideMySQLOptionsOverrideConfigFile(t *testing.T) {
 	file := Default()
 	file.Engine.Options = map[string]string{"SQL-mode": "ANSI", "long_query_time": "1", "lower_case_table_names": "1"}

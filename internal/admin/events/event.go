@@ -130,11 +130,12 @@ type Discard struct {
 	// Through is the last log position that the node knew when it compared its binary log with the
 	// replicated log.
 	Through paxos.Instance `json:"through"`
-	// InEngine and BeforeAck are safety checks. A nonzero value indicates that an acknowledged
-	// transaction was rolled back. InEngine is the number of rolled-back transactions that the
-	// server still contains, and is valid only if EngineKnown is set. BeforeAck is the number of
-	// rolled-back transactions that precede the last acknowledged binary log position, and is valid
-	// only if AckKnown is set.
+	// InEngine and BeforeAck are safety checks: a nonzero value means that a transaction was rolled
+	// back although its commit had been acknowledged.
+	//
+	// InEngine counts the rolled-back transactions that the server's data still contains. It is
+	// valid only if EngineKnown is set. BeforeAck counts the rolled-back transactions that precede
+	// the last acknowledged binary log position. It is valid only if AckKnown is set.
 	InEngine    uint64 `json:"in_engine"`
 	EngineKnown bool   `json:"engine_known"`
 	AckKnown    bool   `json:"ack_known"`
@@ -188,8 +189,8 @@ type Event struct {
 	// was seen to accept writes. If LastEpoch is set, the field Took covers the whole outage since
 	// that epoch. Otherwise Took covers only this node's election and promotion.
 	LastEpoch uint64 `json:"last_epoch,omitempty"`
-	// Applied is used in Rebuilt events with CauseDiverged. It is a log position through which the
-	// node had applied everything when its replication stopped, or 0 if that is unknown.
+	// Applied is used in Rebuilt events whose cause is CauseDiverged. The node had applied the log
+	// at least through this position when its replication stopped. It is 0 if unknown.
 	Applied paxos.Instance `json:"applied,omitempty"`
 	// LastAlive is used in MasterRestarted events. It is the last time at which the node's previous
 	// process was known to be running.

@@ -146,9 +146,9 @@ func resumed(ended Event, list []Event) bool {
 	})
 }
 
-// useMeasuredOutage completes a report for which the new master has measured the whole outage. It
-// ignores the time of the old master's MasterEnded event, because a frozen or partitioned master is
-// late to notice that it has lost its role.
+// useMeasuredOutage fills in the report's duration when the new master has measured the whole
+// outage itself. The time at which the old master reported losing its role is ignored, because a
+// frozen or partitioned master notices that loss late.
 func (a *FailoverReport) useMeasuredOutage(oldReport Event) {
 	if oldReport.Kind == MasterRestarted && oldReport.LastAlive.After(a.OutageStart.Add(aliveInterval)) && oldReport.LastAlive.Before(a.At) {
 		a.Took = a.At.Sub(oldReport.LastAlive) // shorten the outage: the old master kept serving while the new master was partitioned from it
@@ -161,8 +161,9 @@ func (a *FailoverReport) useMeasuredOutage(oldReport Event) {
 			a.Phases = a.Phases[1:] // drop the first phase, which was measured wrongly; see inferOutage
 		}
 	}
-	// Trim the phases to fit the outage. A re-elected master starts timing them when another node's leadership
-	// ends, which can be before the outage begins.
+	// The measured phases of the failover can add up to more than the outage, so drop their
+	// earliest part. This happens if the same master is re-elected: it starts timing when another
+	// node's leadership ends, which can be before the outage begins.
 	if total(a.Phases) > a.Took+aliveInterval {
 		a.Phases = lastPhases(a.Phases, a.Took)
 	}
@@ -186,9 +187,9 @@ func (a *FailoverReport) inferOutage(oldReport Event) {
 	if gap > a.Took+aliveInterval && a.Old != 0 {
 		a.Took = gap
 	}
-	// Drop the first phase if it was measured wrongly. A leader that transfers leadership can
-	// appear unresponsive to its successor. The first phase then includes the time for the lease to
-	// expire, although no node waited for the lease.
+	// Drop the first phase of the failover if it was measured wrongly. In a transfer of leadership,
+	// the old leader can appear unresponsive to its successor. The successor then counts the time
+	// for the lease to expire as part of the first phase, although nobody waited for the lease.
 	if oldReport.Kind == MasterEnded && len(a.Phases) > 0 && a.Phases[0].Name == phaseDetected && gap < a.Took-a.Phases[0].Took/2 {
 		a.Took, a.Phases = a.Took-a.Phases[0].Took, a.Phases[1:]
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callReset asks the master to reset the password of a client account: api.ResetRequest ->
-// api.ResetResult.
+// callReset is the peer call that asks the master to reset the password of a client account. It
+// takes an api.ResetRequest, and returns an api.ResetResult.
 const callReset = "accounts_reset"
 
 // CallResetOfSource is the peer call that resets a password while the cluster replicates from a

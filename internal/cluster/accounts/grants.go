@@ -14,11 +14,13 @@ import (
 )
 
 const (
-	// grantsRetryDelay is how long the master waits before it retries a failed conversion. The delay
-	// is long because a client's lock can make the statements fail indefinitely.
+	// grantsRetryDelay is how long the master waits before it retries a failed conversion of the
+	// grants that earlier releases created. The delay is long because a client's lock can make the
+	// statements fail indefinitely.
 	grantsRetryDelay = 10 * time.Second
-	// conversionTimeout limits one attempt. Clients' account statements are blocked during an
-	// attempt. After a timeout, the next attempt resumes the work.
+	// conversionTimeout limits one attempt to convert the grants that earlier releases created.
+	// Clients' account statements are blocked during an attempt. After a timeout, the next attempt
+	// resumes the work.
 	conversionTimeout = time.Minute
 	// announcementWait is how long a new cluster waits to learn the releases of its members.
 	announcementWait = 3 * time.Second
@@ -27,7 +29,8 @@ const (
 	maxObstacles = 5
 )
 
-// converter runs on the master, and brings the grants of earlier releases up to date; see
+// converter runs on the master of a cluster that an earlier release created. It turns
+// partial_revokes off, and changes the grants so that each account keeps its access; see
 // account.Clients.Convert.
 type converter struct {
 	done     bool           // true once this node has seen the conversion complete since it became the master
@@ -36,8 +39,9 @@ type converter struct {
 	pause    time.Time
 }
 
-// step attempts the conversion if anything has changed since the last attempt. The parameter
-// through is the current log position.
+// step tries to convert the grants that earlier releases created; see converter. It tries again
+// only if the log has advanced, or if the members' support for the conversion has changed. The
+// parameter through is the current log position.
 func (c *converter) step(ctx context.Context, a *Keeper, through paxos.Instance) {
 	if !a.o.Master() {
 		*c = converter{}
@@ -56,8 +60,9 @@ func (c *converter) step(ctx context.Context, a *Keeper, through paxos.Instance)
 	*c = converter{done: done, through: through, upgraded: upgraded}
 }
 
-// upgraded reports whether all members are known to support the conversion of grants. A member that
-// is down could be running an earlier release.
+// upgraded reports whether all members are known to run a release that supports turning
+// partial_revokes off; see converter. A member that is down does not count as upgraded, because it
+// could be running an earlier release.
 func (a *Keeper) upgraded() bool {
 	return a.o.Peers.Require(peers.Capability{Has: func(an peers.Announcement) bool { return an.ConvertsGrants }, IfDown: peers.AssumeLacking}) == nil
 }

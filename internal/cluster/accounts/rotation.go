@@ -28,7 +28,8 @@ import (
 // passwords.
 const RotationKey journal.Key[string] = "accounts.rotation"
 
-// callRotate asks the leader for a rotation: api.RotateRequest -> api.RotateResult.
+// callRotate is the peer call that asks the leader to rotate the passwords of the agents' MySQL
+// accounts. It takes an api.RotateRequest, and returns an api.RotateResult.
 const callRotate = "accounts_rotate"
 
 const (
@@ -43,7 +44,8 @@ const (
 // Rotated returns the log position of the last rotation that this node has completed.
 func (a *Keeper) Rotated() paxos.Instance { return paxos.Instance(a.done.Load()) }
 
-// Run performs rotations and converts grants until ctx is canceled.
+// Run performs the rotations of the agent's MySQL passwords until ctx is canceled. On the master,
+// it also converts the grants that earlier releases created.
 func (a *Keeper) Run(ctx context.Context) {
 	var due journal.Setting
 	var forget time.Time

@@ -155,8 +155,8 @@ func TestHistoryIsBoundedAndSurvivesARestart(t *testing.T) {
 	}
 }
 
-// The test measures memory use in the worst case: nine members, a full digest table, and new
-// statements of the maximum length and with executions in every latency bucket in every time step.
+// The test measures memory use in the worst case: nine members and a full digest table. Every time
+// step brings new statements of the maximum length, each with executions in every latency bucket.
 func TestMemoryUseIsBoundedInWorstCase(t *testing.T) {
 	testenv.NotShort(t) // the test has one goroutine, and is very slow under the race detector
 	heap := func() uint64 {

@@ -17,9 +17,10 @@ import (
 // predecessor.
 const copiedMasters = 2
 
-// masterCopies holds copies of the statement statistics of the current and the previous master.
-// Each copy covers the last five minutes in which that member was the master, and the latest master
-// is first. A copy is used only while its member does not respond, so nothing is counted twice.
+// masterCopies holds local copies of the statement statistics of the current and the previous
+// master, the current one first. Each copy covers the last five minutes in which that member was
+// the master. A copy is used only while the member itself does not respond, so that its statements
+// are not counted twice.
 type masterCopies []masterCopy
 
 type masterCopy struct {

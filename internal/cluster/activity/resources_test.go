@@ -59,7 +59,7 @@ func readReference(t *testing.T, db *sql.DB, pid int) (r reference) {
 	return r
 }
 
-func TestResourcesAgreeWithOtherSourcesAndCanBeUnknown(t *testing.T) {
+func TestResourceUsageMatchesIndependentMeasurementsOrIsUnknown(t *testing.T) {
 	testenv.NotShort(t)
 	disk, err := os.MkdirTemp("/var/tmp", "phxsql-") // not TMPDIR, because files on tmpfs cause no disk I/O
 	if err != nil {

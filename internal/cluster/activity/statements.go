@@ -186,7 +186,8 @@ func identify(d sqladmin.Digest) api.Statement {
 	}
 	text := strings.ToValidUTF8(display.Prefix(d.Text, maxText), "")
 	s := api.Statement{Schema: d.Schema, Digest: d.Digest, Text: text, Truncated: truncated(text)}
-	// The applier's statements have the default database of the client that issued them on the master.
+	// Recognize replicated statements by their text. Their default database is no help, because it
+	// is that of the client that issued them on the master.
 	applied := d.ReadOnly && appliedStatement.MatchString(text) && !temporaryTable.MatchString(text)
 	if applied || d.Schema == sqladmin.OwnSchema || d.Schema == "" && systemStatement.MatchString(text) || proxyStatement.MatchString(text) {
 		s.Schema, s.System = "", true
@@ -263,7 +264,8 @@ func extended(list []uint64, n int) []uint64 {
 	return append(list, make([]uint64, max(0, n-len(list)))...)
 }
 
-// stats is api.StatementStats with the details of a statement. Earlier releases omit the details.
+// stats extends api.StatementStats with a latency histogram and the executions per time step.
+// Members of earlier releases omit both.
 type stats struct {
 	api.StatementStats
 	Latency histogram `json:"latency,omitempty"`

@@ -61,8 +61,8 @@ func (r ring) name(file int) string {
 	return fmt.Sprintf("%s-%.0fs-%d.json.gz", r.kind, r.step.Seconds(), file)
 }
 
-// encodeSince encodes as JSON each file of the ring that has steps at or after the given time, and
-// adds the results to the map files.
+// encodeSince encodes the history files that must be rewritten: those that hold time steps at or
+// after the given time. It adds the JSON of each file to the map named files.
 func encodeSince[T any](files map[string][]byte, r ring, s series[T], node paxos.NodeID, since time.Time) (err error) {
 	for len(s) > 0 && err == nil {
 		from := s[0].Start.Truncate(r.period())

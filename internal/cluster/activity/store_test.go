@@ -156,7 +156,8 @@ func TestDiskUseIsBounded(t *testing.T) {
 func TestPercentilesCoverOnlyTheTimeRange(t *testing.T) {
 	var s statements
 	d, total := sqladmin.Digest{Digest: "abcd", Text: "SELECT ?"}, sqladmin.Latency{}
-	// No histogram is read in the third step, so the fourth step has no baseline for its histogram.
+	// The latency histogram is cumulative, and is not read in the third time step. The fourth step
+	// therefore has no earlier reading to subtract.
 	for step, c := range []struct {
 		fast, slow uint64
 		measured   bool

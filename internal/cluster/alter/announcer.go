@@ -67,9 +67,9 @@ func (a *Announcer) Run(ctx context.Context) {
 func (a *Announcer) poll(ctx context.Context) error {
 	locks, err := a.Server.Locks(ctx)
 	if c := a.current; c != nil && (!a.Active() || err == nil && !stillHeld(locks, c.lock)) {
-		// Announce that the statement has ended. Even if this notice is lost, followers roll the
-		// statement back after a timeout, because the master has stopped repeating its
-		// announcement.
+		// Tell the followers that the statement has ended. Losing this message is harmless: the
+		// master no longer repeats its announcement of the statement, so the followers roll their
+		// copies back after a timeout.
 		a.current = nil
 		return a.place(ctx, notice{ID: c.notice.ID, Ended: true})
 	}

@@ -60,8 +60,9 @@ func (a *attempt) choose(g gtid.GTID, before *gtid.Set) {
 	}
 }
 
-// observe returns a partial view of the statement's state: it fills in only the fields that depend
-// on the log. It also returns the GTID of the master's transaction.
+// observe returns the part of the ALTER TABLE's state that depends on the log; the other fields of
+// the result are left zero. It also returns the GTID under which the master committed the
+// statement, or zero if that commit is not in the log yet.
 func (a *attempt) observe(executed *gtid.Set) (view, gtid.GTID) {
 	a.f.mu.Lock()
 	defer a.f.mu.Unlock()
@@ -106,9 +107,10 @@ func (a *attempt) cause(err error) error {
 	return err
 }
 
-// prepare waits until the server has executed all transactions that precede the master's notice. It
-// then allocates the marker: the local GTID under which the statement will commit. If the server
-// already committed the statement before a crash, prepare prevents it from running again.
+// prepare waits until the server has executed all transactions that precede the log entry that
+// announced the ALTER TABLE. It then allocates the marker: the local GTID under which the statement
+// will commit. If the server already committed the statement before a crash, prepare prevents it
+// from running again.
 func (a *attempt) prepare() (gtid.GTID, error) {
 	for interval := fastPoll; ; interval = min(2*interval, slowPoll) {
 		executed, err := a.f.o.Executed(a.ctx)

@@ -71,8 +71,8 @@ func next(v view) (step, error) {
 	case v.blocked > blockLimit && (!v.commutes || !v.inOrder):
 		return 0, errBlocks
 	case v.blocked > blockLimit+v.running-v.blocked:
-		// Give up. The statement has blocked replication for so long that the lag equals the cost
-		// of rolling the statement back and running it again.
+		// Give up on the concurrent ALTER TABLE. It has now blocked replication for longer than its
+		// own work took, so waiting costs more than rolling it back and running it again later.
 		return 0, errAhead
 	}
 	return keepWaiting, nil

@@ -209,8 +209,8 @@ func (f *Follower) Cancel() <-chan struct{} {
 	return f.current.done
 }
 
-// Markers returns the marker GTIDs of the statements that were allowed to commit. Empty
-// transactions with these GTIDs may be added to the log.
+// Markers returns the GTIDs that this follower assigned to the concurrent ALTER TABLE statements
+// that it allowed to commit. These GTIDs may be added to the log, as empty transactions.
 func (f *Follower) Markers() *gtid.Set {
 	set := &gtid.Set{}
 	for _, marker := range f.markers.pairs() {

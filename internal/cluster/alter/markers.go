@@ -16,9 +16,10 @@ const (
 	// markersFile is the name of a JSON file in the node's data directory. For each statement that
 	// was allowed to commit, the file maps the master's GTID to the follower's marker GTID.
 	markersFile = "alter.json"
-	// keptMarkers limits the number of GTID pairs in markersFile. Old pairs can be dropped, because
-	// a pair is needed only until its master GTID is durable on the local server. That GTID is
-	// durable once any later marker has committed.
+	// keptMarkers limits how many statements markersFile remembers. The file maps the master's GTID
+	// of each statement to the follower's own GTID for it (the marker). An entry is needed only
+	// until the master's GTID is durable on the local server, which is certain once the marker of
+	// any later statement has committed. Old entries can therefore be dropped.
 	keptMarkers = 16
 )
 
@@ -49,8 +50,9 @@ func openMarkers(dir string) (*markers, error) {
 	return m, nil
 }
 
-// allocate returns a marker GTID that is not in the given set, and removes any stored pair with the
-// same marker. Each server numbers its markers consecutively, under a UUID derived from its server
+// allocate returns a new marker, the GTID under which this follower will commit an ALTER TABLE. The
+// marker is not in the set used. If it is still stored for an earlier statement, that record is
+// removed. Each server numbers its markers consecutively, under a UUID derived from its server
 // UUID, so that GTID sets stay short.
 func (m *markers) allocate(server gtid.UUID, used *gtid.Set) (gtid.GTID, error) {
 	sum := sha256.Sum256(append([]byte("concurrent ALTER TABLE "), server[:]...))
@@ -59,8 +61,8 @@ func (m *markers) allocate(server gtid.UUID, used *gtid.Set) (gtid.GTID, error) 
 	for used.Contains(marker) {
 		marker.GNO++
 	}
-	// Remove obsolete pairs. A pair can be left over from a statement that was allowed to commit,
-	// but did not commit.
+	// Remove any stored record that uses this marker GTID. Such a record is left over from a
+	// statement that was allowed to commit, but did not commit.
 	return marker, m.update(func(of map[gtid.GTID]gtid.GTID) {
 		maps.DeleteFunc(of, func(_, old gtid.GTID) bool {
 			return old == marker || len(of) >= keptMarkers && (old.UUID != marker.UUID || old.GNO <= marker.GNO-keptMarkers)

@@ -23,10 +23,10 @@ type plan struct {
 	// passPreparation means that the statement needs an exclusive lock before it starts its work,
 	// in addition to the exclusive lock for its commit.
 	passPreparation bool
-	// commutes is true if the statement is allowed to commit before row changes that precede it in
-	// the log. The permission matters if a follower finishes the statement before the master does.
-	// The finished statement waits for its exclusive lock, and this pending lock request blocks the
-	// row changes.
+	// commutes is true if the ALTER TABLE may commit before row changes that precede it in the log.
+	// This matters if a follower finishes the statement's work before the master does. The
+	// statement then waits for its exclusive lock, and that pending lock request keeps the follower
+	// from applying the earlier row changes.
 	commutes bool
 }
 
@@ -55,9 +55,10 @@ func planOf(n notice) (plan, error) {
 	}
 	p := plan{passPreparation: n.InPlace}
 	if n.BlocksWrites {
-		// The statement blocks writes to its own table, so concurrent transactions change only
-		// other tables. If foreign key checks are on, the statement cannot change values that those
-		// tables refer to. The statement can then commit either before or after the transactions.
+		// Decide whether the ALTER TABLE may commit before earlier row changes. It blocks writes to
+		// its own table, so concurrent transactions change only other tables. If foreign key checks
+		// are on, it cannot change values that those tables refer to. The order of the commits then
+		// makes no difference.
 		p.commutes = n.Statement.ForeignKeyChecks && !has("foreign", "references", "constraint", "rename")
 	} else {
 		p.commutes = !slices.ContainsFunc(d.Clauses, func(c ddl.Clause) bool { return !keepsRows(c) })

@@ -8,9 +8,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// NoticeableLag is a threshold for members that report replication lag but no backlog. At or above
-// this lag, such a member is assumed to have a backlog of unknown cause. MySQL rounds the lag to
-// whole seconds.
+// NoticeableLag applies to a member that reports replication lag but no details of a backlog. If
+// its lag is at least this long, it is assumed to have a backlog of unknown cause. Note that MySQL
+// rounds the lag to whole seconds.
 const NoticeableLag = 2 * time.Second
 
 // Of returns the backlog of a member, or nil if the backlog is negligible. A member that runs an

@@ -31,9 +31,9 @@ type Plan struct {
 	Cluster string
 }
 
-// plan decides whether a node without an ID joins a cluster, creates a cluster or waits. It uses
-// two consecutive surveys of the hosts. If the node must wait, the returned ID is 0 and the problem
-// says why.
+// plan decides whether a node without an ID joins a cluster, creates a cluster or waits. The
+// arguments before and now hold the other hosts' responses to two consecutive queries of their
+// state. If the node must wait, the returned ID is 0 and the problem says why.
 func plan(self api.Discovery, before, now reports) (Plan, api.Problem) {
 	leaders := now.leaders(union(self.Hosts, self.Known))
 	if len(leaders) == 0 {
@@ -166,9 +166,9 @@ func admissions(leader api.Discovery, now reports) []admission {
 	return list
 }
 
-// surplus returns the next member that the leader must remove, or 0 if there is none. A member must
-// be removed if it is not on the committed host list, but only once all listed hosts have joined
-// and respond. The leader removes itself last.
+// surplus returns the next member that the leader must remove, or 0 if there is none. A member is
+// removed if its host is not on the committed host list. Removals begin only when all listed hosts
+// have joined and are responding. The leader removes itself last.
 func surplus(leader api.Discovery, now reports) paxos.NodeID {
 	for _, h := range leader.Hosts {
 		m, ok := memberOn(leader.Leader, h)

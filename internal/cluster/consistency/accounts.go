@@ -37,9 +37,9 @@ import (
 const (
 	accountRule = "accounts/1"
 	revokeRule  = "partial_revokes/1"
-	// nonASCII is the name prefix of the rules for rows that contain non-ASCII characters. The
-	// rules accountRule and revokeRule cover only the ASCII rows. Non-ASCII rows have separate
-	// rules so that earlier releases can still compare the ASCII rows.
+	// nonASCII is the name prefix for the comparisons of grant table rows that contain non-ASCII
+	// characters. The comparisons named accountRule and revokeRule cover only the ASCII rows. The
+	// rows are split in this way so that earlier releases can still compare the ASCII rows.
 	nonASCII = "non_ascii_"
 )
 

@@ -118,8 +118,8 @@ func (l *alteredTables) forget(t Table) {
 	delete(l.tables, t.folded())
 }
 
-// expire removes the entries that are older than alteredMemory. It is called only on a node that is
-// not comparing tables, such as a follower.
+// expire forgets the tables that were altered more than alteredMemory ago. It is called only on a
+// node that is not comparing altered tables, such as a follower.
 func (l *alteredTables) expire(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

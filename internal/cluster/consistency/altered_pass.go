@@ -161,7 +161,8 @@ func readCatalog(ctx context.Context, server Database) (tableListing, error) {
 // those whose rows may differ between members as a result of that statement.
 func (c tableListing) toCompare(t *alteredTable) (tables []Table) {
 	for _, e := range c[t.name] {
-		// If several tables have the same folded name, use the creation time to tell which was altered.
+		// Several tables can have the same normalized name (see foldName). In that case, use their
+		// creation times to tell which one was altered.
 		altered := len(c[t.name]) == 1 || !e.created.Before(t.began)
 		if altered && (t.risk > riskGenerated || e.generated) {
 			tables = append(tables, e.Table)
@@ -185,8 +186,8 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	})
 	wanted = slices.DeleteFunc(wanted, func(n paxos.NodeID) bool { return !a.alive(n) })
 	c.members = intersect(c.members, wanted)
-	// Restart a pass that has stalled, because the members that the pass has left out may be ready
-	// by now.
+	// Start the comparison again if it has stalled while leaving out some members, because those
+	// members may be ready by now.
 	stuck := !c.stalled.IsZero() && time.Since(c.stalled) > alteredMemberTimeout && len(c.members) < len(wanted)
 	if len(c.members) == 0 || stuck || !c.pass.leads() {
 		c.finish()

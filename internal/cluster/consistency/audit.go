@@ -89,9 +89,9 @@ type Chunk struct {
 	Checksum table.Checksum `json:"checksum,omitempty"`
 }
 
-// extended reports whether the chunk uses fields or rules that earlier releases would misread. If a
-// round contains such a chunk, only the members that have announced support for those fields and
-// rules take part.
+// extended reports whether earlier releases would misread the chunk, because it uses newer fields
+// or a newer Rule. Only members that have announced support for these take part in a comparison
+// that includes such a chunk.
 func (p Chunk) extended() bool {
 	return p.Rule == indexRule || p.Rule == objectRule || p.Secondary || p.Large || descends(p.After) || descends(p.Through)
 }
@@ -112,8 +112,9 @@ func (p Chunk) String() string {
 	return p.Range.String()
 }
 
-// Round describes one comparison of chunks on all members. The master writes it to the log as an
-// audit notice.
+// Round describes one comparison of a list of chunks on all members. The master announces the
+// comparison by writing the Round to the log, and each member reads the chunks as of that log
+// position.
 type Round struct {
 	ID    string `json:"id"`    // random, chosen by the leader
 	Pass  uint64 `json:"pass"`  // sequence number of the leader's pass
@@ -124,7 +125,8 @@ type Round struct {
 	// Master is the member that wrote the round to the log. Its rows are authoritative.
 	Master paxos.NodeID `json:"master,omitempty"`
 	Chunks []Chunk      `json:"pieces"`
-	// Executed is the GTID set of all transactions before the notice.
+	// Executed is the GTID set of all transactions that precede the log entry that announces this
+	// comparison.
 	Executed string `json:"executed"`
 	// Rate is the maximum number of rows per second that a member reads.
 	Rate int `json:"rate"`
@@ -177,9 +179,9 @@ type Sum struct {
 	Indexes IndexSum `json:"indexes,omitzero"`
 }
 
-// same reports whether s matches the master's result. Column expressions are compared only between
-// servers of the same version. Index checksums are compared only if both servers looked up the same
-// rows in their indexes.
+// same reports whether a member's checksums of a chunk match the master's. Two parts count only
+// when they are comparable. The checksum of the column expressions counts only between servers of
+// the same version. The index checksums count only if both servers looked up the same keys.
 func (s Sum) same(master Sum) bool {
 	if s.Indexes.Searched != master.Indexes.Searched {
 		s.Indexes, master.Indexes = IndexSum{}, IndexSum{}
@@ -202,17 +204,18 @@ func (s Sum) Why(p Chunk) string {
 	return s.Unknown
 }
 
-// Result is one member's result for a round, with a Sum for each chunk.
+// Result is one member's answer to a Round: a Sum for each of the round's chunks.
 //
-// The field Named is set only in a second comparison (Round.Check), and only for chunks that have a
-// rule. It maps a chunk's position in the round to a list with one checksum per account or object,
-// sorted by name. Lists that exceed the size limit are omitted.
+// The field Named lets the master tell which account or schema object differs. It maps an index in
+// Round.Chunks to one checksum per account or object, sorted by name. It is set only when chunks
+// that differed are compared again (Round.Check), and only for chunks whose Rule is set. Lists that
+// exceed the size limit are omitted.
 type Result struct {
 	Node  paxos.NodeID    `json:"node"`
 	Sums  []Sum           `json:"sums"`
 	Named map[int][]Named `json:"named,omitempty"`
-	// Repaired is set in a repair round. It holds the outcome for each differing chunk, indexed by
-	// the chunk's position in the round.
+	// Repaired is set only if the members were asked to repair the chunks. It holds the outcome for
+	// each differing chunk, keyed by the chunk's index in Round.Chunks.
 	Repaired map[int]Repaired `json:"repaired,omitempty"`
 	// Kept is the path of the file in which the member saved the rows that its repairs overwrote.
 	Kept string `json:"kept,omitempty"`
@@ -223,7 +226,7 @@ type Repaired struct {
 	Rows uint64 `json:"rows,omitempty"` // number of rows that were copied from the master, or deleted because the master lacks them
 	// Failed is why the chunk cannot be repaired. The member must then be rebuilt.
 	Failed string `json:"failed,omitempty"`
-	// Later is why the repair must be retried, for example after a timeout.
+	// Later is the reason why the repair must be retried later, such as a timeout.
 	Later string `json:"later,omitempty"`
 	// Large means that the chunk must be split before it can be repaired.
 	Large bool `json:"large,omitempty"`

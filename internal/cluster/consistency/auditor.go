@@ -57,9 +57,9 @@ type Membership interface {
 // State holds the facts about a member that determine whether it can take part in a round.
 type State struct {
 	Master bool // the node accepts client writes
-	// Proves is true if other members verify their new data against this member's data. Normally,
-	// only the master has Proves set. While the cluster replicates from an external server, there
-	// is no master, and the leader has Proves set.
+	// Proves is true if this member's data is the reference against which other members verify
+	// their new data. Normally that is the master. While the cluster replicates from an external
+	// server, there is no master, and it is the leader.
 	Proves bool
 	// Unproved is set if the member's data is new and has not yet been verified against the
 	// master's.
@@ -101,7 +101,8 @@ type Options struct {
 	Logger  *slog.Logger
 }
 
-// tick is the interval at which the master checks whether a pass or an altered table is due.
+// tick is how often the master tests whether it is time to start a consistency check, or to compare
+// a recently altered table.
 const tick = 500 * time.Millisecond
 
 // Auditor runs one member's part of audits. It takes part in the master's rounds, and starts rounds
@@ -220,8 +221,8 @@ type schedule struct {
 // new master resumes it sooner, after resumeAfter.
 func (s *schedule) restart(now time.Time) { s.last, s.resume = now, now.Add(resumeAfter) }
 
-// due reports whether a pass is due. If an interrupted pass is to be resumed, it also returns that
-// pass's checkpoint.
+// due reports whether it is time to start a consistency check. If an interrupted check should be
+// resumed instead, it also returns the checkpoint from which to continue.
 func (a *Auditor) due(ctx context.Context, s *schedule, now time.Time) (*checkpoint, bool) {
 	switch c := a.o.Settings(); {
 	case !a.o.State().Master:

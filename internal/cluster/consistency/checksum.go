@@ -38,7 +38,8 @@ func extentOf(ctx context.Context, s Session, p Chunk) (extent, Sum, error) {
 	return e, sum, nil
 }
 
-// extentIn is like extentOf, but takes a table definition that has already been read.
+// extentIn combines a chunk with the already loaded definition of its table. If the chunk's rows
+// cannot be read, it returns a nonzero Sum, which the caller uses as the chunk's result.
 func extentIn(d table.Definition, p Chunk) (extent, Sum) {
 	if p.Checksum < 0 || p.Checksum > table.LatestChecksum {
 		return extent{}, Sum{Unknown: fmt.Sprintf("this release does not support checksum version %d", p.Checksum)}
@@ -85,13 +86,15 @@ func expressions(d table.Definition) string {
 	return fmt.Sprintf("%s/unquoted %08x", d.Version, crc32.ChecksumIEEE(text))
 }
 
-// SumUp computes the checksum of a chunk that has no rule. If the server rejects the query, usually
-// because of DDL since the snapshot, the result is unknown and there is no error.
+// SumUp computes the checksum of a chunk of ordinary table rows. If the server rejects the query,
+// usually because of DDL since the snapshot, SumUp returns an unknown checksum rather than an
+// error.
 func SumUp(ctx context.Context, s Session, p Chunk) (Sum, error) {
 	return (&reader{Session: s}).sum(ctx, p)
 }
 
-// extent is like extentOf, but reads the definition only once for consecutive chunks of a table.
+// extent combines a chunk with the definition of its table, as extentOf does. It reads the
+// definition only once for consecutive chunks of the same table.
 func (r *reader) extent(ctx context.Context, p Chunk) (extent, Sum, error) {
 	if r.definition.Name != table.Name(p.Table) {
 		d, err := describe(ctx, r, p.Table)
@@ -155,8 +158,8 @@ func (r *reader) sumAll(ctx context.Context, chunks []Chunk, rate int, naming bo
 			}
 		}
 		pause := time.Duration(sum.Rows)*time.Second/time.Duration(max(rate, 1)) - time.Since(began)
-		// Do not pause after the last chunk, or after a chunk with a rule. The master pauses for those chunks
-		// after the round.
+		// Skip the rate-limiting pause after the last chunk, and after a chunk that has a Rule
+		// (accounts, definitions or indexes). The master makes up for those pauses after the round.
 		if i == len(chunks)-1 || p.Rule != "" {
 			continue
 		}

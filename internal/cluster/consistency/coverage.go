@@ -51,9 +51,9 @@ func merge(results, later []Result, at []int) {
 	}
 }
 
-// requireIdle returns an error if a lock or DDL prevented the computation of a checksum, so that
-// the chunk is retried instead of skipped. The check applies only to a pass that verifies a
-// member's new data.
+// requireIdle returns an error if a lock or DDL kept a member from computing a checksum. The error
+// makes the caller retry the chunk instead of skipping it. This applies only while a member's new
+// data is being verified.
 func (p *pass) requireIdle(chunks []Chunk, results []Result) error {
 	for _, r := range results {
 		if i := slices.IndexFunc(r.Sums, Sum.busy); i >= 0 && p.only != 0 {
@@ -63,8 +63,8 @@ func (p *pass) requireIdle(chunks []Chunk, results []Result) error {
 	return nil
 }
 
-// note records the results of one comparison in a step. The parameter second is true for the second
-// comparison, which covers only the chunks that differed in the first.
+// note records the members' results of one comparison. Chunks that differ are compared again to
+// confirm the difference; the parameter second is true for that repeated comparison.
 func (s *stepResult) note(chunks []Chunk, results []Result, second bool) {
 	var present []paxos.NodeID
 	var most uint64
@@ -144,8 +144,9 @@ func (p *pass) noteMembers(withData []paxos.NodeID) {
 	}
 }
 
-// miss records why rows could not be compared. Summaries show only the first reason, so miss
-// inserts its reason before the less important reasons from pass.skip.
+// miss records why some rows could not be compared, and marks the check as incomplete. Summaries
+// show only the first entry of the list of omissions. The reason is therefore inserted ahead of the
+// minor omissions that pass.skip has recorded.
 func (p *pass) miss(why string) {
 	p.res.Incomplete = true
 	if p.missed < maxSkipped && !slices.Contains(p.res.Skipped, why) {
@@ -154,8 +155,8 @@ func (p *pass) miss(why string) {
 	}
 }
 
-// skip records why an object was left out of the pass. It is for minor omissions; pass.miss records
-// the important omissions.
+// skip records a minor omission from the check, with its reason. Use pass.miss instead if rows
+// could not be compared.
 func (p *pass) skip(why string) {
 	p.res.Incomplete = true
 	if len(p.res.Skipped) < maxSkipped && !slices.Contains(p.res.Skipped, why) {

@@ -9,9 +9,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// definitionRule is the subset of objectRule that earlier releases support. It compares routines
-// and triggers, without their parameters and SQL modes. It also omits non-ASCII names and comments
-// if the client that wrote them did not use UTF-8.
+// definitionRule names the comparison of object definitions that earlier releases support, a subset
+// of the comparison named objectRule. It covers routines and triggers, without their parameters and
+// SQL modes. It also omits non-ASCII names and comments if the client that wrote them did not use
+// UTF-8.
 const definitionRule = "definitions/1"
 
 // definitions lists the system tables that definitionRule compares. In each table, the first two

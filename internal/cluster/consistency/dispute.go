@@ -29,8 +29,9 @@ func (e *Eligibility) Problem() (api.Problem, bool) {
 	}, true
 }
 
-// concede marks this member's rows as wrong in all tables that were disputed while this member was
-// the master. It has no effect until another member has become the master.
+// concede is for a former master. It marks this member's rows as wrong in each table in which the
+// followers agreed against this member while it was the master. It has no effect until another
+// member has become the master.
 func (e *Eligibility) concede(ctx context.Context) {
 	list := e.findings.where(disputed)
 	if len(list) == 0 {
@@ -61,9 +62,12 @@ func (p *pass) explained(t Table) bool {
 	return p.accepts(t) || p.a.altered.explains(t) || slices.Contains(p.yielded, t) || slices.Contains(p.yielded, allTables)
 }
 
-// undisputed filters the differences from the second comparison, and returns the differences that
-// may be repaired. It excludes disputed tables, in which followers match each other but not the
-// master. It records new disputes, and makes the pass skip the rest of a disputed table.
+// undisputed returns the differences that may be repaired. The arguments first and second are the
+// differences that two successive comparisons of the same chunks found; the result is a subset of
+// second.
+//
+// A table is excluded if it is disputed: followers match each other in that table, but not the
+// master. The method records each new dispute, and makes the check skip the rest of that table.
 func (p *pass) undisputed(chunks []Chunk, first, second []Difference) ([]Difference, error) {
 	stopped := map[Table]bool{}
 	for _, d := range second {

@@ -34,9 +34,11 @@ type Eligibility struct {
 }
 
 // Differences describes how this member's data is known to differ from the master's, or returns ""
-// if no difference is known. The argument must be true if another member is the master. With a true
-// argument, the result also includes the tables that were disputed while this member was the
-// master. Differences does not block.
+// if no difference is known. It does not block.
+//
+// The argument must be true if another member is the master. The result then also includes the
+// tables in which the followers agreed with each other, but not with this member, while this member
+// was the master.
 func (e *Eligibility) Differences(master bool) string {
 	list := e.findings.where(func(f finding) bool { return master || differs(f) })
 	if len(list) == 0 {
@@ -105,9 +107,9 @@ func (e *Eligibility) onDiffers(ctx context.Context, _ paxos.NodeID, req differs
 	return peers.Nothing{}, e.withdraw(ctx, req.Findings...)
 }
 
-// announce tells members which of their tables differ, so that the members go out of service. A
-// member misses this message if the call fails, or if the master runs an earlier release. Even
-// without the message, the member goes out of service before it repairs a row.
+// announce tells each differing member which of its tables differ, so that it goes out of service.
+// The message can be missed: the call can fail, and a master of an earlier release does not send
+// it. That is safe, because a member also goes out of service by itself before it repairs a row.
 func (p *pass) announce(ctx context.Context, verdicts []Verdict) {
 	for _, v := range verdicts {
 		var req differsRequest

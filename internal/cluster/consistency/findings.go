@@ -146,9 +146,9 @@ func (f *findings) where(match func(finding) bool) []finding {
 func differs(f finding) bool  { return !f.Disputed }
 func disputed(f finding) bool { return f.Disputed }
 
-// renamed handles statements that rename tables. If a differing table is renamed, all tables are
-// marked as differing. Marking only the renamed table is impossible, because its new name is known
-// only in normalized form; see foldName.
+// renamed keeps the record of differing tables valid when DDL renames tables. If a table that
+// differs from the master's is renamed, all tables are marked as differing. The renamed table
+// cannot be marked alone, because only a normalized form of its new name is known; see foldName.
 func (f *findings) renamed(list []alteration) {
 	for _, a := range list {
 		if a.from == (Table{}) {

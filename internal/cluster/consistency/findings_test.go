@@ -57,7 +57,7 @@ func TestFindingsPersistUntilRecheckFindsNoDifference(t *testing.T) {
 	}
 }
 
-func TestUnexplainedMismatchWithMajorityPreventsRepair(t *testing.T) {
+func TestFollowersThatAgreeAgainstMasterAreRepairedOnlyIfCauseIsKnown(t *testing.T) {
 	items := Table{"s", "items"}
 	chunks := []Chunk{{Table: items}}
 	both := []Difference{{Wrong: []paxos.NodeID{2, 3}, Outvoted: true}}

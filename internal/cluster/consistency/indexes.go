@@ -238,8 +238,8 @@ func isTimestamp(c table.Column) bool { return c.DataType == "timestamp" }
 // searchedAlias is the table alias in the queries that search an index.
 const searchedAlias = "phxsql_searched"
 
-// through returns a FROM clause that forces the use of the given index, followed by the keyword
-// WHERE.
+// through returns the SQL text "FROM ... WHERE", in which the FROM clause forces the use of the
+// given index. The caller appends the condition.
 func (p *prober) through(x index) string {
 	return " FROM " + p.Name.Quoted() + " " + searchedAlias + " FORCE INDEX (" + sqltext.Name(x.name) + ") WHERE "
 }

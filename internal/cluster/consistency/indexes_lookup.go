@@ -96,7 +96,8 @@ func (p *prober) sample(ctx context.Context, x index) (*keySample, error) {
 		leading.Columns = append(leading.Columns, k.column)
 	}
 	// Skip an index on a TIMESTAMP expression if the table has no clustered key. In such a table,
-	// MySQL 9.7 ends a search early at an entry that was written in another time zone.
+	// MySQL 9.7 stops an index search as soon as it meets an entry that was written in another time
+	// zone.
 	if len(p.clustered) == 0 && slices.ContainsFunc(p.Columns,
 		func(c table.Column) bool { return isTimestamp(c) && strings.Contains(value, sqltext.Name(c.Name)) }) {
 		return nil, errUnsearchable

@@ -14,8 +14,8 @@ type Difference struct {
 	Chunk int
 	Wrong []paxos.NodeID // ascending; never the master
 	Right []paxos.NodeID // ascending; the master and the members that match it
-	// Outvoted is set if two or more followers agree with each other but not with the master. That
-	// group of followers must be at least as large as the list Right.
+	// Outvoted is set if two or more followers agree with each other but not with the master. They
+	// must be at least as many as the members in the field Right, which have the master's checksum.
 	Outvoted bool
 	// Names lists the accounts or objects that differ. It is set only if a member in Wrong and a
 	// member in Right have both reported a checksum for each object.
@@ -61,7 +61,8 @@ func Judge(chunks int, results []Result, master paxos.NodeID) []Difference {
 	return all
 }
 
-// name determines which objects differ in a chunk with a rule.
+// name fills in which accounts or schema objects differ, for a chunk that covers those instead of
+// table rows.
 func (d *Difference) name(results []Result) {
 	reported := map[paxos.NodeID][]Named{}
 	for _, r := range results {
@@ -92,10 +93,12 @@ func (d *Difference) Place(p Chunk) string {
 	return p.String()
 }
 
-// Advise separates advisory differences, which are only reported (see Chunk.Advisory), from all
-// other differences. It returns two lists. The first list holds the non-advisory differences from
-// the first comparison. The second list holds the advisory differences that both comparisons found,
-// with the details from the second comparison.
+// Advise separates the differences that can lead to a repair or rebuild from the advisory ones,
+// which are only reported (see Chunk.Advisory). Its arguments are the differences from two
+// successive comparisons of the same chunks.
+//
+// The result judged holds the non-advisory differences from the first comparison. The result advice
+// holds the advisory differences that both comparisons found, with the details from the second.
 func Advise(chunks []Chunk, first, second []Difference) (judged, advice []Difference) {
 	for _, d := range first {
 		if !chunks[d.Chunk].Advisory() {

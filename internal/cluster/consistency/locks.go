@@ -183,10 +183,12 @@ func (r *reader) waitsQuery(t Table) (string, []any) {
 		WHERE state = 'Waiting for table metadata lock' AND (id = ? OR INSTR(LOWER(info), LOWER(?))))`, []any{r.id, t.Name}
 }
 
-// isGhost reports whether the table belongs to gh-ost, and may be about to replace the original
-// table. The table is named _t_gho, or _t_del when gh-ost reverts a migration. It must not be read,
-// because even a brief lock on it can delay gh-ost's RENAME TABLE. That delay can lose writes:
-// gh-ost could unblock the writers before the RENAME TABLE is waiting for the original table.
+// isGhost reports whether t is a table that gh-ost may be about to swap with the original table.
+// Such a table is named _NAME_gho, or _NAME_del when gh-ost reverts a migration.
+//
+// A consistency check must not read it, because even a brief lock can delay gh-ost's RENAME TABLE.
+// gh-ost could then unblock the application's writes before the RENAME TABLE has queued for the
+// original table, and those writes would be lost.
 func isGhost(t Table) bool { return hasToolSuffix(t, "_gho", "_del") }
 
 // isShadow reports whether a table is the working copy of gh-ost or pt-online-schema-change. These

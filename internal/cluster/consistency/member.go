@@ -19,17 +19,18 @@ import (
 const (
 	// roundArrivalTimeout is how long a member waits for an announced round to arrive in the log.
 	roundArrivalTimeout = 5 * time.Second
-	// holdReplication is the longest time for which replication to the local server is paused at a
-	// round's log position. During the pause, the server keeps applying the transactions that it
-	// has already received. The limit is long enough for the server to reach that position from a
-	// lag of NearLag. It is shorter than replica_net_timeout.
+	// holdReplication is the longest time for which the node stops sending transactions to its
+	// server, so that the server can be read at the exact log position of a comparison. Meanwhile
+	// the server applies the transactions that it has already received. The limit lets a server
+	// that lags by peers.NearLag reach that position. It is shorter than replica_net_timeout.
 	holdReplication = peers.NearLag + 2*time.Second
 	// repairBudget is how long a member may spend on repairs in one round. Replication is paused
 	// during that time.
 	repairBudget = 2 * time.Second
 	// sumLimit is the timeout for reading the chunks of one round, which a slow disk may exceed.
 	sumLimit = 2 * time.Minute
-	// scanLimit replaces sumLimit in a round with a large chunk.
+	// scanLimit is the timeout for reading a large chunk, which is compared in a round of its own.
+	// It is used instead of sumLimit.
 	scanLimit = time.Hour
 )
 
@@ -183,8 +184,9 @@ func (a *Auditor) runLocalRound(ctx context.Context, t *localRound, r *Round) {
 		if rec := a.recording.Load(); rec != nil && t.err == nil {
 			rec.add(r, certain)
 		}
-		// Drop checksums that concurrent DDL may have affected. In a first comparison, a false difference is
-		// harmless and only causes a second comparison.
+		// In a confirming comparison or a repair, discard the checksums that concurrent DDL may
+		// have affected. A first comparison keeps them, because a false difference there only
+		// causes the chunk to be compared again.
 		if r.Check || r.Repair {
 			t.res.Sums = certain
 		}
@@ -228,8 +230,8 @@ func (a *Auditor) checkExecuted(ctx context.Context, set *gtid.Set) error {
 	return err
 }
 
-// awaitExecuted waits until the server has executed the given GTID set. It does not kill client
-// sessions.
+// awaitExecuted waits until the server has executed the given GTID set. It only waits: it does not
+// kill client sessions that block replication.
 func awaitExecuted(ctx context.Context, s Database, set *gtid.Set) error {
 	for {
 		have, err := s.Executed(ctx)
@@ -257,7 +259,8 @@ func (a *Auditor) onResult(ctx context.Context, _ paxos.NodeID, req request) (Re
 	return res, t.err
 }
 
-// finished waits for a round's result and returns the round.
+// finished waits until this member has computed its checksums for the comparison round with the
+// given ID, and returns the state of that round.
 func (a *Auditor) finished(ctx context.Context, id string) (*localRound, error) {
 	t := a.rounds.of(id)
 	if t == nil {

@@ -19,7 +19,8 @@ import (
 //   - NO_DIR_IN_CREATE in a SQL mode, which a replica takes from its own settings.
 //   - Quotes in expressions that the server prints, which depend on sql_quote_show_create.
 
-// objectRule is the rule that compares schema objects; see source.
+// objectRule is the value of Chunk.Rule for chunks that compare the definitions of schema objects;
+// see the type source.
 const objectRule = "objects/1"
 
 // objects lists the information_schema tables that objectRule compares. In each table, the first

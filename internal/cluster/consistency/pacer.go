@@ -45,8 +45,8 @@ type pacer struct {
 func (p *pacer) adapt(now time.Time, commit time.Duration, lagging bool, maxRate int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// Update the baseline latency only at the configured rate, so that the baseline reflects the workload and
-	// not the raised rate.
+	// Measure the baseline commit latency only while the check runs at its configured rate. At a
+	// raised rate, the latency would include the check's own effect.
 	if commit > 0 && p.rate == 0 {
 		p.baseline.Learn(commit)
 	}

@@ -22,8 +22,8 @@ const (
 	// passFailures is the number of consecutive failed rounds after which a pass is aborted.
 	passFailures = 20
 	passPause    = 500 * time.Millisecond
-	// maxPause limits the pause after a step. Without it, the pause after a large chunk could last
-	// hours.
+	// maxPause limits the rate-limiting pause between two steps of a check. The pause grows with
+	// the number of rows read, so after a large chunk it could otherwise last hours.
 	maxPause = 100 * time.Second
 	// manyTables is a threshold for the number of tables. Above it, the comparison of table
 	// definitions uses the longer timeout of a large chunk.
@@ -50,8 +50,8 @@ type pass struct {
 	accept   []string     // see api.AuditRequest.AcceptMaster
 	yielded  []Table      // tables in which the master's rows are authoritative, according to the members in the latest round; see ready.Explained
 	rate     int          // rows per second that each member reads
-	// noRetry makes a step fail instead of retrying a round. It is set if the caller repeats the
-	// step itself.
+	// noRetry makes a failed comparison round fail the whole step, instead of being retried. It is
+	// set if the caller repeats the step itself.
 	noRetry bool
 	stored  bool // the members have stored a checkpoint of this pass
 	last    stepResult
@@ -231,8 +231,9 @@ func (p *pass) step(ctx context.Context) error {
 
 var errPreempted = errors.New("the comparison was interrupted by a switchover")
 
-// compareLarge is like compareAll, for a large chunk that can take a long time. It ends early if
-// leadership changes, or if a switchover is waiting for altered tables to be compared.
+// compareLarge compares a chunk that is so large that reading it can take a long time. Unlike
+// compareAll, it stops early if leadership changes, or if a switchover is waiting for recently
+// altered tables to be compared.
 func (p *pass) compareLarge(ctx context.Context, chunks []Chunk) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -31,8 +31,8 @@ const (
 	splitFactor = 16
 )
 
-// repair makes the members copy the master's rows for their differing chunks, and records each
-// member's outcome in its verdict.
+// repair makes each differing member copy the master's rows for the chunks in which it differs. The
+// outcome is recorded in that member's Verdict.
 func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 	by := map[paxos.NodeID]*Verdict{}
 	var todo []Chunk
@@ -77,8 +77,9 @@ func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 	return nil
 }
 
-// postpone defers the repair of a batch of chunks for some members. A member is affected if it
-// missed the last repair round, or if it asked to repair a chunk later.
+// postpone records which members must repair chunks of the given batch later. These are the members
+// that differ in a chunk's table and missed the last attempt at the repair, and those that asked
+// for more time.
 func (p *pass) postpone(batch []Chunk, results []Result, by map[paxos.NodeID]*Verdict, why string) {
 	for node, v := range by {
 		at := slices.IndexFunc(results, func(r Result) bool { return r.Node == node })
@@ -100,8 +101,8 @@ func (p Chunk) is(o Chunk) bool {
 		table.FormatBound(p.After) == table.FormatBound(o.After) && table.FormatBound(p.Through) == table.FormatBound(o.Through)
 }
 
-// repaired records the results of a repair round. It returns the chunks that need another round,
-// and the reason why one of these chunks was not repaired.
+// repaired records the members' results of one attempt to repair a batch of chunks. It returns the
+// chunks that need another attempt, and the reason why one of them was not repaired.
 func (p *pass) repaired(ctx context.Context, batch []Chunk, results []Result, by map[paxos.NodeID]*Verdict) (again []Chunk, why string, err error) {
 	differ := Judge(len(batch), results, p.a.o.Self)
 	for i, chunk := range batch {

@@ -14,9 +14,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A member that cannot copy the master's rows needs a rebuild. A repair that ran out of time is
-// retried. A member of an earlier release only computes checksums, so it is neither repaired nor
-// rebuilt until it is upgraded.
+// The test covers three ways in which a repair does not succeed. A member that cannot copy the
+// master's rows is rebuilt. A repair that ran out of time is retried. A member of an earlier
+// release, which cannot repair, is neither repaired nor rebuilt until it is upgraded.
 func TestFailedRepairIsRetriedOrCausesRebuild(t *testing.T) {
 	p := pass{a: &Auditor{o: Options{Self: 1, Logger: slog.New(slog.DiscardHandler)}}, found: map[paxos.NodeID]*Verdict{}}
 	batch := []Chunk{{Table: Table{"s", "t"}}}

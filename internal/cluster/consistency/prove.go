@@ -29,9 +29,10 @@ import (
 // verification request.
 const proveFailures = 3
 
-// proveLimit returns the timeout for one verification request. A request consists of a round, a
-// second comparison of any differing chunks, and their repair. The first request compares all
-// object definitions, so it gets the same timeout as a large chunk.
+// proveLimit returns the timeout for one request to verify part of a member's new data. The request
+// covers a comparison, a second comparison of any chunks that differ, and their repair. Two kinds
+// of request get a longer timeout: one for a large chunk, and the first one, which compares all
+// object definitions.
 func proveLimit(from *Cursor) time.Duration { return 2 * roundLimit(from == nil || from.Large) }
 
 // ProveRequest asks the master to compare the next rows of the requesting member with its own rows.
@@ -54,8 +55,9 @@ type ProveAnswer struct {
 	// repaired.
 	Differs string   `json:"differs,omitempty"`
 	Skipped []string `json:"skipped,omitempty"` // tables that cannot be compared, with reasons
-	// Missing and Repaired answer a request with Recheck set. Missing means that the table does not
-	// exist. Repaired means that rows of the table differed and were repaired.
+	// Missing and Repaired are used only in the response to a request whose Recheck field names a
+	// table. Missing means that the table does not exist. Repaired means that rows of the table
+	// differed and were repaired.
 	Missing  bool `json:"missing,omitempty"`
 	Repaired bool `json:"repaired,omitempty"`
 	// Extended is true if the master's release supports cursors over descending keys.
@@ -137,9 +139,9 @@ func (a *Auditor) onProve(ctx context.Context, from paxos.NodeID, req ProveReque
 	return ans, nil
 }
 
-// listReuse determines how long the list of tables is cached, as a multiple of the time that it
-// took to build. Listing all tables for each step would make the verification time quadratic in the
-// number of tables.
+// listReuse sets how long the list of tables is cached: listReuse times as long as it took to build
+// the list. Without the cache, each step in verifying a member's data would list all tables, and
+// the total time would be quadratic in their number.
 const listReuse = 20
 
 // tableList is a recent list of all tables. It is never changed.
@@ -148,8 +150,9 @@ type tableList struct {
 	expires time.Time
 }
 
-// listToVerify prepares a pass for one step of the verification of new data. The step starts at the
-// given cursor, or at the beginning if the cursor is nil.
+// listToVerify loads the list of tables for the next step in verifying a member's new data, reusing
+// a recent list if possible. The step starts at the given cursor, or at the beginning if the cursor
+// is nil.
 func (p *pass) listToVerify(ctx context.Context, from *Cursor) error {
 	began := time.Now()
 	if recent := p.a.listed.Load(); from != nil && recent != nil && began.Before(recent.expires) {

@@ -15,19 +15,20 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A member that differs returns to service after a recheck: a comparison of the whole table in
-// which nothing had to be repaired. The member requests each step, as in the verification of new
-// data, so the recheck continues under any master and after a restart. All members take part in its
-// rounds. Rows that still differ are repaired, and the recheck then starts again.
+// A member whose table differs from the master's returns to service only after a recheck: a
+// comparison of the whole table in which nothing had to be repaired. The member itself requests
+// each step, so the recheck continues under any master and after a restart. All members take part
+// in the comparisons. Rows that still differ are repaired, and the recheck then starts again.
 
 const (
 	recheckPoll     = 50 * time.Millisecond
 	recheckRetryMax = 2 * time.Second
-	// claimGrace is the extra time for which a pass keeps its claim on a table, beyond the pause
-	// between two steps. The claim makes rechecks of that table wait; see the type claims.
+	// claimGrace is how long a comparison's claim on a table outlasts the pause between two of its
+	// steps. While the claim lasts, other requests to compare that table again must wait; see the
+	// type claims.
 	claimGrace = 3 * time.Second
-	// failedReportDelay is how long a full pass waits before it reports that a member needs a
-	// rebuild. The delay lets the pass collect further differences of that member.
+	// failedReportDelay is how long a check of all tables waits before it reports that a member
+	// needs a rebuild. The delay lets the check find further differences of that member first.
 	failedReportDelay = 30 * time.Second
 )
 
@@ -37,7 +38,8 @@ type recheck struct {
 	from *Cursor // where to continue; nil starts at the beginning
 }
 
-// serveRechecks requests rechecks of this member's differing tables until ctx ends.
+// serveRechecks runs until ctx ends. While this member has tables that differed from the master's,
+// it asks the master to compare them again, so that the member can return to service.
 func (e *Eligibility) serveRechecks(ctx context.Context) {
 	var r *recheck
 	backoff := retry.Backoff{Min: recheckPoll, Max: recheckRetryMax}
@@ -128,7 +130,8 @@ func (e *Eligibility) rechecked(f finding) {
 	_ = e.a.o.Enforce(e.a.running) // fails only if the node is stopping
 }
 
-// answer runs one step of a recheck for the requesting member, and returns the response.
+// answer compares the next part of a table that has differed on the requesting member, and returns
+// the response for that member.
 func (p *pass) answer(ctx context.Context, from paxos.NodeID, req ProveRequest) (ProveAnswer, error) {
 	a, ans := p.a, ProveAnswer{Extended: true}
 	_, p.rate = a.pacer.rates(a.o.Settings())
@@ -171,8 +174,8 @@ func (s *stepResult) why() string {
 	return s.gap
 }
 
-// listToRecheck prepares a pass for one step of a recheck. If the table does not exist, the pass
-// has nothing to compare.
+// listToRecheck sets up the pass to compare the next part of table t, which has differed before. If
+// the table does not exist, the pass has nothing to compare.
 func (p *pass) listToRecheck(ctx context.Context, t Table, from *Cursor) error {
 	if t == allTables {
 		err := p.listToVerify(ctx, from)
@@ -207,12 +210,14 @@ func (p *pass) exists(ctx context.Context, t Table) (bool, error) {
 	return len(d.Columns) > 0, err
 }
 
-// claims prevents duplicate work on the master. A recheck is the repeated comparison of a table
-// that has differed. It must wait while another pass has claimed the table or the member to be
-// rechecked. When a pass finds differences, it claims its current table. It also claims any members
-// that it is about to report for a rebuild. A recheck claims its own table too, so that members are
-// rechecked one at a time and the first member returns to service sooner. The type is safe for
+// claims keeps the master from comparing the same table twice at the same time. It is safe for
 // concurrent use.
+//
+// A member with a differing table asks the master to compare that table again; this is called a
+// recheck. A recheck waits while its table or its member is claimed by another comparison. A
+// comparison that finds differences claims its current table, and any members that it is about to
+// report for a rebuild. A recheck also claims its own table. Members are therefore rechecked one at
+// a time, and the first of them returns to service sooner.
 type claims struct {
 	mu      sync.Mutex
 	tables  map[Table]claim
@@ -224,7 +229,8 @@ type claim struct {
 	until time.Time
 }
 
-// admit returns an error if the next step of a recheck must wait.
+// admit returns an error if a member's request to compare a table again must wait, because another
+// comparison has claimed that table or that member.
 func (c *claims) admit(p *pass, now time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

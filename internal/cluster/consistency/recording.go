@@ -99,8 +99,10 @@ func (a *Auditor) Record(ctx context.Context, timeout time.Duration) (*Recording
 	return r, nil
 }
 
-// Compare verifies a server against the checksums recorded for one round. The parameter text is the
-// encoded round. The server must have been sent exactly the transactions that precede that round.
+// Compare verifies a server against the checksums that were recorded for one comparison round. The
+// text argument is the log entry that announced the round. The server must have been sent all
+// transactions before that entry, and none after it.
+//
 // Compare returns the number of rows read, and the location of the first difference, or "" if
 // nothing differs. It skips a round that was not recorded or was already compared.
 func (r *Recording) Compare(ctx context.Context, s Database, text []byte, rate int) (rows uint64, differs string, err error) {

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// A recording keeps the checksums of ordinary rounds, up to its size limit. It ignores second
-// comparisons and repairs.
+// A Recording keeps the checksums of ordinary comparisons, up to its size limit. It ignores the
+// checksums from repairs, and from comparisons that only confirm an earlier difference.
 func TestRecordedChecksumsExcludeRechecksAndRepairs(t *testing.T) {
 	r := &Recording{rounds: map[string]recorded{}}
 	chunks := []Chunk{{Table: Table{"shop", "orders"}}}

@@ -227,10 +227,12 @@ func (r *repair) fetch(ctx context.Context, sums []uint64) ([]table.Row, error) 
 	return decodeRows(encoded, r.chunk.Checksum, len(r.local.Stored()))
 }
 
-// rewrite replaces the differing rows, normally in one transaction. Several transactions are needed
-// if the table must be reopened to write a group of rows, because reopening causes a commit. In
-// that case the first transaction writes all rows, and each further transaction corrects the
-// generated columns of one group.
+// rewrite replaces the differing rows with the master's, normally in one transaction.
+//
+// The master's rows come in groups, by the session settings that reproduce their generated values.
+// Changing to a group's settings can require reopening the table, which causes a commit. In that
+// case, the first transaction writes all rows, and each further transaction corrects the generated
+// columns of one group.
 func (r *repair) rewrite(ctx context.Context, own map[uint64]int, groups []table.Group) (err error) {
 	flush := "FLUSH LOCAL TABLES " + name(r.chunk.Table)
 	defer func() { err = errors.Join(err, table.Group{}.Reopen(ctx, r.s, r.local.Definition, flush)) }()
@@ -275,9 +277,10 @@ func (r *repair) transaction(ctx context.Context, f func() error) error {
 // chunk.
 const removeStep = 50_000
 
-// remove deletes the differing rows, and updates the given map of local row counts. If a table has
-// the wrong number of identical copies of a row, remove normally deletes all copies, because that
-// is faster. If surplusOnly is true, it deletes only the extra copies.
+// remove deletes the local rows that differ from the master's. It updates the map own, which counts
+// the local rows for each row checksum. A table can have the wrong number of identical copies of a
+// row. In that case, remove normally deletes all copies, because that is faster. If surplusOnly is
+// true, it deletes only the extra copies.
 func (r *repair) remove(ctx context.Context, own map[uint64]int, surplusOnly bool) error {
 	remove := func(sums []uint64, limit string) error {
 		f := r.local.having(sums)
@@ -303,9 +306,10 @@ func (r *repair) remove(ctx context.Context, own map[uint64]int, surplusOnly boo
 	return nil
 }
 
-// insert writes the missing rows, and returns the resulting number of rows with each checksum. If a
-// local row conflicts with a new row on a unique key, the local row is replaced. The conflict
-// proves that the master does not have that local row.
+// insert writes the master's rows that are missing locally. It returns a map from each row checksum
+// to the number of local rows that now have that checksum. If a local row conflicts with a new row
+// on a unique key, the local row is replaced. This is correct because the master has the new row,
+// and so cannot also have the conflicting one.
 func (r *repair) insert(ctx context.Context, own map[uint64]int, groups []table.Group) (map[uint64]int, error) {
 	for _, g := range groups {
 		var missing []table.Row

@@ -28,10 +28,13 @@ const (
 	conflictStep = 2000
 )
 
-// keepRows saves the local rows that the repair will remove. It saves the chunk's rows that have
-// the given checksums. It also saves rows outside the chunk whose unique key conflicts with a row
-// from the master. The result is the statement (REPLACE or INSERT) to use for writing the master's
-// rows. That statement is chosen so that it cannot remove an unsaved row.
+// keepRows saves the local rows that the repair will remove. These are the chunk's rows that have
+// the given checksums, and any rows outside the chunk whose unique key conflicts with a row from
+// the master.
+//
+// It returns the verb with which the master's rows must be written: REPLACE if all conflicting rows
+// could be identified and saved, and otherwise INSERT. Writing therefore never removes an unsaved
+// row.
 func (r *repair) keepRows(ctx context.Context, sums []uint64, rows []table.Row) (table.Verb, error) {
 	var filters []table.Filter
 	for part := range slices.Chunk(sums, removeStep) {

@@ -91,7 +91,7 @@ func TestRepairOnRealServer(t *testing.T) {
 	run(t, conn, "INSERT INTO two.a_types VALUES "+typeRows[2])
 	run(t, conn, "INSERT INTO two.a_types (id, v) VALUES (9, 'nobody has this')")
 	run(t, conn, "UPDATE two.b_keys SET u = CONCAT('x', id) WHERE id < 5")
-	// Each row takes the unique value that the previous row has on the master.
+	// Create unique key conflicts: give each row the value that the previous row has on the master.
 	run(t, conn, "UPDATE two.b_keys SET u = CONCAT('U', id - 1) WHERE id IN (2, 3, 4)")
 	run(t, conn, "DELETE FROM two.b_keys WHERE id = 7") // also deletes the child row
 	run(t, conn, "INSERT INTO two.b_keys VALUES (1000, 'U7', 1)")
@@ -220,7 +220,8 @@ func TestRepairOfComputedColumns(t *testing.T) {
 	}
 	one, err := definitionsOf(t.Context(), conn, Table{"one", "t"})
 	two, too := definitionsOf(t.Context(), conn, Table{"two", "t"})
-	// The expression itself must be repaired, so that future rows match too.
+	// The column's expression must be repaired as well as its values, so that rows written later
+	// also match.
 	if err != nil || too != nil || !maps.Equal(one, two) || !strings.Contains(two["w"], ",3)") {
 		t.Errorf("the columns are %q and %q: %v, %v", one, two, err, too)
 	}

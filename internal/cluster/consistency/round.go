@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// holdCommits is how long commits may be blocked for one round.
+	// holdCommits is how long the master may block commits while it fixes the log position of one
+	// comparison round.
 	holdCommits = 2 * time.Second
 	// prepareLimit is the timeout for members to confirm their participation.
 	prepareLimit = 3 * time.Second
@@ -197,9 +198,9 @@ type ready struct {
 	Checksum table.Checksum `json:"checksum,omitempty"`
 	// Extended means that the member can read every kind of chunk; see Chunk.extended.
 	Extended bool `json:"extended,omitempty"`
-	// Explained lists the member's differing tables in which the master's rows are known to be
-	// correct; see finding.Explained. The list lets a repair continue under a new master that does
-	// not know what caused the difference.
+	// Explained lists the tables in which this member differs, and in which the master's rows are
+	// known to be correct; see finding.Explained. A new master does not know what caused those
+	// differences. The list tells it that the repair may continue.
 	Explained []Table `json:"explained,omitempty"`
 }
 

@@ -18,9 +18,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
-// noKey is the placeholder for the key column in a chunk that has a rule. It makes older releases
-// fail safely: a member that does not support rules looks for a column of this name, finds no such
-// column, and reports an unknown checksum.
+// noKey is a fake key column name for chunks that compare accounts or object definitions instead of
+// rows (see Chunk.Rule). It makes releases that predate such chunks fail safely: they look for a
+// column of this name, find none, and report an unknown checksum.
 const noKey = "(rule)"
 
 // Limits for chunks with a rule.
@@ -57,8 +57,9 @@ func sourceOf(p Chunk) (source, bool) {
 	return all[i], true
 }
 
-// RuleChunks returns the chunks that compare accounts, grants and object definitions. Only members
-// that run the same MySQL version as this server compare these chunks.
+// RuleChunks returns the chunks (units of comparison) that cover accounts, grants and object
+// definitions instead of table rows. Only members that run the same MySQL version as this server
+// compare them.
 func RuleChunks(ctx context.Context, s Session) ([]Chunk, error) {
 	version := ""
 	if err := queryValue(ctx, s, &version, "SELECT VERSION()"); err != nil {
@@ -190,8 +191,9 @@ func (s Sum) unsupported() bool {
 	return strings.HasPrefix(s.Unknown, unknownRule) || strings.HasPrefix(s.Unknown, otherVersion)
 }
 
-// sumRule computes the checksum of a chunk that has a rule. It also returns a checksum for each
-// account or object in the chunk.
+// sumRule computes the checksum of a chunk that covers something other than table rows, such as
+// accounts or object definitions; see Chunk.Rule. It also returns a checksum for each account or
+// object in the chunk.
 func sumRule(ctx context.Context, s *reader, p Chunk) (Sum, []Named, error) {
 	src, ok := sourceOf(p)
 	if !ok && p.Rule != indexRule {

@@ -298,9 +298,9 @@ func rulesUseSnapshot(t *testing.T, conn, other *sql.Conn) {
 	}
 }
 
-// unknownToOthers checks the cases in which a member cannot compare a chunk with a rule: the member
-// has an older release, different rules, or a different MySQL version. In each case, the member
-// must report an unknown checksum.
+// unknownToOthers checks the cases in which a member cannot compare accounts or object definitions:
+// it runs an older release, does not know the requested kind of comparison, or has a different
+// MySQL version. In each case, the member must report an unknown checksum.
 func unknownToOthers(t *testing.T, conn *sql.Conn, chunks []Chunk) {
 	for _, p := range chunks {
 		old, err := SumUp(t.Context(), conn, p) // SumUp ignores the rule, as releases without rules do

@@ -114,9 +114,9 @@ func (l *loop) serverGone() {
 	l.requests.quiet(0)
 }
 
-// tailGone records that the attached tail (the server's semi-sync replica) has stopped. It also
-// ends the current epoch, because the outcome of the tail's pending proposals is known only once a
-// new epoch has begun.
+// tailGone records that the node's semi-sync connection to its mysqld (the tail) has stopped.
+// Transactions that the tail had proposed to the log may still be undecided, and only a new epoch
+// determines their outcome. The current epoch is therefore ended too.
 func (l *loop) tailGone() {
 	l.o.Tail.Abandon()
 	l.tail.failed()
@@ -240,9 +240,9 @@ func (l *loop) slow(a decide.Action) func(context.Context) error {
 	panic(fmt.Sprintf("control: unknown action %s", a))
 }
 
-// attach returns a function that attaches the tail. If the server has not been writable yet, the
-// function first calls Server.OwnPrepared. That call makes the server take over the XA transactions
-// that replication has prepared.
+// attach returns a function that connects the node to its mysqld as a semi-sync replica (the tail).
+// If the server has not been writable yet, the function first calls Server.OwnPrepared, so that the
+// server takes over the XA transactions that replication has prepared.
 func (l *loop) attach(epoch uint64) func(context.Context) error {
 	n, clean := l.tail.run, !l.server.view.Dirty
 	return func(ctx context.Context) error {
@@ -285,7 +285,8 @@ func (l *loop) finished(k decide.Kind, run int, err error) {
 	l.succeeded(k)
 }
 
-// marks maps each slow action to the promotion milestone that is reached when the action succeeds.
+// marks maps each background action to the milestone of a promotion that is reached when the action
+// succeeds.
 var marks = map[decide.Kind]string{
 	decide.KindStopReplica: markStopped, decide.KindAttachTail: markAttached, decide.KindMakeWritable: markWritable,
 	decide.KindFence: markWritable,

@@ -40,15 +40,16 @@ type tailState struct {
 
 func (r *tailState) begin() { r.run, r.failure = r.run+1, "" }
 
-// attached records that the current tail has attached, and reports whether that tail is still
-// running.
+// attached records that the node's semi-sync connection to its mysqld (the tail) is established. It
+// returns false if that connection has already stopped again.
 func (r *tailState) attached() bool {
 	r.view = decide.TailAttached
 	return r.ended != r.run
 }
 
-// ends records that the tail of generation n has stopped unexpectedly. It returns true if the
-// stopped tail was the current tail and was attached.
+// ends records that a semi-sync connection to mysqld (a tail) has stopped unexpectedly. Connections
+// are numbered, and n identifies the one that stopped. The result is true if that was the current
+// connection, and it had been established.
 func (r *tailState) ends(n int, err error) bool {
 	if n != r.run {
 		return false
@@ -57,7 +58,8 @@ func (r *tailState) ends(n int, err error) bool {
 	return r.view == decide.TailAttached
 }
 
-// explain appends the tail's error to the reason for closing the gate.
+// explain extends the reason why clients are no longer admitted. If the node's semi-sync connection
+// to its mysqld (the tail) has failed, explain appends that connection's error.
 func (r *tailState) explain(reason string) string {
 	if r.view != decide.TailFailed || r.failure == "" {
 		return reason
@@ -68,8 +70,9 @@ func (r *tailState) explain(reason string) string {
 func (r *tailState) failed()   { r.view = decide.TailFailed }
 func (r *tailState) detached() { r.view = decide.TailOff }
 
-// endPause disconnects the sessions that were kept while the gate was briefly closed; see
-// Gate.Pause.
+// endPause disconnects the client sessions that were kept open, with the server's responses
+// withheld, while the proxy briefly admitted no clients; see Gate.Pause. It does nothing if there
+// is no such pause.
 func (c *clients) endPause(g Gate, reason string) {
 	if c.paused != 0 {
 		g.Close(reason)

@@ -55,8 +55,9 @@ func (c *Control) RestartServer(reason string) {
 	})
 }
 
-// PreferCopy tells the loop that cloning another member is faster than replaying the log. The
-// parameter data is the data generation, from Snapshot.Data.
+// PreferCopy tells the control loop that cloning another member is faster than replaying the log.
+// The first argument is the generation number from Snapshot.Data. If the node's data has been
+// replaced since then, the report is ignored.
 func (c *Control) PreferCopy(data int, reason string) {
 	c.l.post(func() { c.l.data.prefer(data, reason) })
 }
@@ -65,8 +66,9 @@ func (c *Control) PreferCopy(data int, reason string) {
 // member's data.
 func (c *Control) Distrust() { c.l.post(func() { c.l.data.distrust() }) }
 
-// Verified tells the loop that this node's data matches the master's data. The parameter data is
-// the data generation that was verified, and how describes the method.
+// Verified tells the control loop that this node's data matches the master's. The first argument is
+// the generation number of the data that was verified; the number changes whenever the data is
+// replaced. The second argument describes the method of verification.
 func (c *Control) Verified(data int, how string) { c.l.post(func() { c.l.verified(data, how) }) }
 
 // Refuse tells the control loop that this node's data has failed verification against the master's.

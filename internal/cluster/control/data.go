@@ -71,10 +71,10 @@ func (d *data) distrust() {
 	}
 }
 
-// follow reports whether new data has caught up enough to be compared with another member's data.
-// The first call records the end of the log as the goal. The server must have reached that goal,
-// and its lag must be low. Zero lag is not required, because a server under load never catches up
-// completely.
+// follow reports whether a server with new data, for example from a clone, has caught up enough to
+// be compared with another member. It must have reached the position at which the log ended at the
+// first call, and its current lag must be low. Zero lag is not required, because a server under
+// load never catches up completely.
 func (d *data) follow(read paxos.Instance, a *appliedTracker, near bool) bool {
 	if d.goal == 0 {
 		d.goal = max(d.cloneEnd, read)
@@ -106,8 +106,9 @@ func (d *data) need(reason string) { d.cloneReason = reason }
 
 func (d *data) lacks(oldest paxos.Instance) { d.peersFirst = oldest }
 
-// prefer records that cloning is faster than replaying the log. The parameter count is the data
-// generation to which the report applies; a report about another generation is ignored.
+// prefer records that cloning is faster than replaying the log. The parameter count is the
+// generation number of the data that this report is about. If the data has been replaced since, the
+// report is ignored.
 func (d *data) prefer(count int, reason string) {
 	if count == d.generation && d.unverified && d.fromLog && !d.followed && d.cloneReason == "" {
 		d.cloneReason, d.preferred = reason, true

@@ -12,7 +12,8 @@ const (
 	declineBackoff  = 10 * time.Second // how long a member that failed to take leadership is excluded as a target
 )
 
-// leadership tracks the leader, and the progress of the epoch of this node's term.
+// leadership tracks which node is the leader. If this node is the leader, it also tracks whether
+// the log entry that begins its epoch has been proposed and chosen.
 type leadership struct {
 	view      decide.Lead
 	epoch     decide.Epoch
@@ -71,8 +72,8 @@ func (d *leadership) journalCaughtUp(chosen func() paxos.Instance, read paxos.In
 	return read >= d.readyAt
 }
 
-// readEpoch records the newest epoch that the journal has found up to the given position. It
-// returns true if the journal has just reached this node's own epoch entry.
+// readEpoch records the newest epoch (a master's term) found in the log up to the position read. It
+// returns true if the log entry that begins this node's own epoch has just been reached.
 func (d *leadership) readEpoch(read paxos.Instance, newest uint64, node paxos.NodeID, now time.Time) bool {
 	d.epoch.Newest, d.epoch.Node = newest, node
 	if d.epoch.State != decide.EpochProposed || d.epochAt == 0 || read < d.epochAt {
@@ -94,8 +95,8 @@ func (d *leadership) waitsFor(term paxos.Ballot, number uint64) bool {
 	return term == d.term && d.epoch.State == decide.EpochProposed && d.epoch.Own == number
 }
 
-// placed records the log position of this node's epoch. refused records that the proposal has
-// failed and may be repeated.
+// placed records the log position of the entry that begins this node's epoch. The method refused
+// records that proposing the entry has failed and may be repeated.
 func (d *leadership) placed(at paxos.Instance) { d.epochAt = at }
 func (d *leadership) refused()                 { d.epoch.State = decide.EpochNone }
 

@@ -21,8 +21,9 @@ const (
 	maxRounds  = 16                     // limit on consecutive decisions per iteration; needing more is a bug
 )
 
-// loop calls decide.Decide and executes the resulting actions. The goroutine that runs serve owns
-// all fields except inbox, last and moved. Other goroutines access the state through the inbox.
+// loop is the node's control loop: it repeatedly calls decide.Decide and executes the resulting
+// actions. Only the goroutine that runs loop.serve may use its fields, except for the fields inbox,
+// last and moved. Other goroutines post functions to the inbox, which that goroutine then runs.
 type loop struct {
 	o   Options
 	log *slog.Logger

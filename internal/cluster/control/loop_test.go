@@ -214,8 +214,9 @@ func (w *world) WaitExecuted(ctx context.Context, _ *gtid.Set) error {
 	return ctx.Err()
 }
 
-// approach fakes Options.Approach. It returns at once unless the test has put it on hold. The call
-// is not recorded in the trace.
+// approach fakes Options.Approach, the wait for a switchover's target to catch up. It returns at
+// once, unless the test has told it to block. The call is not added to the list of recorded
+// actions.
 func (w *world) approach(ctx context.Context, _ paxos.NodeID) bool {
 	w.mu.Lock()
 	hold, err := w.hold["approach"], w.fail["approach"]
@@ -351,8 +352,8 @@ func TestSoleVoterIsPromotedWithoutVerification(t *testing.T) {
 	})
 }
 
-// The loop closes the gate as soon as a drain has finished. It must not wait for its next tick,
-// because clients are waiting.
+// During a switchover, the control loop must stop admitting clients as soon as all open
+// transactions have ended. It must not wait for its next tick, because clients are waiting.
 func TestGateClosesImmediatelyAfterSessionsDrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)

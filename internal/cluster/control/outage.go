@@ -20,8 +20,9 @@ type Service struct {
 // outage can span several elections.
 type outage struct {
 	active bool // no master is known to accept writes now
-	// own is the last time that this node itself saw a master accept writes. A node announces only its own
-	// observation, so that message delays do not accumulate.
+	// own is the last time that this node itself saw a master accept writes. The node announces
+	// only this time, and not times learned from other members, so that message delays do not
+	// accumulate.
 	own    Service
 	latest Service // the last time that any member saw a master accept writes; can be later than this node's observation, after a partition or restart
 	boot   string  // the master's boot ID, if the master is another member
@@ -35,12 +36,13 @@ func (o *outage) served(master paxos.NodeID, epoch uint64, now time.Time) {
 	o.latest = o.own
 }
 
-// interrupted records that no master is accepting writes. The duration argument is how long the
-// outage went unnoticed. If the outage is new, its start time is moved back by that duration.
+// interrupted records that no master is accepting writes. If this begins a new outage, the outage
+// is backdated by the first argument, which is how long the failure went unnoticed.
 func (o *outage) interrupted(unnoticed time.Duration, now time.Time) {
 	if !o.active && o.own.Master != 0 {
-		// If the master was seen recently, the outage began just now, because the loop wakes on every change. A
-		// longer gap means that this process was frozen.
+		// Determine when the outage began. The control loop wakes on every change, so normally it
+		// began just now. If the master was last seen several ticks ago, however, this process must
+		// have been suspended, and the time of that last observation is kept.
 		if now.Sub(o.own.Until) < 4*tickSteady {
 			o.own.Until = now
 		}
@@ -77,9 +79,10 @@ func (o *outage) refresh(opt *Options, lead *leadership, gate decide.Gate, outsi
 		o.boot, o.announced = leader.Boot, now.Add(-age)
 		return
 	}
-	// If a master did not announce its demotion, assume that it stopped responding one lease period
-	// before it lost leadership. This assumption also applies to a master that has restarted and
-	// announced itself again within the lease period.
+	// Estimate how long the outage went unnoticed. If the master did not announce its demotion,
+	// assume that it stopped responding one lease period before it lost leadership. Assume the same
+	// if the master crashed and restarted within the lease period, although it has announced itself
+	// again since.
 	last, _, _ := opt.Peers.Get(o.own.Master, now)
 	crashed := !o.active && o.boot != "" && last.Boot != o.boot
 	if crashed && lead.view.Leader == o.own.Master && lead.epoch.Newest == o.own.Epoch {
@@ -109,8 +112,8 @@ func (s *Snapshot) AnnouncedOutage(now time.Time) *peers.Outage {
 }
 
 // LastService returns the last moment at which a master accepted writes, as far as any member
-// knows. A master that has failed counts as accepting writes until its lease expires; Unconfirmed
-// covers that period.
+// knows. A master that has failed counts as accepting writes until its lease expires. During that
+// period, Unconfirmed tells when the master was last heard from.
 func (s *Snapshot) LastService() Service { return s.outage.latest }
 
 // Unconfirmed covers the case in which this node does not know when the last master (see
