@@ -19,10 +19,10 @@ type Abandoned struct {
 // Abandoned returns a new finder of abandoned transactions.
 func (p *Proxy) Abandoned() *Abandoned { return &Abandoned{proxy: p} }
 
-// Sweep ends the forwarded sessions that appear to be abandoned. A session is ended if its
-// forwarding member was lost at both this call and the previous call, and its transaction has had
-// no traffic in between. Sessions with traffic continue, because a member can be partitioned from
-// its peers and still forward clients.
+// Sweep ends the forwarded sessions that appear to be abandoned. The callback reports whether a
+// member is unreachable. A session is ended if the member that forwards it was unreachable at both
+// this call and the previous call, and its transaction has had no traffic in between. Sessions with
+// traffic continue, because a member can be partitioned from its peers and still forward clients.
 func (a *Abandoned) Sweep(lost func(member uint64) bool) {
 	idle, ended := map[*session]uint64{}, map[uint64]int{}
 	for _, s := range a.proxy.rw.all() {

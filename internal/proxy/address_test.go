@@ -38,8 +38,9 @@ func (s *dialRecorder) last() string {
 }
 
 // The server must see the client's own address in three cases: a direct connection, a connection
-// through another member, and a connection through a member whose hop header arrives late.
-func TestServerIsDialedWithClientAddress(t *testing.T) {
+// through another member, and a connection through a member that is late in sending the header with
+// that address.
+func TestServerSeesClientAddress(t *testing.T) {
 	s := realMysqld(t)
 	seen := &dialRecorder{}
 	master, _ := masterNode(t, func(o *Options) { s.withTLSTermination(o); o.DialServer = seen.dial(s.socket) })
@@ -59,8 +60,8 @@ func TestServerIsDialedWithClientAddress(t *testing.T) {
 	}
 }
 
-// The server sees the address of a forwarded client even if the hop header arrives after the
-// greeting has been sent.
+// A member that forwards a client first sends a header with the client's address. The server must
+// see that address even if the header arrives after the greeting has been sent.
 func TestClientAddressIsKeptWhenHeaderArrivesLate(t *testing.T) {
 	s := realMysqld(t)
 	seen := &dialRecorder{}
@@ -74,7 +75,8 @@ func TestClientAddressIsKeptWhenHeaderArrivesLate(t *testing.T) {
 	}
 }
 
-// sendLateHeader logs in at a port as a member whose hop header arrives after the greeting.
+// sendLateHeader logs in at a port as a forwarding member would, but sends the header with the
+// client's address only after the greeting.
 func sendLateHeader(t *testing.T, port string) {
 	t.Helper()
 	conn := dial(t, port)

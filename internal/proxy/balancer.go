@@ -18,10 +18,10 @@ const (
 	minLinkAge = time.Second
 )
 
-// balancer distributes the queries of this node's splitting port among the members. A session keeps
-// its follower as long as all followers have about the same number of links (connections from
-// sessions). A query that could run on a follower goes to the master only if the chosen follower is
-// saturated, and the master is running fewer such queries than that follower.
+// balancer distributes the queries of this node's splitting port among the members. A link is a
+// session's connection to a follower. A session keeps its follower as long as all followers have
+// about the same number of links. A query that could run on a follower goes to the master only if
+// that follower is saturated, and the master is running fewer such queries than the follower.
 type balancer struct {
 	cluster Cluster
 
@@ -50,8 +50,8 @@ func (b *balancer) load(id uint64) *memberLoad {
 	return b.members[id]
 }
 
-// choose returns the follower for a query, given the session's link or nil. It returns false if the master
-// should run the query.
+// choose returns the follower that should run a query, given the session's current connection to a
+// follower, or nil. It returns false if the master should run the query.
 func (b *balancer) choose(current *link) (chosen Follower, ok bool) {
 	master, followers := b.cluster.Readers()
 	now := time.Now()
@@ -74,7 +74,9 @@ func (b *balancer) choose(current *link) (chosen Follower, ok bool) {
 			chosen, best, lowest = f, m, cost
 		}
 	}
-	// Assume that the follower has as many processors as this node.
+	// Use the master if the follower is saturated and the master runs fewer queries. A follower is
+	// saturated when it runs one query per processor; assume that it has as many processors as this
+	// node.
 	if best == nil || best.running >= runtime.GOMAXPROCS(0) && b.load(master).running < best.running {
 		return Follower{}, false
 	}
@@ -82,9 +84,10 @@ func (b *balancer) choose(current *link) (chosen Follower, ok bool) {
 	return chosen, true
 }
 
-// finish records the end of a query for which choose has returned a follower. The parameter took is
-// the duration of the attempt. It is 0 if the attempt failed because of the query itself, so that
-// the follower is not penalized.
+// finish records the end of a query that was sent to the follower with the given ID. If the
+// follower did not answer, and has failed or taken longer than minPenalty, it gets no queries for a
+// while. The parameter took is the duration of the attempt. The caller passes 0 if the query itself
+// caused the failure, so that the follower is not penalized.
 func (b *balancer) finish(id uint64, answered, failed bool, took time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -14,18 +14,19 @@ import (
 )
 
 // Binder supplies prepared statements with values that the server does not have, and that can
-// change between executions. The local server prepares a substitute statement, which reads those
-// values from user variables. The names of the variables begin with boundPrefix. When the session
-// migrates, the substitute is prepared again on the new server.
+// change between executions. It replaces the client's SQL text with a text that reads those values
+// from user variables, and sets these variables before each execution. The names of the variables
+// begin with boundPrefix. When the session migrates, the replaced text is prepared again on the new
+// server.
 type Binder interface {
-	// Substitute returns the text to prepare in place of the client's statement, or "" if the
-	// statement needs no substitute. The substitute must have the same parameters and columns as
-	// the original. The method is called for every statement that a client prepares, and must be
-	// cheap.
+	// Substitute returns the SQL text that the server should prepare in place of the client's
+	// statement, or "" to prepare the statement unchanged. The new text must have the same
+	// parameters and result columns as the original. The method is called for every statement that
+	// a client prepares, and must be cheap.
 	Substitute(text []byte) string
-	// Bind sets the user variables before each execution. It receives the names of the variables that
-	// the substitute reads, and a function that runs a statement in the session. A *wire.Error is the
-	// response to the client.
+	// Bind is called before each execution of a text that Substitute has returned, and must set the
+	// user variables that this text reads. It receives their names, and a function that runs a
+	// statement in the client's session. If Bind returns a *wire.Error, the client gets that error.
 	Bind(variables []string, query func(sql string) (rows [][][]byte, err error)) error
 }
 
@@ -33,7 +34,8 @@ const boundPrefix = "@phxsql_"
 
 var boundVariable = regexp.MustCompile(boundPrefix + `[a-z_]{1,32}`)
 
-// boundVariables returns the user variables that a substitute reads.
+// boundVariables returns the names of the user variables that a text from Binder.Substitute reads.
+// They are the ones that begin with boundPrefix.
 func boundVariables(substitute string) []string {
 	var names []string
 	for _, name := range boundVariable.FindAll([]byte(substitute), -1) {
@@ -43,18 +45,21 @@ func boundVariables(substitute string) []string {
 	return slices.Clone(slices.Compact(names))
 }
 
-// boundStatements holds the user variables of each substitute that the local server has prepared.
+// boundStatements records the prepared statements whose text the Binder has replaced on the local
+// server. For each, it lists the user variables that must be set before an execution.
 type boundStatements struct {
 	server net.Conn            // the connection that has the statements
 	byID   map[uint32][]string // the server's max_prepared_stmt_count limits its size
 	byName map[string][]string // includes statements whose PREPARE has failed; see maxBoundNames
 }
 
-// maxBoundNames limits boundStatements.byName to four times the default of max_prepared_stmt_count.
-// Statements beyond the limit read the server's own values.
+// maxBoundNames limits the number of statement names in boundStatements.byName, to four times the
+// default of max_prepared_stmt_count. For statements beyond the limit, the Binder sets no
+// variables, so they read the server's own values.
 const maxBoundNames = 1 << 16
 
-// boundHere returns the substitutes that are prepared on the session's current server.
+// boundHere returns the record of the statements that the Binder has replaced on the session's
+// current server. The record starts empty after a change of server.
 func (d *dispatcher) boundHere() boundStatements {
 	if d.bound.server != d.server {
 		d.bound = boundStatements{d.server, map[uint32][]string{}, map[string][]string{}}
@@ -62,8 +67,8 @@ func (d *dispatcher) boundHere() boundStatements {
 	return d.bound
 }
 
-// substitutePrepare replaces the texts of a command's PREPARE statements with the Binder's
-// substitutes.
+// substitutePrepare lets the Binder replace the SQL text of each PREPARE statement in a command;
+// see Binder.Substitute.
 func (d *dispatcher) substitutePrepare(c *state.Command) error {
 	if binder := d.s.port.proxy.opt.Binder; binder != nil {
 		return c.SubstitutePrepare(binder.Substitute)
@@ -71,8 +76,10 @@ func (d *dispatcher) substitutePrepare(c *state.Command) error {
 	return nil
 }
 
-// followNamed records the substitutes that a query to the local server prepares with PREPARE. It
-// returns the user variables of the substitutes that the query executes.
+// followNamed tracks PREPARE, EXECUTE and DEALLOCATE PREPARE in a query to the local server. The
+// Binder can replace a prepared text with one that reads user variables, and followNamed remembers
+// these variables by statement name. It returns the variables that must be set for the query's
+// EXECUTE statements.
 func (d *dispatcher) followNamed(payload []byte) (variables []string) {
 	if d.s.port.proxy.opt.Binder == nil || payload[0] != wire.ComQuery || d.s.target.Kind != RouteLocal || len(payload) == wire.MaxPayload ||
 		len(d.bound.byName) == 0 && !bytes.Contains(payload, []byte(boundPrefix)) {
@@ -100,8 +107,9 @@ func (d *dispatcher) followNamed(payload []byte) (variables []string) {
 	return variables
 }
 
-// bindable returns the payload that prepares the Binder's substitute, and a function that records
-// the statement's ID. It returns nil if the command needs no substitute.
+// bindable asks the Binder whether the text of a COM_STMT_PREPARE must be replaced. If so, it
+// returns the payload to send instead, and a function to call with the statement ID that the server
+// assigns. Otherwise it returns nil.
 func (d *dispatcher) bindable(payload []byte) (substitute []byte, record func(id uint32)) {
 	binder := d.s.port.proxy.opt.Binder
 	if binder == nil || payload[0] != wire.ComStmtPrepare || d.s.target.Kind != RouteLocal || len(payload) == wire.MaxPayload {
@@ -115,8 +123,9 @@ func (d *dispatcher) bindable(payload []byte) (substitute []byte, record func(id
 	return append([]byte{wire.ComStmtPrepare}, text...), func(id uint32) { byID[id] = boundVariables(text) }
 }
 
-// sendBound sends a command to the server, and involves the Binder if the command prepares or
-// executes one of its statements. The parameter c is nil if another member tracks the session's state.
+// sendBound sends a command to the server. If the command prepares a statement, the Binder may
+// replace the text. If it executes such a replaced statement, the Binder first sets the statement's
+// user variables. The parameter c is nil if another member tracks the session's state.
 func (d *dispatcher) sendBound(payload []byte, c *state.Command, o protocol.Observer) error {
 	if len(payload) == 0 {
 		return d.forward(payload, o)
@@ -151,7 +160,8 @@ func (d *dispatcher) sendBound(payload []byte, c *state.Command, o protocol.Obse
 	return d.forward(payload, o)
 }
 
-// ownRows is like ownQuery, but returns the fields of the rows.
+// ownRows runs a query of the proxy's own in the client's session, like ownQuery, and returns the
+// fields of the result rows.
 func (d *dispatcher) ownRows(sql string) (rows [][][]byte, err error) {
 	r, err := d.ownQuery(sql)
 	if err != nil {

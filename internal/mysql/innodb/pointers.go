@@ -5,8 +5,9 @@ import "slices"
 const (
 	// firstChild is the lowest page number that a child page can have.
 	firstChild = 4
-	// maxNullColumns limits the inference of the record layout from a page's first record. The
-	// inference works if at most this many of the record's variable-length columns are NULL.
+	// maxNullColumns is the number of NULL variable-length columns that the first record of a page
+	// may have. The layout of the page's records is inferred from that record, and the inference
+	// does not work with more.
 	maxNullColumns = 2
 	// maxPrefix limits the search for the end of a record. The search covers this many bytes before
 	// the next record's header.
@@ -55,8 +56,9 @@ func (p page) pointers(pages int64) (pointers []pointer) {
 	return pointers
 }
 
-// limit returns the offset at which a record would end if the next record followed without a gap.
-// The parameter prefix is the number of bytes that the next record has before its origin.
+// limit returns the offset at which a record would end if the next record followed without a gap. A
+// record is addressed by its origin, the offset of its key. The parameter prefix is the number of
+// header bytes that precede the next record's origin.
 func (h heap) limit(origin, prefix int) int {
 	if i, _ := slices.BinarySearch(h.origins, origin+1); i < len(h.origins) {
 		return h.origins[i] - prefix
@@ -74,11 +76,13 @@ func (h heap) plausible(origin, end int) bool {
 	return child >= firstChild && int64(child) < h.pages
 }
 
-// fit finds the ends of the records that have the page's most common layout. It returns a map from
-// each record's origin to its end offset. A record's length has a variable part and a fixed part.
-// The variable part is the sum of the length bytes before the record's header. The fixed part is
-// unknown, so fit subtracts the variable part from each record's length, and takes the most
-// frequent result.
+// fit finds where the records with the page's most common layout end. It returns a map from each
+// record's origin (the offset of its key) to its end offset.
+//
+// A record's length has a variable part and a fixed part. The variable part is the sum of the
+// column lengths that are stored before the record's header. The fixed part is not stored. To infer
+// it, fit subtracts the variable part from each record's length, and takes the most frequent
+// result.
 func (h heap) fit(prefix int) map[int]int {
 	variable := func(origin int) (sum int) {
 		for _, length := range h.page[origin-prefix : origin-recordHeader] {
@@ -102,10 +106,11 @@ func (h heap) fit(prefix int) map[int]int {
 	return ends
 }
 
-// search finds the end of a record that has NULL or long values. The fit method cannot handle such
-// records. A record ends with a child page number, so this method looks for the last plausible page
-// number before the next record's header. A small page number also looks plausible when it is read
-// one byte too late. If two adjacent offsets both match, the lower offset is therefore used.
+// search finds the end of a record that has NULL or long values, which the method fit cannot
+// handle. A record of a non-leaf page ends with the number of a child page. The method therefore
+// scans backward from the next record's header, until it finds a plausible page number. If two
+// adjacent offsets both look plausible, it uses the lower one, because a small page number also
+// looks plausible when it is read one byte too late.
 func (h heap) search(origin int) (end int, ok bool) {
 	limit := h.limit(origin, recordHeader)
 	for end = limit; end > limit-maxPrefix; end-- {

@@ -84,8 +84,8 @@ func (t *Tablespace) AddPages(ctx context.Context, pages *Bitmap, indexes ...Ind
 }
 
 // Translate converts a set of pages to key ranges. It also returns the pages that the ranges do not
-// cover. The parameter budget is the number of bytes available for the ranges. Translate reduces
-// the budget by the memory that it uses, and stops when the budget is used up.
+// cover. The argument budget points to the number of bytes available for the ranges. Translate
+// subtracts the memory that it uses, and stops when none is left.
 func (t *Tablespace) Translate(ctx context.Context, pages Bitmap, budget *int) (indexes []IndexRanges, rest Bitmap, err error) {
 	rest = slices.Clone(pages)
 	for position, root := range t.roots {
@@ -128,11 +128,13 @@ func (t *Tablespace) ranges(ctx context.Context, root node, pages Bitmap, budget
 	return ranges, leaves, err
 }
 
-// chooseOrder guesses the key order of an index. For each candidate order, it translates the ranges
-// back to pages, and computes a score. Each resulting page adds 1 if it is in the wanted set, and
-// subtracts 1 otherwise. chooseOrder stores the best order in x, and returns the pages found with
-// that order. The best score must exceed half the number of leaf pages; otherwise no order is
-// stored.
+// chooseOrder guesses how an index sorts its keys, because the tablespace is read without table
+// definitions. For each candidate order, it translates the key ranges in x back to pages, and
+// compares them with the wanted pages. The score is the number of wanted pages found, minus the
+// number of other pages found.
+//
+// chooseOrder stores the best order in x, and returns the pages found with it. If no score exceeds
+// half the given number of leaf pages, it stores no order.
 func (t *Tablespace) chooseOrder(ctx context.Context, x *IndexRanges, wanted Bitmap, leaves int) (found Bitmap, err error) {
 	best := leaves / 2
 	for _, order := range []Order{binaryOrder, caseInsensitive, descending} {

@@ -25,7 +25,8 @@ type tree struct {
 	packages []string
 	drop     []string        // shell patterns of the paths to remove, relative to the root
 	keepBin  map[string]bool // programs of usr/bin to keep; nil keeps all
-	// skipDeps omits the dependencies of the packages. The tree then has no dynamic loader.
+	// skipDeps omits the dependencies of the packages. The installation then lacks its own C
+	// library and dynamic loader.
 	skipDeps bool
 	// only restricts unpacking to the files that match these tar patterns. If it is nil, all files
 	// are unpacked.
@@ -146,7 +147,8 @@ func (t tree) populate(ctx context.Context, o Options, work, root string) (manif
 	return t.manifest(debs), t.unpack(ctx, root, debs)
 }
 
-// moveIntoPlace moves a finished tree to its final path, replacing any broken tree there.
+// moveIntoPlace moves a completely downloaded installation to its final path, replacing any broken
+// installation there.
 func moveIntoPlace(root, final string) (string, error) {
 	// The files must be durable before the rename that marks the tree as complete.
 	if err := datadir.SyncFileSystem(root); err != nil {
@@ -185,7 +187,8 @@ func (t tree) extract(ctx context.Context, root, deb string) *exec.Cmd {
 	return exec.CommandContext(ctx, "bash", append([]string{"-c", script, "bash", deb, root}, t.only...)...)
 }
 
-// trim removes the files that a private tree does not need. It keeps the packages' copyright files.
+// trim removes the unneeded files from a downloaded installation. It keeps the packages' copyright
+// files.
 func (t tree) trim(root string) error {
 	var unneeded []string
 	for _, pattern := range append([]string{"usr/share/doc/*/[!c]*"}, t.drop...) {

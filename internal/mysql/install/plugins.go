@@ -28,5 +28,5 @@ func (in Install) PluginDir(ctx context.Context) (string, error) {
 	return "", fmt.Errorf("find the plugin directory of %s: its help text does not name one", in.Server)
 }
 
-// treePlugins is the plugin directory of a private tree, relative to the base directory.
+// treePlugins is the plugin directory of a downloaded installation, relative to the base directory.
 const treePlugins = "lib/mysql/plugin"

@@ -61,10 +61,10 @@ func FindPreferred(ctx context.Context, o Options, series ...string) (Install, e
 	})
 }
 
-// FindUpgrade returns the target installation for an upgrade from the given release. The target is
-// the latest installed series that MySQL supports as a direct upgrade. If every later installed
-// series would skip an LTS series, FindUpgrade still returns a later series, and the caller must
-// refuse the upgrade. If no later series is installed, FindUpgrade behaves like Find.
+// FindUpgrade returns the MySQL installation to which the given release should be upgraded. This is
+// the latest installed series that MySQL supports as a direct upgrade. If later series are
+// installed, but each would skip an LTS series, FindUpgrade returns one of them anyway; the caller
+// must then refuse the upgrade. If no later series is installed, FindUpgrade behaves like Find.
 func FindUpgrade(ctx context.Context, o Options, from string) (Install, error) {
 	const last = 1 << 30 // greater than the numeric value of any series
 	return findBest(ctx, o, func(v Version) int {

@@ -27,7 +27,8 @@ import (
 //	  usr/lib/x86_64-linux-gnu/ld-linux-x86-64.so.2
 //	  usr/lib/mysql/plugin/semisync_source.so ...
 
-// manifestName is the file that identifies a directory as a private tree.
+// manifestName is the file that identifies a directory as a downloaded installation (a private
+// tree).
 const manifestName = "phxsql-tree.json"
 
 // manifest describes the contents of a private tree.
@@ -51,7 +52,8 @@ var platforms = map[string]platform{
 	"arm64": {"arm64", "aarch64-linux-gnu", "ld-linux-aarch64.so.1", "linux-aarch64"},
 }
 
-// loaderOf returns the loader of the private tree at root, or "".
+// loaderOf returns the path of the dynamic loader in the downloaded installation at root, or "" if
+// it has none.
 func loaderOf(root string) string {
 	p, ok := platforms[runtime.GOARCH]
 	if !ok {
@@ -82,7 +84,8 @@ func treeCommand(ctx context.Context, root, path string, args []string) *exec.Cm
 	return exec.CommandContext(ctx, line[0], line[1:]...)
 }
 
-// findTrees lists the complete private trees with the given name, newest version first.
+// findTrees lists the completely downloaded installations with the given name in the cache
+// directory, newest version first.
 func findTrees(cache, name string) ([]string, error) {
 	entries, err := os.ReadDir(cache)
 	if errors.Is(err, fs.ErrNotExist) {

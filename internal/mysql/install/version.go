@@ -15,8 +15,8 @@ type Version struct {
 }
 
 // minMajor and minMinor give the oldest supported MySQL release. Earlier releases lack the
-// "replica" terminology and tagged GTIDs, and the binary log reset in package mysqld was verified
-// only with releases that have both.
+// "replica" terminology and tagged GTIDs. Also, package mysqld resets the binary log before each
+// start, and that procedure has not been verified with them.
 const (
 	minMajor = 8
 	minMinor = 4

@@ -25,9 +25,9 @@ var missingFunctions = strings.Fields(`
 	master_gtid_wait median months_between natural_sort_key nextval nvl nvl2 rownum setval sformat sys_guid to_char to_date
 	to_number trunc uuid_v4 uuid_v7 vec_distance vec_distance_cosine vec_distance_euclidean vec_fromtext vec_totext`)
 
-// Translate returns the MySQL form of the program. If the program needs an SQL mode that MySQL
-// lacks, the result keeps that mode. MySQL then rejects the program, instead of running it with a
-// different meaning.
+// Translate returns the MySQL form of the program. If the program depends on an SQL mode that only
+// MariaDB has, that mode is deliberately left in the result. MySQL then rejects the program,
+// instead of running it with a different meaning.
 func (p Program) Translate() (Program, []Change) {
 	c := changes{{Kind: Expression}}
 	p.Text = c.collations(p.Text, p.Mode)
@@ -35,8 +35,9 @@ func (p Program) Translate() (Program, []Change) {
 	if mode, missing := SQLMode(p.SQLMode); len(missing) == 0 {
 		p.SQLMode = mode
 	} else {
-		// Add a mode that MySQL is sure to reject. ORACLE and MSSQL are not enough: they would be
-		// removed later as obsolete modes of MySQL 5.7.
+		// Add an SQL mode that MySQL is sure to reject, so that the program is refused. Keeping
+		// ORACLE or MSSQL would not achieve that: MySQL 5.7 had these modes too, so they would
+		// later be removed as obsolete.
 		p.SQLMode += "," + ownModes[0]
 		c.add(Feature, "sql_mode "+strings.Join(missing, ","))
 	}
@@ -61,15 +62,16 @@ var (
 	ownModes = []string{"SIMULTANEOUS_ASSIGNMENT", "EMPTY_STRING_IS_NULL"}
 	// dialectModes change the syntax that MariaDB accepts.
 	dialectModes = []string{"ORACLE", "MSSQL"}
-	// idleModes have no effect on statements that are valid in MySQL.
+	// idleModes are MariaDB's SQL modes that have no effect on any statement that is valid in
+	// MySQL.
 	idleModes = strings.Fields(`
 		DB2 IGNORE_BAD_TABLE_OPTIONS MAXDB MYSQL323 MYSQL40 NO_AUTO_CREATE_USER NO_FIELD_OPTIONS NO_KEY_OPTIONS
 		NO_TABLE_OPTIONS POSTGRESQL`)
 )
 
-// SQLMode returns the sql_mode with which MySQL behaves as MariaDB does with the given value, and the
-// modes for which it has no equivalent. By default, MariaDB truncates fractional seconds and MySQL
-// rounds them.
+// SQLMode translates an sql_mode value of MariaDB to the value with which MySQL behaves in the same
+// way. It also returns the modes that have no equivalent in MySQL. The translation accounts for one
+// difference in the defaults: MariaDB truncates fractional seconds, and MySQL rounds them.
 func SQLMode(value string) (translated string, missing []string) {
 	var modes []string
 	fraction := []string{"TIME_TRUNCATE_FRACTIONAL"}

@@ -35,8 +35,9 @@ type tableTranslator struct {
 	changes
 }
 
-// Table translates the output of SHOW CREATE TABLE. It does not change the storage engine or the
-// options of Aria, which a cluster replaces in any statement.
+// Table translates the output of MariaDB's SHOW CREATE TABLE to MySQL. It leaves the ENGINE clause
+// and the table options of the Aria engine unchanged, because a cluster rewrites those in every
+// statement that it receives.
 func Table(create string) (string, []Change) {
 	var t tableTranslator
 	t.Text = t.collations(create, sqltext.Mode{})

@@ -136,17 +136,17 @@ func (o *Options) Configure(options map[string]string, zone string) {
 	o.options, o.zone = maps.Clone(options), zone
 }
 
-// ForAll replaces the options that operators have set for all members. Any option is allowed here,
-// not only the common options (see CommonOption). These options override the options passed to
-// Open. They take effect at the next start, or when Apply is called.
+// ForAll replaces the server options that operators have set cluster-wide. It accepts any option,
+// including those that are allowed to differ between members (see CommonOption). The given options
+// override those passed to Open. They take effect at the next start, or when Apply is called.
 func (o *Options) ForAll(options map[string]string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.forAll = maps.Clone(options)
 }
 
-// Pin fixes the StartupOptions for all later server starts: the given values override those from
-// Configure and ForAll. Passing nil removes the override.
+// Pin sets the values of the StartupOptions for all later server starts. These values override
+// those from Configure and ForAll. Passing nil removes the override.
 func (o *Options) Pin(s Startup) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -209,9 +209,10 @@ func (o *Options) configured() Config {
 	return c
 }
 
-// withCommon merges two sets of options. The options that must be equal on all members (see
-// CommonOption) come from the second set. The node-specific options come from the first set. They
-// must be kept because they include options that the agent adds, such as the server certificate.
+// withCommon merges this node's options with the cluster's. It takes the options that must be equal
+// on all members (see CommonOption) from the second argument, and all other options from the first.
+// The node's own options must be kept, because they include options that the agent adds, such as
+// the server certificate.
 func withCommon(own, others map[string]string) map[string]string {
 	all := map[string]string{}
 	for name, v := range own {
@@ -227,15 +228,17 @@ func withCommon(own, others map[string]string) map[string]string {
 	return all
 }
 
-// setAfterStart returns the options that Apply sets on the running server, because the server cannot
-// start with them. With transaction_read_only, the clone plugin fails to create its tables.
+// setAfterStart returns the options that are left out of the option file, because the server cannot
+// start with them. Apply sets them on the running server instead. One is a named time zone; see
+// namedZone. The other is transaction_read_only, with which the clone plugin would fail to create
+// its tables.
 func setAfterStart(options map[string]string) []string {
 	return []string{namedZone(options), "transaction_read_only"}
 }
 
-// namedZone returns "default_time_zone" if that option is set to a named zone, such as
-// Europe/Paris, and otherwise "". Named zones need special handling, because a server with empty
-// time zone tables refuses to start with a named zone.
+// namedZone returns the option name "default_time_zone" if the options set it to a named zone, such
+// as Europe/Paris. Otherwise it returns "". The caller must keep that option out of the option
+// file, because a server with empty time zone tables refuses to start with a named zone.
 func namedZone(options map[string]string) string {
 	for name, v := range options {
 		if usual, _ := CommonOption(name); usual == "default_time_zone" && v != "" && !strings.EqualFold(v, "SYSTEM") && !strings.ContainsAny(v[:1], "+-") {
@@ -261,7 +264,8 @@ func (o *Options) Zone() string {
 	return o.applied.zone
 }
 
-// zoneName is the file in the server's directory that describes its time zone, if the machine lacks it.
+// zoneName is the time zone file that is generated in the server's directory if the machine has no
+// file for the server's time zone.
 const zoneName = "zone.tzif"
 
 // environment adds the result of Zone to env as TZ.
@@ -281,8 +285,9 @@ const PasswordPolicyOption = "validate_password"
 
 // Apply changes the running server to the desired settings: the options from Configure and ForAll,
 // the connection limit and the password policy. It returns the names of the options that the server
-// rejected, and whether a restart would put any of them into effect. Rejected StartupOptions never
-// count as a reason to restart, because a replica must keep the same values as its source.
+// rejected, and whether a restart would put any of them into effect. A rejected option that is one
+// of the StartupOptions never counts as a reason to restart, because for those options a replica
+// must keep its source's values.
 func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err error) {
 	o.applying.Lock()
 	defer o.applying.Unlock()
@@ -334,8 +339,9 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 }
 
 // assignmentOrder returns the options that must be assigned to get from one set of options to
-// another. An assignment to the character set or to the collation changes both, so these two options
-// come last. If both are set, the collation follows the character set.
+// another, in the order of assignment. Assigning either character_set_server or collation_server
+// changes both. If either differs, those of the two that the target sets are therefore assigned
+// last, with the collation after the character set.
 func assignmentOrder(from, to map[string]string) []string {
 	const charset, collation = "character_set_server", "collation_server"
 	names := sqladmin.ChangedOptions(from, to)
@@ -360,9 +366,12 @@ const (
 // value means ON.
 var ErrEmptyValue = errors.New("the option cannot be empty")
 
-// Try checks whether Apply could set an option to a value, and returns the server's error if not. If
-// set is false, it checks the option's default instead. Try changes nothing: the server checks all
-// assignments of a SET statement in order before it makes any, and Try adds one that always fails.
+// Try checks whether Apply could set an option to a value, and returns the server's error if not.
+// If the parameter set is false, it checks the option's default instead.
+//
+// Try changes nothing. It sends one SET statement with the real assignment, followed by an
+// assignment that always fails. The server checks all assignments in order before it makes any, so
+// an error about the second one shows that the first one is valid.
 func (o *Options) Try(ctx context.Context, name, value string, set bool) error {
 	const invalid = "phxsql_invalid"
 	if set && value == "" && !textOptions[name] {
@@ -376,8 +385,9 @@ func (o *Options) Try(ctx context.Context, name, value string, set bool) error {
 	return err
 }
 
-// compiledDefaults holds MySQL's defaults of the options for which DEFAULT means the value that the
-// server was started with.
+// compiledDefaults holds MySQL's built-in defaults of a few options. For these options, SET GLOBAL
+// ... = DEFAULT does not restore the built-in default, but the value with which the server was
+// started.
 var compiledDefaults = map[string]string{
 	"character_set_filesystem": "binary", "default_time_zone": "SYSTEM", "lc_messages": "en_US", "lc_time_names": "en_US",
 }

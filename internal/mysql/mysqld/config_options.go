@@ -68,7 +68,8 @@ var refusedOptions = map[string]refusal{
 	"innodb_api_enable_binlog":                     refusedMemcache,
 }
 
-// refusedValues are options for which only some values are harmful.
+// refusedValues lists the options that are harmful only with certain values. Each function returns
+// the reason to refuse a value, or nil.
 var refusedValues = map[string]func(value string) *refusal{
 	secureTransport:          func(v string) *refusal { return unless(isOff(v) || isOn(v), refusedUnclear) },
 	"replica_exec_mode":      strictMode,
@@ -232,8 +233,8 @@ func withoutCacheLimits(options map[string]string) map[string]string {
 	return options
 }
 
-// harmfulOptions are options that users may not add to a configuration. They are tolerated in a
-// configuration that already contains them.
+// harmfulOptions are options that users may not add to a configuration. A configuration that
+// already contains one of them is still accepted.
 var harmfulOptions = map[string]refusal{
 	"binlog_space_limit":      {"Percona Server would purge binary logs that the node still reads", "remove it; log.limit bounds the replicated log"},
 	"proxy_protocol_networks": {"Percona Server would reject connections that the node forwards without a PROXY header", "use proxy.trusted_proxies"},

@@ -16,8 +16,9 @@ const (
 	reservedConnections = sqladmin.MaxConnections + 2 + SpareConnections
 )
 
-// SetMaxConnections replaces Config.MaxConnections. A lower limit takes effect immediately, and a
-// higher one at the next start, or with Apply; see ClientLimit.
+// SetMaxConnections changes the limit on client sessions, which is initially Config.MaxConnections.
+// ClientLimit returns a lower limit immediately. A higher limit takes effect at the next start, or
+// when Apply is called.
 func (o *Options) SetMaxConnections(n int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -27,8 +28,9 @@ func (o *Options) SetMaxConnections(n int) {
 // wantedConnections returns the desired limit on client sessions. The caller holds o.mu.
 func (o *Options) wantedConnections() int { return cmp.Or(o.maxConnections, o.cfg.MaxConnections) }
 
-// ClientLimit returns the number of sessions that clients may open without using the reserved
-// connections. The caller must enforce it, because the server does not.
+// ClientLimit returns the number of sessions that clients may open. The server's max_connections is
+// higher, because it includes reserved connections. The server therefore does not enforce this
+// limit, and the caller must.
 func (o *Options) ClientLimit() int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -36,9 +38,9 @@ func (o *Options) ClientLimit() int {
 	return min(want, cmp.Or(o.applied.connections, want))
 }
 
-// applyConnections changes the limit of the running server from one number of client sessions to
-// another, and returns the limit that is then in effect. It lowers the limit only as far as the open
-// sessions allow, because they would otherwise occupy the reserved connections.
+// applyConnections changes the running server's limit on client sessions, and returns the limit
+// that is then in effect. It never lowers the limit below the number of open sessions, because the
+// excess sessions would occupy the connections that are reserved for the agent and administrators.
 func (o *Options) applyConnections(ctx context.Context, from, to int) (int, error) {
 	if to < from {
 		var open int

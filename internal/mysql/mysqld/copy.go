@@ -88,9 +88,9 @@ func (c *Copies) Fetch(ctx context.Context, d Donor) (err error) {
 	if err := c.cfg.discard(dataCopyName); err != nil {
 		return err
 	}
-	// Make all plugins available during the clone, because the server checks that it could load
-	// each of the donor's plugins. This is safe: the server is read-only, so no client can install
-	// a plugin meanwhile.
+	// Make all plugins available in plugin_dir during the clone, because the server checks that it
+	// could load each of the donor's plugins. They are normally hidden to keep clients from
+	// installing them. No client can do that now, because the server is read-only.
 	if _, err := c.life.plugins.open(ctx); err != nil {
 		return err
 	}
@@ -261,7 +261,8 @@ func (c *Copies) Adopt(ctx context.Context, keep bool) error {
 	return nil
 }
 
-// discard removes a data directory. After a crash, the directory is either intact or absent.
+// discard removes a data directory atomically: if the machine crashes meanwhile, the directory is
+// either intact or absent.
 func (c Config) discard(name string) error {
 	drop := c.path(dataDropName)
 	err := os.RemoveAll(drop)

@@ -79,7 +79,7 @@ func TestCloneReplacesData(t *testing.T) {
 }
 
 // A crash at any step of replacing the data with a clone leaves exactly one valid data directory.
-func TestRecoverInterruptedClone(t *testing.T) {
+func TestInterruptedCloneLeavesOneValidDataDirectory(t *testing.T) {
 	for name, c := range map[string]struct {
 		have []string // existing directories; each gets a file with its original name
 		want string   // the directory that must become the data directory

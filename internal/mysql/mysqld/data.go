@@ -23,8 +23,8 @@ func (d *Data) Damaged() error {
 	return err
 }
 
-// Unproved reports whether the current data is a replacement that has not been verified yet; see
-// Prove.
+// Unproved reports whether the current data has yet to be verified against a healthy member's data.
+// This applies to the data of a new member, and to data that has replaced earlier data; see Prove.
 func (d *Data) Unproved() bool { return d.cfg.unproved() }
 
 // Prove marks the current data as verified. It also removes the previous data directory, unless

@@ -27,8 +27,8 @@ import (
 const freshSize = 256 << 20
 
 // keepName is the name of a file that marks a replaced data directory as retained for inspection.
-// Such a directory stays until an operator removes it. When newer data is set aside, the marked
-// directory is renamed to data.old.TIME.
+// Such a directory stays until an operator removes it. If the current data is later replaced as
+// well, the marked directory is renamed to data.old.TIME to make room.
 const keepName = "phxsql-keep"
 
 // SetAside replaces unusable data with an empty data directory. The server must be stopped.
@@ -117,10 +117,10 @@ func (c Config) replaceData(from string, keep bool) error {
 	return syncTree(data)
 }
 
-// vacate frees the name of a directory that holds replaced data. Normally it deletes the directory,
-// even if the directory holds a rejected clone. The exception is a data.old that is marked as
-// retained for inspection. That directory is renamed, because its data differed from the master's
-// data and might be the only copy of some rows.
+// vacate makes room for replaced data, by removing the existing directory with the given name.
+// Normally it deletes the directory, even if the directory holds a rejected clone. The exception is
+// a data.old that is marked as retained for inspection. That directory is renamed instead, because
+// its data differed from the master's data and might be the only copy of some rows.
 func (c Config) vacate(name string) error {
 	if _, err := os.Stat(filepath.Join(c.path(name), keepName)); name != dataOldName || errors.Is(err, fs.ErrNotExist) {
 		return c.discard(name)

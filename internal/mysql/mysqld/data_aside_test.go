@@ -13,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-// If the server cannot start on its data, the data is replaced with a new directory. The original
-// data is kept until the new data is verified, even if the new data is replaced in turn. If the
-// server does not start on a new directory either, nothing is replaced.
+// If the server cannot start on its data, that data is set aside and replaced with a new data
+// directory. The original data is kept until the new data is verified, even if the new data has to
+// be replaced too. If the server cannot start on a new directory either, nothing is replaced.
 func TestDamagedDataIsSetAside(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)

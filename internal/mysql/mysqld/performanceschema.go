@@ -54,10 +54,11 @@ var unusedInstruments = []struct {
 	{[]string{"memory/"}, "memory_classes"},
 }
 
-// leanPerformanceSchema writes the options of the lean Performance Schema. A disabled instrument
-// still has summary rows, whose zeros read as "never used": sys.schema_unused_indexes would list
-// every index. Without memory for these rows, the tables are empty instead. The memory is kept for
-// instruments that the user's performance_schema_instrument may enable.
+// leanPerformanceSchema writes the options for a Performance Schema in which most instruments are
+// disabled. It also reserves no memory for the summary rows of those instruments, so that their
+// tables are empty. Otherwise the rows would show zeros, which tools take to mean "never used":
+// sys.schema_unused_indexes would list every index. The memory stays reserved for instruments that
+// the user's performance_schema_instrument option may enable.
 func (c Config) leanPerformanceSchema(f *optionFile) {
 	f.b.WriteString(LeanPerformanceSchemaOptions)
 	for _, kind := range unusedInstruments {

@@ -17,7 +17,8 @@ import (
 // copies the cluster's settings to that table. The server never loads them from there, because it
 // runs with persisted_globals_load = OFF.
 
-// SetPersisted replaces the variables that Apply lists in performance_schema.persisted_variables.
+// SetPersisted sets the variables that performance_schema.persisted_variables should list. The next
+// call of Apply updates that table.
 func (o *Options) SetPersisted(variables map[string]string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -34,7 +34,8 @@ type pluginLink struct {
 	engine string // the engine's plugin directory; empty until it is first needed
 }
 
-// open makes all of the engine's plugins available. It returns the command-line option for mysqld.
+// open points plugin_dir to the MySQL installation's own plugin directory, so that the server can
+// load every plugin. It returns the command-line option for mysqld.
 func (p *pluginLink) open(ctx context.Context) (option string, err error) {
 	if p.engine == "" {
 		if p.engine, err = p.cfg.Install.PluginDir(ctx); err != nil {
@@ -44,7 +45,8 @@ func (p *pluginLink) open(ctx context.Context) (option string, err error) {
 	return "--plugin-dir=" + p.cfg.path(pluginsName), p.pointTo(p.engine)
 }
 
-// restrict leaves only the run-time components available. It must follow a call of open.
+// restrict points plugin_dir to a directory that has only the runtimeComponents, so that clients
+// cannot install any other plugin. It must follow a call of open.
 func (p *pluginLink) restrict() error {
 	dir := p.cfg.path(runtimePluginsName)
 	files, err := os.ReadDir(p.engine)
@@ -62,8 +64,9 @@ func (p *pluginLink) restrict() error {
 	return p.pointTo(runtimePluginsName)
 }
 
-// pointTo replaces the link. It also replaces a directory, which a copy of the node's files can have
-// in place of the link.
+// pointTo makes the server's plugin_dir a symbolic link to the target directory. It replaces
+// whatever is at that path, even a directory, because copying the node's files can turn the link
+// into one.
 func (p *pluginLink) pointTo(target string) error {
 	link := p.cfg.path(pluginsName)
 	if err := errors.Join(os.RemoveAll(link), os.Symlink(target, link)); err != nil {

@@ -179,9 +179,10 @@ func powerVerify(t *testing.T, s *Server) {
 	}
 }
 
-// TestPowerCutAfterKillLosesNoPages stops a server that has written pages but not synced them. The
-// next server finds these pages in the page cache, newer than its redo log. It assumes that they
-// are durable, and discards that part of the redo log. A power cut must not lose the pages.
+// TestPowerCutAfterKillLosesNoPages makes a server exit after it has written pages but not synced
+// them. The next server finds these pages in the kernel's page cache, and sees that they are newer
+// than its redo log. It assumes that they are durable, and discards that part of the redo log. A
+// power cut at that point must not lose the pages.
 func TestPowerCutAfterKillLosesNoPages(t *testing.T) {
 	testenv.NotShort(t)
 	if err := powerloss.Possible(); err != nil {

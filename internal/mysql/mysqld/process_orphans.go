@@ -21,9 +21,9 @@ import (
 // on a failed disk can take longer. If the timeout expires, no new server is started.
 const orphanTimeout = 15 * time.Second
 
-// closingTimeout limits the wait for an exiting server to close its socket. This wait is needed
-// because the search for orphaned servers does not find an exiting server, whose command line in
-// /proc is already empty.
+// closingTimeout limits the wait for an exiting server to close its socket. The search for orphaned
+// servers cannot find such a server and wait for it, because its command line in /proc is already
+// empty.
 const closingTimeout = 3 * time.Second
 
 // ErrSocketTaken is returned if an unrelated process listens on the socket.

@@ -11,7 +11,7 @@ import (
 
 // A starting node must not kill the mysqld of another node that runs in a container, even if both
 // servers use the same paths.
-func TestServersInContainersAreNotOrphans(t *testing.T) {
+func TestServerOfAnotherNodeInContainerIsNotKilled(t *testing.T) {
 	testenv.NotShort(t)
 	if out, err := exec.Command("unshare", "--user", "--map-root-user", "--mount", "true").CombinedOutput(); err != nil {
 		t.Skipf("user namespaces are not available: %v: %s", err, out)

@@ -82,8 +82,9 @@ func open(cfg Config) (*Server, error) {
 	}
 	err := cfg.checkData()
 	if errors.Is(err, ErrForeignData) && cfg.hasSecret() {
-		// This package has used the directory before, so unrecognized data must be damaged.
-		// Data.Damaged reports the damage, and no server is started on this data.
+		// The data directory lacks a valid marker file. This package has run a server here before,
+		// so the data must be damaged rather than someone else's. Data.Damaged reports the damage,
+		// and no server is started on this data.
 		cfg.Logger.Error("data directory is damaged", telemetry.KeyError, err)
 	} else if err != nil && !errors.Is(err, ErrNotInitialized) {
 		return nil, err

@@ -54,7 +54,7 @@ func TestInitializeCreatesNoGTIDsAndLocksRoot(t *testing.T) {
 	}
 }
 
-func TestCanceledInitializeIsRedone(t *testing.T) {
+func TestCanceledInitializationCanBeRepeated(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	s, err := Open(cfg)

@@ -27,8 +27,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.work.Lock()
 	defer s.work.Unlock()
 	p := s.current()
-	// Kill the server if an ALTER TABLE is held back (sqladmin.HeldAlter): a normal shutdown would end the
-	// blocking sessions and let that statement commit.
+	// Kill the server if it is executing an ALTER TABLE that must not commit yet
+	// (sqladmin.HeldAlter). A normal shutdown would end the sessions whose locks block that commit.
 	if p == nil || s.Alters.Holding() {
 		return s.Kill()
 	}
@@ -50,7 +50,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return p.kill()
 }
 
-// prepareShutdown returns the context that limits the shutdown.
+// prepareShutdown returns the context that limits the duration of the shutdown. A read-only server
+// gets as long as it makes progress. Any other server gets only unfencedGrace.
 func (s *Server) prepareShutdown(ctx context.Context, p *process) (context.Context, context.CancelFunc) {
 	if fenced, err := s.ReadOnly(ctx); err != nil || !fenced {
 		return context.WithTimeout(ctx, unfencedGrace)

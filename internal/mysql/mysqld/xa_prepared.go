@@ -10,10 +10,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// When a replica's applier prepares an XA transaction, the replica does not write the transaction
-// to its own binary log. The next start therefore rolls the transaction back, and the replication
-// source sends it again. Worse, if the replica becomes the master, it executes XA COMMIT for that
-// transaction without logging it: the client sees success, but no other node receives the commit.
+// A replica does not write a prepared XA transaction to its own binary log. This has two
+// consequences. First, a restart rolls the transaction back, and the replication source sends it
+// again. Second, and worse, if the replica becomes the master, it executes the transaction's XA
+// COMMIT without logging it. The client would see success, but no other node would receive the
+// commit.
 //
 // Before promotion, a replica that has prepared transactions is therefore restarted with a binary
 // log that lists them. The restart takes a second or two.
@@ -86,8 +87,8 @@ func (s *Server) preparedFile(ctx context.Context, list []binlog.XAID) ([]byte, 
 	return binlog.PreparedFile(s.cfg.Install.Version.Release(), s.cfg.ServerID, time.Now(), executed, list)
 }
 
-// stillPrepared checks that all transactions in want are still prepared. If any is missing, it
-// kills the server, so that the next start resets the binary log as usual.
+// stillPrepared checks that the given XA transactions are still prepared after a restart. If any is
+// missing, it kills the server, so that the next start resets the binary log as usual.
 func (s *Server) stillPrepared(ctx context.Context, want []binlog.XAID) error {
 	have, err := s.Prepared(ctx)
 	if err != nil {

@@ -30,12 +30,14 @@ func (st queryStatus) utf8Of(name string) (string, bool) {
 	return text, err == nil && !strings.ContainsRune(text, utf8.RuneError)
 }
 
-// convertHeadToClientCharset makes the definition of a view, routine, trigger or event use a single
-// character set. The server logs the definer, and usually the name and the comment, in UTF-8. It
-// logs the rest as the client sent it, and labels the whole text with the client's character set.
-// Without a correction, replicas would create a view under the wrong name, and replication would
-// fail when the view is dropped. This function converts the UTF-8 parts to the client's character
-// set. It pads them with spaces, because the event must keep its length.
+// convertHeadToClientCharset makes the logged definition of a view, routine, trigger or event use a
+// single character set. The server logs a mixture: the definer, and usually the name and the
+// comment, are in UTF-8, while the rest is as the client sent it. The event declares the client's
+// character set for all of it. A replica would therefore create a view under the wrong name, and
+// replication would fail when the view is dropped.
+//
+// This function converts the UTF-8 parts to the client's character set. It pads each part with
+// spaces, because the event must keep its length.
 func convertHeadToClientCharset(text []byte, st queryStatus) {
 	e := charset.Client(binary.LittleEndian.Uint16(st.client))
 	if e == nil {
@@ -78,9 +80,10 @@ func (st queryStatus) escapeLetters(part string) string {
 }
 
 // unescapeHead removes the backslash escapes from the strings in a routine's return type and
-// comment, as NO_BACKSLASH_ESCAPES requires. It pads each string with spaces to the string's
-// original length. Pass true as the last argument if the text might have been processed before. In
-// that case, unescapeHead skips strings that are already followed by a space.
+// comment, as NO_BACKSLASH_ESCAPES requires. It keeps the length of the text, by adding spaces
+// after each shortened string. Pass true as the last argument if the text might have been processed
+// before. Strings that are followed by a space are then taken to be unescaped already, and are
+// skipped.
 func unescapeHead(text []byte, mode sqltext.Mode, again bool) {
 	head := sqltext.Head(string(text), mode, headTokens)
 	open := head.Find(0, "(")
@@ -113,7 +116,8 @@ func RepairEscapes(event binlog.Event) {
 	}
 }
 
-// span is a byte range in a statement. Spaces can safely be added at the end of the range.
+// span is a byte range in the text of a statement. Inserting spaces at its end does not change the
+// statement's meaning.
 type span struct{ from, to int }
 
 // serverParts returns the parts of a logged definition that the server has generated, rather than

@@ -21,9 +21,9 @@ type Session struct {
 	TimeZone string
 	// Client and Collation are collation IDs; 0 stands for utf8mb4.
 	Client, Collation uint16
-	// Effective, if true, marks the statement as committed in the storage engine (atomic DDL).
-	// Without this mark, ReadEventChange assumes that the statement changed nothing, as when CREATE
-	// EVENT IF NOT EXISTS names an existing event.
+	// Effective, if true, marks the event as atomic DDL that has committed in the storage engine.
+	// ReadEventChange treats a statement without this mark as having changed nothing. An example is
+	// CREATE EVENT IF NOT EXISTS for an event that already exists.
 	Effective bool
 }
 

@@ -55,9 +55,9 @@ func EmptyReplacement(events []byte, now time.Time) ([]byte, error) {
 	return buildEmpty(t, h.ServerID, now, max(h.LogPos, emptyGTIDSize)-emptyGTIDSize), nil
 }
 
-// These are the sizes of the parts of an empty transaction. The GTID event is measured with a
-// transaction length of zero. The real length gives an event of the same size, because both lengths
-// are encoded in one byte.
+// These are the sizes of the events in an empty transaction. A GTID event contains the
+// transaction's length, for which zero is used here. That does not affect the event's size, because
+// the real length is also encoded in one byte.
 var (
 	emptyGTIDSize   = uint32(len(binlog.AppendGTID(nil, binlog.Transaction{}, 0, time.Unix(1, 0), 0)))
 	beginCommitSize = uint32(len(appendBeginCommit(nil, 0, time.Unix(1, 0), 0)))

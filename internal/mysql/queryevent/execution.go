@@ -179,9 +179,10 @@ func ParseLogged(events []byte) (Logged, bool) {
 	return Logged{Origin: origin, query: query, body: event.Body()}, true
 }
 
-// Difference names the first property in which the logged statement differs from the execution e,
-// or returns "" if they match. Matching statements give the same result on a replica, provided that
-// the replica uses the session variables attached to the event; see Variables.
+// Difference compares a statement in the binary log with e, the statement as it was observed while
+// it ran. It returns the name of the first property that differs, or "" if they match. Matching
+// statements give the same result on a replica, provided that the replica uses the session
+// variables attached to the event; see Variables.
 func (l Logged) Difference(e *Execution) string {
 	switch {
 	case l.query.Text != string(e.Text):
@@ -208,9 +209,10 @@ func (l Logged) Difference(e *Execution) string {
 	if v := logged[statusCharset]; v != nil && slices.Contains(e.ClientCollations, binary.LittleEndian.Uint16(v)) {
 		logged[statusCharset] = append(binary.LittleEndian.AppendUint16(nil, e.Collations[0]), v[2:]...)
 	}
-	// Tolerate an extra NO_AUTO_VALUE_ON_ZERO in the execution. The server sets that mode in the
-	// session while it copies an AUTO_INCREMENT column, and restores sql_mode before it logs the
-	// statement. The mode affects only the copy.
+	// Tolerate NO_AUTO_VALUE_ON_ZERO if the running statement's session had it, but the logged
+	// statement does not. The server temporarily adds that mode while ALTER TABLE copies an
+	// AUTO_INCREMENT column, and removes it before it logs the statement. The mode affects only the
+	// copy.
 	if bytes.Equal(logged[statusSQLMode], binary.LittleEndian.AppendUint64(nil, e.SQLMode&^(1<<sqlModeBits["NO_AUTO_VALUE_ON_ZERO"]))) {
 		logged[statusSQLMode] = binary.LittleEndian.AppendUint64(nil, e.SQLMode)
 	}

@@ -114,9 +114,9 @@ const (
 	modeNoBackslashEscapes = 1 << 20
 )
 
-// mode returns the lexer settings of the statement. It treats all executable comments as executed.
-// This is correct because the server converts any executable comment that it skipped to an ordinary
-// comment before logging.
+// mode returns the lexer settings for the logged statement. With these settings, the lexer reads
+// the content of every executable comment, whatever version it names. That is correct, because a
+// server that skips such a comment logs it as an ordinary comment.
 func (st queryStatus) mode() sqltext.Mode {
 	m := sqltext.Mode{ANSIQuotes: st.sqlMode&modeANSIQuotes != 0, NoBackslashEscapes: st.sqlMode&modeNoBackslashEscapes != 0, Version: math.MaxInt32}
 	if st.client != nil {

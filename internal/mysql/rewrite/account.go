@@ -14,8 +14,8 @@ const DropUserProcedure = "phxsql_drop_user"
 // reservedUsers are the accounts at localhost that belong to the server or to the agent.
 var reservedUsers = []string{"mysql.infoschema", "mysql.session", "mysql.sys", "phxsql_agent", "phxsql_copy"}
 
-// soleAccount returns the tokens starting at the account name, if the statement affects exactly one
-// account.
+// soleAccount returns the rest of an account statement, beginning at the account name, if the
+// statement affects exactly one account.
 func soleAccount(s sqltext.Tokens) sqltext.Tokens {
 	at := 0
 	switch {

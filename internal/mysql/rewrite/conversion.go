@@ -6,9 +6,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Earlier releases run with partial_revokes on. When a cluster has converted its grants to work
-// without that setting, it records the conversion in an attribute of an account. The account exists
-// on every server. Clients cannot alter the account, because it has the SYSTEM_USER privilege.
+// Earlier PhxSQL releases run with partial_revokes on. When a cluster has converted its grants to
+// work without that setting, it records this fact in the attribute ConversionAttribute of the
+// account ConversionUser. That account exists on every server. Clients cannot alter it, because it
+// has the SYSTEM_USER privilege.
 const (
 	ConversionUser      = "mysql.session" // at localhost
 	ConversionAttribute = "phxsql_grants"

@@ -2,11 +2,13 @@ package rewrite
 
 import "slices"
 
-// dumpMarkers are the system variables by which a dump is recognized. A dump's header saves these
-// variables in user variables, and the dump's footer restores them. Options of mysqldump can
-// suppress any one marker, but not all markers at once. Ordinary scripts save the same variables. A
-// marker therefore counts in only two cases: it is in an executable comment, or its user variable
-// has a name that only mysqldump uses.
+// dumpMarkers are the system variables by which the output of mysqldump is recognized. A dump's
+// header saves these variables in user variables, and its footer restores them. There are several,
+// because options of mysqldump can suppress any one of them, though not all at once.
+//
+// Ordinary scripts save the same variables. Saving a variable therefore counts as the start of a
+// dump in only two cases: the SET is in an executable comment, or the user variable has a name that
+// only mysqldump uses.
 var dumpMarkers = [...]struct {
 	user, system string
 	plain        bool // the marker counts even outside an executable comment
@@ -23,8 +25,8 @@ const markerSQLMode = 2
 
 func (s *Session) inDump() bool { return s.saved != 0 }
 
-// trackDump records that the session has entered or left a dump, if the assignment belongs to a
-// dump's header or footer.
+// trackDump records that the session has begun or finished loading a dump, if the given assignment
+// belongs to the header or footer that mysqldump writes.
 func (s *Session) trackDump(item setItem, versioned bool) {
 	for i, m := range dumpMarkers {
 		switch {
@@ -50,8 +52,9 @@ var pumpHeader = [...][]string{
 	{"sql_mode"},
 }
 
-// trackPump matches SET statements against pumpHeader, and records that the session has entered a
-// dump once the whole header has matched.
+// trackPump recognizes the output of mysqlpump. It compares each SET statement with the next
+// expected statement in pumpHeader. Once all of them have matched, it records that the session is
+// loading a dump.
 func (s *Session) trackPump(items []setItem) {
 	matches := func(names []string) bool {
 		return slices.EqualFunc(items, names, func(item setItem, name string) bool { return item.name == name })

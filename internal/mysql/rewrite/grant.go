@@ -53,9 +53,9 @@ func (r *rewriter) globalGrant(s sqltext.Tokens, dumped bool) {
 		return
 	}
 	if list := s[first:on]; s.Is(0, "revoke") && list.Is(0, "all") && list.Skip(1, "privileges") == len(list) {
-		// REVOKE ALL ON *.* and REVOKE ALL, GRANT OPTION both revoke every privilege at every
-		// level. Use the second form, because the first requires the revoking account to hold all
-		// of those privileges.
+		// REVOKE ALL ON *.* has the same effect as the statement "REVOKE ALL, GRANT OPTION": it
+		// revokes every privilege at every level. Rewrite it to the latter, because the former
+		// requires the revoking account to hold all of those privileges.
 		r.replace(s[first:level+3], "ALL, GRANT OPTION", rulePrivileges)
 	} else {
 		r.globalPrivileges(list, dumped)
@@ -107,10 +107,10 @@ func (r *rewriter) globalPrivileges(list sqltext.Tokens, dumped bool) {
 	}
 }
 
-// systemRevoke removes the write privileges from a REVOKE on the mysql schema. Dumps of clusters
-// that ran an earlier release contain these partial revokes. A cluster now runs without
-// partial_revokes and blocks writes to that schema itself, so the revokes would fail and are
-// unnecessary.
+// systemRevoke removes the write privileges from a REVOKE on the mysql schema. Such statements
+// occur in dumps of clusters that ran an earlier PhxSQL release, which protected that schema with
+// partial_revokes. Current clusters run without partial_revokes, so the statements would fail. They
+// are also unnecessary, because the cluster itself blocks writes to that schema.
 func (r *rewriter) systemRevoke(s stmt, list sqltext.Tokens) {
 	names := privilegeNames(list)
 	switch kept := slices.DeleteFunc(names, func(name string) bool { return slices.Contains(SystemWrites, name) }); len(kept) {

@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-func TestLocationsAreRemoved(t *testing.T) {
+func TestTablespaceAndDirectoryOptionsAreRemoved(t *testing.T) {
 	for text, want := range map[string]string{
 		"CREATE TABLE t (a int) /*!50100 TABLESPACE `x``y` */ ENGINE=InnoDB DATA DIRECTORY='/a''b/' COMMENT='c CONNECTION=''x'''": "" +
 			"CREATE TABLE t (a int) /*!50100 */ ENGINE=InnoDB COMMENT='c CONNECTION=''x'''",

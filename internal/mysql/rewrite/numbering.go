@@ -7,11 +7,12 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// When ALTER TABLE fills an AUTO_INCREMENT column, each server numbers the rows in the order in
-// which it reads them. If members disagree, later row events change the wrong rows. Two conditions
-// make the order the same on all members. First, the statement must copy the table, because an
-// in-place rebuild reads with several threads. Second, the table must have a clustered key, or its
-// rows must have been reinserted in the master's order; see package inputs.
+// When ALTER TABLE adds an AUTO_INCREMENT column, each server numbers the existing rows in the
+// order in which it reads them. If members number them differently, later row events change the
+// wrong rows. Two conditions make the order the same on all members. First, the statement must copy
+// the table, because an in-place rebuild reads with several threads. Second, the table must have a
+// clustered key, or else followers must first delete its rows and insert them again in the master's
+// order; see package inputs.
 
 // numbering forces ALGORITHM=COPY on an ALTER TABLE that adds an AUTO_INCREMENT column. Its
 // argument is the tokens after the table name.

@@ -11,7 +11,9 @@ import (
 // ALGORITHM and LOCK, whose support varies by release.
 func Older(text string, mode sqltext.Mode, version int) string {
 	text = sqltext.QuoteReserved(text, mode, version)
-	// Only stored programs need an explicit collation: for tables, the replica itself applies the old default collation.
+	// The default collation of utf8mb4 has changed since this version, so write the old default
+	// into the text of stored programs. Table DDL does not need this, because the replica itself
+	// applies the old default to it.
 	if version < NewUTF8MB4Default && sqltext.Tokenize(text, mode).DefinesProgram() {
 		text = ExplicitCollation(text, mode)
 	}
@@ -33,8 +35,9 @@ func Older(text string, mode sqltext.Mode, version int) string {
 	}
 }
 
-// nextIgnored returns the token range of the first clause that Older removes. The range is empty if
-// there is no such clause.
+// nextIgnored returns the token range of the next clause to remove from DDL of an older MySQL
+// version: a clause that this version ignores, or an ALGORITHM or LOCK option. The range is empty
+// if there is no such clause.
 func nextIgnored(s sqltext.Tokens, version int) (from, to int) {
 	d := ddl.Parse(s)
 	if !d.Is(ddl.Create, ddl.Table, ddl.Index) && !d.Is(ddl.Alter, ddl.Table) && !d.Is(ddl.Drop, ddl.Index) {

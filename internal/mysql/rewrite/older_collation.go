@@ -32,9 +32,10 @@ func inCast(s sqltext.Tokens, i int) bool {
 	return s.Is(i-1, "char", "character") && s.Is(i-2, "as", ",")
 }
 
-// ConvertsToUTF8MB4 reports whether an expression gets the default collation of utf8mb4 from CAST,
-// CONVERT or a character set introducer. Such an expression cannot be rewritten to keep the old
-// default, because adding COLLATE would also change its coercibility.
+// ConvertsToUTF8MB4 reports whether the text has an expression that gets the default collation of
+// utf8mb4 from CAST, CONVERT or the introducer _utf8mb4. That default changed in MySQL 8.0. Such an
+// expression cannot be rewritten to keep the collation of MySQL 5.7, because adding COLLATE would
+// also change its coercibility.
 func ConvertsToUTF8MB4(text string, mode sqltext.Mode) bool {
 	s := sqltext.Tokenize(text, mode)
 	for i := range s {

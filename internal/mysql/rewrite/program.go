@@ -6,9 +6,9 @@ import (
 )
 
 // program rewrites the definition of a stored program, given its text up to the first semicolon. It
-// returns the offset at which the definition ends. Within the body, it applies only the rules for
-// DDL such as CREATE TABLE and for global privileges, because the body is stored rather than
-// executed.
+// returns the offset at which the definition ends. The statements in the body are stored rather
+// than executed, so only two kinds of rewrite rule apply to them: those for DDL such as CREATE
+// TABLE, and those for global privileges.
 func (r *rewriter) program(head stmt) (end int) {
 	skipped := r.session.inDump() && definesSystemObject(head.Tokens, r.Schema)
 	text := r.editor.Text

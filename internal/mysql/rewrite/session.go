@@ -10,10 +10,11 @@ import (
 // Session is the state that rewriting keeps between the commands of one connection. It can be
 // copied. The zero value is a new or reset session.
 type Session struct {
-	// saved has one bit for each entry of dumpMarkers. A bit is set while a dump has saved that
-	// variable and not yet restored it.
+	// saved has one bit for each system variable in dumpMarkers. A bit is set while a dump that is
+	// being loaded has saved that variable in a user variable, and has not yet restored it.
 	saved uint8
-	// pump counts the consecutive statements that match pumpHeader.
+	// pump counts how many consecutive statements have matched the header that mysqlpump writes at
+	// the start of a dump; see pumpHeader.
 	pump uint8
 }
 

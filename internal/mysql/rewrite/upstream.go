@@ -29,8 +29,9 @@ func Followed(schema, text string, mode sqltext.Mode) (instead, why string) {
 }
 
 // FollowedCluster returns the reason why a standby cluster must skip a statement from its primary
-// cluster, or "". It skips only statements on the primary's reserved accounts (see Reserved). The
-// exception is a statement for which RecordsConversion is true, which the standby must apply.
+// cluster, or "" if it must apply the statement. It skips only statements on accounts that belong
+// to the server or the agent (see Reserved). One such statement must still be applied: the one
+// which records that the grants no longer need partial_revokes (see RecordsConversion).
 func FollowedCluster(text string, mode sqltext.Mode) (why string) {
 	if isReserved(soleAccount(sqltext.Head(text, mode, maxTokens))) && !RecordsConversion(text) {
 		return Needless

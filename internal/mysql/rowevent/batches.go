@@ -58,11 +58,14 @@ func (n *netChange) batches(kind binlog.Type, body []byte) (sizes []int, ambiguo
 	return sizes, ambiguous
 }
 
-// conflicts reports whether a row depends on a row of the batch, and must therefore be applied
-// after the batch. There are two kinds of dependency. First, one row's after image may equal
-// another row's before image, which makes a replica update the same row twice. (In MySQL 9.7.4,
-// TEXT and JSON values count as equal if their lengths and checksums match.) Second, the row may
-// take over a unique key value that an earlier row has given up.
+// conflicts reports whether a row change depends on a change in the batch, and must therefore be
+// applied after the batch. There are two kinds of dependency.
+//
+// First, the after image of one change may equal the before image of another. Within one event, a
+// replica would then update the same row twice. (In MySQL 9.7.4, TEXT and JSON values count as
+// equal if their lengths and checksums match.)
+//
+// Second, the change may assign a unique key value that an earlier change has freed.
 func (b *batch) conflicts(c *RawChange, before, after uint32) bool {
 	if b.searched[after] || b.produced[before] {
 		return true
@@ -98,10 +101,11 @@ func (c *RawChange) completeAfter() {
 	}
 }
 
-// checksum imitates the CRC-32 by which a replica looks up a row (Hash_slave_rows in the MySQL
-// source). It covers the NULL flags and then the values, without their lengths and with JSON as
-// text. The result is not the number that MySQL computes. However, among rows whose values have the
-// same lengths, both checksums collide for the same rows.
+// checksum predicts which rows a replica could confuse. It imitates the CRC-32 by which a replica
+// looks up a row (Hash_slave_rows in the MySQL source). It covers the NULL flags and then the
+// values, without their lengths and with JSON as text. The result is not the number that MySQL
+// computes. However, if two rows have values of the same lengths, they collide here exactly if they
+// collide in MySQL.
 func (t *Table) checksum(m Image) uint32 {
 	var b []byte
 	for i, cell := range m {

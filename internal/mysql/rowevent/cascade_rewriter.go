@@ -10,9 +10,10 @@ import (
 )
 
 const (
-	// maxTracked limits the size in bytes of each of the two maps in a rowHistory. When the recent
-	// map reaches the limit, the older map is dropped. A row that was in the dropped map can no
-	// longer be corrected; if it needs a correction, the replica stops with an error.
+	// maxTracked limits the memory with which a rowHistory remembers a statement's changed rows. It
+	// is the size in bytes of each of the history's two maps. When the newer map reaches the limit,
+	// the older map is dropped. A row that was in the dropped map can no longer be corrected; if it
+	// needs a correction, the replica stops with an error.
 	maxTracked = 16 << 20
 	// trackedOverhead is the memory that a rowHistory needs for a row in addition to its key.
 	trackedOverhead = 64
@@ -52,8 +53,9 @@ type cascadeRewriter struct {
 	tables  []mappedTable
 	history rowHistory
 	held    binlog.Event // the latest row event; held back because it may need the end-of-statement flag
-	// fillers holds the headers of the ignorable events to write after the held event. With
-	// sameSize, these events fill the space of omitted rows.
+	// fillers holds the headers of the ignorable events that must follow the row event whose output
+	// is being delayed. If the rewriter must keep event sizes (sameSize), these events take up the
+	// space of omitted rows.
 	fillers []binlog.Header
 }
 
@@ -120,7 +122,9 @@ func (m *cascadeRewriter) rows(r rowsHead, body []byte) error {
 		return m.out(m.event)
 	}
 	m.events++
-	// With sameSize the reader is external, so no consistency check would repair it.
+	// If the row history has overflowed, this UPDATE may have stale images that go undetected. With
+	// sameSize, the events go to an external reader, whose data no consistency check would repair.
+	// Such an event therefore keeps its foreign key checks.
 	m.mayBeStale = m.sameSize && m.history.incomplete && isUpdate(m.header.Type)
 	bodies, corrected := m.correct(r, body)
 	flags := r.flags
@@ -199,10 +203,10 @@ func (m *cascadeRewriter) keyedTable(id uint64) *Table {
 	return mapped.table
 }
 
-// correct adds the rows of the current event to the statement's history. If any row needs a
-// correction, correct returns the bodies of the events that replace the current event. It returns
-// no bodies if the correction removes all rows. With sameSize, it returns at most one body, which is
-// not larger than the original.
+// correct compares the rows of the current event with the statement's earlier changes, and adds
+// them to that history. If any row needs a correction, it returns the bodies of the events that
+// replace the current event. There are no bodies if the correction removes all rows. If event sizes
+// must be kept (sameSize), there is at most one body, which is not larger than the original.
 func (m *cascadeRewriter) correct(r rowsHead, body []byte) (bodies [][]byte, corrected bool) {
 	kind := m.header.Type
 	if m.history.size == 0 && (kind == binlog.WriteRows || isUpdate(kind) && r.flags&rowsEnd != 0) {
@@ -285,8 +289,8 @@ type rowState struct {
 
 var rowSeed = maphash.MakeSeed()
 
-// record adds a row change to the history. It returns the row's previous state, or the zero value
-// if the row is not in the history.
+// record remembers the state in which a change leaves its row. It returns the state that an earlier
+// change had left the row in, or the zero value if no earlier change is remembered.
 func (h *rowHistory) record(c *RawChange, event int, keepCells bool) rowState {
 	t := c.Table
 	if c.Before == nil {

@@ -28,9 +28,10 @@ func rewriteStatements(events []byte) ([]byte, bool) {
 	return rewritten, err == nil && m.changed && m.held == nil && !m.split.Inside()
 }
 
-// mayNeedRewrite is a quick filter that runs for every transaction. It reports whether any
-// statement changes several tables, or deletes rows that a cascade could reach again. Only
-// statements whose foreign key cascades are logged can need a rewrite.
+// mayNeedRewrite quickly rules out the transactions that RewriteCascades would not change, and runs
+// for every transaction. It reports true if any statement changes several tables, or deletes rows
+// that a foreign key cascade could delete a second time. It reports false if the master does not
+// log the rows that cascades change.
 func mayNeedRewrite(events []byte) bool {
 	first := uint64(0)         // table ID of the current statement's first row event
 	maps, isolated := 0, false // isolated: the statement maps only one table, and no foreign key references that table

@@ -83,7 +83,7 @@ func (c *changes) events(t *testing.T, b []byte) {
 
 // For cascades and triggers, MySQL 9.7 logs some events that make replicas stop with an error.
 // RewriteCascades must correct these events.
-func TestRewriteCascades(t *testing.T) {
+func TestRewriteCascadesCorrectsEventsThatStopReplicas(t *testing.T) {
 	out := &changes{}
 	for _, logged := range cascades(t) {
 		before := bytes.Clone(logged)
@@ -160,7 +160,7 @@ func TestCorrectorKeepsEventSizes(t *testing.T) {
 // If the Corrector's row history has overflowed, it cannot recognize an update with stale images.
 // It must then leave foreign key checks enabled, so that a replica stops instead of restoring an
 // old key.
-func TestCorrectorKeepsChecksAfterHistoryOverflows(t *testing.T) {
+func TestCorrectorKeepsForeignKeyChecksAfterRowHistoryOverflows(t *testing.T) {
 	var out []byte
 	c := NewCorrector(func(b []byte) error { out = append(out, b...); return nil })
 	for event := range binlog.LeadingEvents(cascades(t)[6]) {
@@ -228,7 +228,7 @@ func resealed(b []byte) (events []byte) {
 	return events
 }
 
-func TestDeleteEventsAreFlaggedAcrossChunkBoundaries(t *testing.T) {
+func TestForeignKeyChecksAreDisabledInDeletesSplitAcrossChunks(t *testing.T) {
 	stream := func(flags ...byte) (b []byte) {
 		for _, f := range flags {
 			b = binlog.AppendEvent(b, binlog.Header{Type: binlog.DeleteRows}, []byte{6: f, 20: 1}, 0)

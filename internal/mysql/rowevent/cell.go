@@ -13,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Cell is the inverse of RowValue: it converts a value of a table.Row to the binary log's encoding.
-// The value must have been read in the time zone UTC, from a column of the same type. The receiver
-// must come from NewColumn. Errors wrap table.ErrInexact.
+// Cell converts a value of a table.Row to the binary log's encoding. It is the inverse of RowValue.
+// The value must have been read in the time zone UTC, from a column of the same type. The Column
+// must have been created by NewColumn. Errors wrap table.ErrInexact.
 func (col *Column) Cell(v []byte) (Cell, error) {
 	if v == nil {
 		return Cell{State: Null}, nil

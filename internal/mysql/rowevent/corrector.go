@@ -43,9 +43,9 @@ func (c *Corrector) Write(b []byte) error { return c.cascades.write(b) }
 // Inside reports whether the stream is in the middle of an event.
 func (c *Corrector) Inside() bool { return c.cascades.split.Inside() }
 
-// refresh corrects an update whose images were read before a cascade changed the row. The parameter
-// current holds the row's values after the cascade, for the columns that could be in a foreign key.
-// refresh reports whether it has changed the images.
+// refresh corrects the row images of an update, if they were read before a foreign key cascade
+// changed the row. The parameter current holds the row's values after the cascade, for the columns
+// that could be in a foreign key. The result reports whether the images were changed.
 func refresh(c *RawChange, current Image) (changed bool) {
 	for i, cell := range current[:min(len(current), len(c.Before))] {
 		if cell.State == Absent || cell.Equal(c.Before[i]) {
@@ -77,8 +77,8 @@ func (t *Table) keyableCells(m Image) (cells Image, size int) {
 }
 
 // pad enlarges the body of a row event by n bytes, which it adds to the event's extra data field.
-// If that field would exceed its maximum size, pad returns the body unchanged, and n as the number
-// of bytes still to be filled.
+// If that field would exceed its maximum size, pad returns the body unchanged. The second result is
+// the number of bytes that could not be added: 0 or n.
 func pad(body []byte, n int) (padded []byte, missing int) {
 	const sizeAt, unknownType = rowsHeadEnd - binlog.HeaderSize, 0xff
 	if n == 0 { // the body may be malformed here; with n > 0, parseRows has accepted it
@@ -93,7 +93,8 @@ func pad(body []byte, n int) (padded []byte, missing int) {
 	return padded, 0
 }
 
-// ignorable returns an event that readers skip, with the size, time and server ID of h.
+// ignorable returns a filler event, which readers of the binary log skip. It has the size, time and
+// server ID in the header h.
 func ignorable(h binlog.Header) []byte {
 	h.Type, h.Flags = binlog.Ignorable, binlog.FlagIgnorable
 	return binlog.AppendEvent(nil, h, make([]byte, h.Size-binlog.HeaderSize-binlog.ChecksumSize), 0)

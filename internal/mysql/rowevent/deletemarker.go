@@ -79,8 +79,8 @@ func (m *DeleteMarker) next(b []byte) (n int, flip byte) {
 	return 1, byte((m.logged ^ m.marked) >> (8 * (m.at - checksumAt)))
 }
 
-// enter is called for each row event. It updates the state of the current statement, and reports
-// whether the event must be marked.
+// enter is called for each row event. It reports whether foreign key checks must be disabled in
+// that event, and remembers whether the current statement has deleted rows.
 func (m *DeleteMarker) enter(kind binlog.Type, flags byte) bool {
 	affected := kind == binlog.DeleteRows || kind == binlog.WriteRows && m.deleted
 	m.deleted = (m.deleted || kind == binlog.DeleteRows) && flags&rowsEnd == 0

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// encodedTableID is the table ID in the events of an Encoder.
+// encodedTableID is the fixed table ID, 1, that an Encoder writes into its events.
 const encodedTableID = "\x01\x00\x00\x00\x00\x00"
 
 // Encoder builds the events of one statement that changes rows of one table. When a server applies

@@ -22,8 +22,8 @@ type GeometryFinder struct {
 	found  []*Table
 }
 
-// NewGeometryFinder returns a finder that expects the start of a transaction. The caller must close
-// the finder.
+// NewGeometryFinder returns a GeometryFinder, whose input must begin at the start of a transaction.
+// The caller must close it.
 func NewGeometryFinder() *GeometryFinder {
 	f := &GeometryFinder{mapped: map[uint64]*Table{}}
 	f.expander.out = func(b []byte) error { return f.split.Split(b, f.head, f.read) }

@@ -3,7 +3,8 @@ package rowevent
 const (
 	// storeBlock is the size in bytes of the blocks that an imageStore allocates.
 	storeBlock = 256 << 10
-	// imageOverhead is the memory that a netChange needs for an image in addition to its bytes.
+	// imageOverhead is the memory in bytes that a netChange needs to keep track of one row image,
+	// in addition to the image itself.
 	imageOverhead = 40
 )
 

@@ -20,9 +20,10 @@ const (
 	// is assumed to have many more events. The value is half the default of
 	// binlog_row_event_max_size.
 	largeEvent = 4 << 10
-	// maxScans is how many small row events pass through unchanged, per table and statement. The
-	// rewriter collects any further events, and merges them. A statement can have many small
-	// events, because triggers and multiple-table statements log each row in a separate event.
+	// maxScans is how many small row events pass through unchanged, per table and statement. Each
+	// costs the replica a table scan, so the rewriter buffers any further events and merges them. A
+	// statement can have many small events, because triggers and multiple-table statements log each
+	// row in a separate event.
 	maxScans = 3
 	// maxBatches is the maximum number of events into which a small UPDATE event is split to
 	// preserve the order of its rows. Each event costs the replica a table scan.
@@ -101,8 +102,8 @@ func (k *KeylessRewriter) Inside() bool { return k.expander.split.Inside() }
 // Close releases the resources used for decompression.
 func (k *KeylessRewriter) Close() { k.expander.payload.close() }
 
-// MayRewrite reports whether Write might change the events of an uncompressed transaction. If it
-// returns false, the caller can bypass Write.
+// MayRewrite is a quick check of an uncompressed transaction. If it returns false, Write would
+// leave the events unchanged, so the caller need not pass them through the rewriter.
 func (k *KeylessRewriter) MayRewrite(events []byte) bool {
 	keyless := false
 	for event, err := range binlog.Events(events) {
@@ -179,14 +180,15 @@ func (k *KeylessRewriter) readMap(event binlog.Event) (id uint64, flags uint16, 
 // with this column cannot be reinserted, because InnoDB never accepts the same ID twice.
 func isDocumentID(c Column) bool { return c.Name == "FTS_DOC_ID" }
 
-// rows handles the current row event. The event is either added to its table's net change, or
-// written to the output.
+// rows handles the current row event. The event is either buffered, to be merged with the
+// statement's other changes to the same table, or written to the output.
 func (k *KeylessRewriter) rows() error {
 	r, ok := readRowsHead(k.event)
 	n, end := k.tables[r.table], r.flags&rowsEnd != 0
-	// Disable foreign key checks, because a reinserted row may have no parent. They must be
-	// disabled for the whole statement, because InnoDB takes the setting from the statement's first
-	// event. This is safe: the statement changes no parent table, so it has no cascades.
+	// Disable foreign key checks, because the rewriter deletes and reinserts rows, and a reinserted
+	// row may have no parent row. InnoDB takes the setting from a statement's first event, so the
+	// checks must be disabled in all of its events. That also disables cascades, which is safe here
+	// because the statement changes no parent table.
 	if ok && k.maps > 1 && !k.referenced && r.flags&rowsNoForeignKeys == 0 && binlog.Verify(k.event) {
 		r.flags |= rowsNoForeignKeys
 		setFlags(k.event, r.flags)
@@ -235,8 +237,9 @@ func (k *KeylessRewriter) update(n *netChange, r rowsHead) error {
 	return nil
 }
 
-// collect adds the current event to the net change of its table, and reports whether the event was
-// added. An event is not added if it cannot be merged, or if merging would not help the replica.
+// collect buffers the current event, to merge it with the statement's other changes to the same
+// table (see netChange). It reports false if the event cannot be merged, or if merging would not
+// help the replica.
 func (k *KeylessRewriter) collect(n *netChange, r rowsHead) bool {
 	kind, body := k.header.Type, k.event.Body()
 	first := len(n.rows) == 0
@@ -245,9 +248,10 @@ func (k *KeylessRewriter) collect(n *netChange, r rowsHead) bool {
 			return false
 		}
 		n.scans++
-		// Collect even a small update if the table has JSON columns and the statement has more
-		// events. A replica can confuse rows that differ only in a JSON type. A later event could
-		// therefore match a row that this event has already updated.
+		// Merge even a small UPDATE event if the table has JSON columns and the statement has more
+		// events. A replica treats rows that differ only in a JSON type as equal. If the events
+		// stayed separate, a later event could therefore match a row that this event has already
+		// updated.
 		many := r.flags&rowsEnd == 0 && (len(k.event) >= largeEvent || n.scans > maxScans || isUpdate(kind) && n.table.hasJSON())
 		if !many && (kind == binlog.DeleteRows || k.updatesInPlace(n, body)) {
 			return false
@@ -262,9 +266,9 @@ func (k *KeylessRewriter) collect(n *netChange, r rowsHead) bool {
 	return true
 }
 
-// updatesInPlace reports whether the current UPDATE event can be kept, instead of being converted
-// to deletions and insertions. The event can be kept if the replica can apply it correctly in a few
-// scans.
+// updatesInPlace reports whether the rows of the current UPDATE event can remain updates, instead
+// of being converted to deletions and insertions. They can if the replica applies them correctly,
+// and needs at most maxBatches table scans to do so.
 func (k *KeylessRewriter) updatesInPlace(n *netChange, body []byte) bool {
 	if k.inexact {
 		return false
@@ -273,8 +277,8 @@ func (k *KeylessRewriter) updatesInPlace(n *netChange, body []byte) bool {
 	return len(sizes) <= maxBatches && !ambiguous
 }
 
-// flush writes the collected changes. The argument is true if they are the last changes of the
-// statement.
+// flush writes the row changes that the rewriter has buffered. The argument is true if they are the
+// last changes of the statement.
 func (k *KeylessRewriter) flush(end bool) error {
 	if k.store.size == 0 {
 		return nil

@@ -114,9 +114,9 @@ func (m *Merger) examine(events []byte) (size int, fits bool) {
 	return size, fits
 }
 
-// mapOf searches the current statement for a table map with the given table's ID or name. IDs alone
-// are unreliable: a master assigns a new ID when it reopens a table, and another master uses the
-// same IDs for other tables.
+// mapOf searches the merged statement for a table map that has the given table's ID or its name. It
+// compares both, because IDs alone are unreliable: a master assigns a new ID when it reopens a
+// table, and another master uses the same IDs for other tables.
 func (m *Merger) mapOf(head MapHead) binlog.Event {
 	for _, event := range m.maps {
 		if known, _ := ReadMapHead(event); known.ID == head.ID || bytes.Equal(known.Name, head.Name) && bytes.Equal(known.Schema, head.Schema) {
@@ -156,9 +156,10 @@ func (m *Merger) End(b []byte) []byte {
 	return b
 }
 
-// mergedFlags returns the flags that a row event has within a merged statement. If the master logs
-// its cascades, mergedFlags disables foreign key checks. All events thus get the same flags as the
-// deletions that DeleteMarker has marked.
+// mergedFlags returns the flags that a row event gets when its statement is merged with others. If
+// the master logs the rows that foreign key cascades change, the result disables foreign key
+// checks. The flags then agree throughout the merged statement, because DeleteMarker has already
+// disabled these checks in the DELETE events.
 func mergedFlags(flags uint16) uint16 {
 	if flags&rowsCascades != 0 {
 		flags |= rowsNoForeignKeys

@@ -50,8 +50,8 @@ func (n *netChange) each(kind binlog.Type, body []byte, f func(*RawChange) error
 	return parseRows(kind, body, map[uint64]*Table{n.id: n.table}, f)
 }
 
-// add adds the rows of an event to the net change. If any row image is incomplete, it adds nothing
-// and reports false.
+// add adds the rows of an event to the net change, which is the combined effect of a statement's
+// events on one table. If any row image is incomplete, it adds nothing and reports false.
 func (n *netChange) add(kind binlog.Type, body []byte) bool {
 	var scratch []byte
 	old := len(n.rows)
@@ -111,9 +111,10 @@ func (n *netChange) flush(out func([]byte) error, end bool) error {
 	n.combine()
 	events := append(n.deletions(), n.insertions()...)
 	if len(events) == 0 && end {
-		// The net change is empty, but only a row event can end a statement. Write two events that
-		// cancel out, using the last image. If that row was inserted, delete and reinsert it. If it
-		// was deleted, insert it and delete it again.
+		// The statement's changes have canceled each other out, but a row event is still needed to
+		// carry the end-of-statement flag. Write two events that have no combined effect, using the
+		// last row image. If that row was inserted, delete and reinsert it. If it was deleted,
+		// insert it and delete it again.
 		last := []imageRef{n.rows[len(n.rows)-1].image}
 		events = []netEvent{{binlog.DeleteRows, last}, {binlog.WriteRows, last}}
 		if n.header.Type == binlog.DeleteRows {
@@ -134,9 +135,10 @@ func (n *netChange) flush(out func([]byte) error, end bool) error {
 }
 
 // deletions returns the DELETE events of the net change. It returns a single event, unless many of
-// the rows are identical. Identical rows are expensive: for each row that a replica finds, it
-// iterates over all identical rows in the event. Each step costs about a sixteenth as much as
-// scanning a row. For d identical rows, the total cost is lowest with 4√d rows per event.
+// the rows are identical. Each extra event costs the replica a scan, but identical rows in one
+// event are expensive too: for each row that the replica finds, it iterates over all identical rows
+// in the event. Each step of that iteration costs about a sixteenth as much as scanning a row. For
+// d identical rows, the total cost is therefore lowest with 4√d rows per event.
 func (n *netChange) deletions() (events []netEvent) {
 	for _, r := range n.rows {
 		if r.gain >= 0 {

@@ -31,9 +31,9 @@ type omission struct {
 	omitted  []int
 }
 
-// NewColumnOmitter returns an omitter that passes its output to the first callback. The second
-// callback returns the lowercase names of the columns to omit from a table. It is called between
-// two events, before the first change to that table's rows.
+// NewColumnOmitter returns a ColumnOmitter that passes the rewritten events to out. The callback
+// "columns" must return the lowercase names of the columns to remove from a table's before images.
+// That callback is called between two events, before the first change to the table's rows.
 func NewColumnOmitter(out func([]byte) error, columns func(t *Table) ([]string, error)) *ColumnOmitter {
 	return &ColumnOmitter{out: out, columns: columns, mapped: map[uint64]*omission{}, known: map[string]*omission{}}
 }

@@ -33,10 +33,11 @@ func ReadMapHead(event binlog.Event) (MapHead, bool) {
 	return m, !c.Bad
 }
 
-// Reinsertion makes a replica store the rows of a table in a given order, without changing any row.
-// The input is a transaction of two statements. Each statement inserts all rows of the table into a
-// scratch table with the same columns. Reinsertion rewrites the first statement to delete those
-// rows from the original table, and the second statement to insert them there again.
+// Reinsertion rewrites a stream of row events, so that a replica stores the rows of a table in a
+// given order without changing any row. The input is a transaction of two statements, each of which
+// inserts all rows of the table into a scratch table with the same columns. In the output, the
+// first statement deletes those rows from the original table, and the second inserts them there
+// again.
 //
 // Reinsertion reads a stream of events, and buffers only table maps.
 type Reinsertion struct {

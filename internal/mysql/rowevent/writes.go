@@ -9,10 +9,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// MayCascade reports whether the events after a BEGIN form a single statement in which MySQL may
-// have executed a foreign key action. If the parameter whole is false, the events are only the
-// beginning of the transaction. The callback must report whether a table has a foreign key to
-// itself.
+// MayCascade reports whether a transaction consists of a single statement in which MySQL may have
+// executed a foreign key action. It takes the events after BEGIN. Pass false for "whole" if they
+// are only the beginning of the transaction. The callback must report whether a table has a foreign
+// key to itself.
 func MayCascade(events []byte, whole bool, recursive func(MapHead) bool) bool {
 	var target MapHead // the first table
 	maps, referenced, others, changes, deletes, ended := 0, false, false, false, !whole, false
@@ -38,8 +38,8 @@ func MayCascade(events []byte, whole bool, recursive func(MapHead) bool) bool {
 	return referenced && (others && changes || maps > 1 && !whole || deletes && recursive(target))
 }
 
-// maxWritten limits the number of rows that a Writes remembers. Beyond the limit, the Writes
-// assumes that the transaction has written the text columns of every row.
+// maxWritten limits the number of rows for which a Writes remembers that the transaction has
+// written their text columns. Beyond the limit, it assumes this of every row.
 const maxWritten = 1 << 20
 
 // Writes infers from a transaction's row events how InnoDB has executed the changes: how many undo

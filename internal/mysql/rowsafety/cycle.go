@@ -70,15 +70,17 @@ type cycle struct {
 	corrected bool
 }
 
-// within reports whether c adds no harm to a cycle that already exists. That is the case if both
-// cycles belong to the same trigger, and the existing cycle is at least as harmful as c.
+// within reports whether the cycle c is no worse than a cycle that already exists. Both must belong
+// to the same trigger. If followers can apply the existing cycle with corrected events, the same
+// must be true of c.
 func (c cycle) within(known cycle) bool {
 	return known.trigger.name == c.trigger.name && (c.corrected || !known.corrected)
 }
 
-// warnOfReaders warns that an UPDATE cycle can break external readers of the binary log, although
-// followers apply it correctly. Those readers get the corrected events only if the correction does
-// not enlarge the row. The parameter subject names the trigger or statement in the warning.
+// warnOfReaders warns the client that an UPDATE trigger which changes its own row through a foreign
+// key can break external readers of the binary log. Followers are not affected, because they get
+// corrected row events. External readers get that correction only if it does not enlarge the row.
+// The parameter subject names the trigger or statement in the warning.
 func (s Session) warnOfReaders(subject string, c cycle) {
 	if s.Warn != nil && c.trigger.event == updates {
 		s.Warn(fmt.Sprintf("phxsql: if %s updates a row of %s also through the foreign key to %s, and the new key is a longer string, "+
@@ -104,9 +106,10 @@ func (c *catalog) cycles() (found []cycle) {
 	return found
 }
 
-// follow traces the changes that a trigger causes. It returns a cycle if these changes lead back to
-// the trigger's own table, and followers either cannot apply them or need corrected events.
-// Otherwise it returns nil.
+// follow traces the row changes that a trigger causes, directly and through foreign key cascades.
+// It returns a cycle if they lead back to the trigger's own table, and followers could not apply
+// the events as MySQL logs them. The cycle tells whether corrected events would work. Otherwise
+// follow returns nil.
 func (c *catalog) follow(t trigger) *cycle {
 	w := walk{catalog: c, start: t, run: map[*body]bool{}, cascaded: map[change]bool{}}
 	w.execute(t.body)
@@ -187,9 +190,9 @@ func (k foreignKey) effects(ch change) (effects []change) {
 }
 
 // replicates reports whether followers can correctly apply the given change, which a trigger makes
-// to its own row. At a minimum, followers must still be able to find the row by its primary key.
-// For some changes, the server must also log cascades, so that package rowevent can omit a repeated
-// deletion or correct the columns of an update.
+// to the row that fired it. At a minimum, followers must still be able to find the row by its
+// primary key. Some changes also need package rowevent to omit a repeated deletion, or to correct
+// the columns of an update. That is possible only if the server logs the rows that cascades change.
 func (w *walk) replicates(effect change) bool {
 	key := w.catalog.primaryKey(effect.table)
 	switch {

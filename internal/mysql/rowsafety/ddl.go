@@ -9,8 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// mayCloseCycle reports whether a statement could make a trigger change its own row. The result is
-// true if the statement defines a stored program or a foreign key action, or drops a primary key.
+// mayCloseCycle reports whether a DDL statement could let a trigger change the row that fired it,
+// through a foreign key cascade. The result is true if the statement creates a trigger, a routine
+// or a foreign key action, or drops a primary key.
 func mayCloseCycle(s sqltext.Tokens) bool {
 	d := ddl.Parse(s)
 	if d.Is(ddl.Create, ddl.Trigger, ddl.Procedure, ddl.Function) || d.Has(ddl.DropPrimaryKey) {

@@ -8,9 +8,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// CheckJoins returns the reason to reject the statements of a text, or "". It detects a
-// multiple-table UPDATE or DELETE that changes a table both directly and through a foreign key. The
-// server then logs the direct change with a stale before image, as it does for a trigger; see
+// CheckJoins returns the reason to reject the statements in an SQL text, or "" if they are safe. It
+// rejects a multiple-table UPDATE or DELETE that changes a table both directly and through a
+// foreign key cascade. The server would log the direct change with a stale before image, that is,
+// with the row as it was before the cascade. Triggers can have the same effect; see
 // CheckDefinitions.
 func (s Session) CheckJoins(text string) (reason string, err error) {
 	for _, statement := range sqltext.Tokenize(text, s.Mode).Split(";") {

@@ -54,8 +54,9 @@ func typeCalls(s sqltext.Tokens) (calls []string) {
 	return calls
 }
 
-// hasAmbiguousRows reports whether the given JSON_TYPE calls can distinguish rows that a replica
-// treats as equal. If the calls cannot be evaluated on the table alone, hasAmbiguousRows reports
+// hasAmbiguousRows reports whether a table without a key has rows that a replica treats as equal,
+// but for which the given JSON_TYPE calls return different results. The calls might refer to
+// something outside the table, so that the server refuses the query. In that case, the result is
 // whether the table has any duplicate rows.
 func (s Session) hasAmbiguousRows(r reference, calls []string) (bool, error) {
 	columns, err := s.columns(r.table)

@@ -39,7 +39,8 @@ func nameAt(s sqltext.Tokens, i int, schema string) (n name, next int) {
 	return n, next
 }
 
-// selectClause and noLimit exempt a query from the session's limits.
+// This package runs its queries in the client's session. selectClause and noLimit override that
+// session's max_execution_time, sql_big_selects and sql_select_limit.
 const (
 	selectClause = "SELECT /*+ MAX_EXECUTION_TIME(60000) SET_VAR(sql_big_selects = ON) */ "
 	noLimit      = " LIMIT 1000000000"

@@ -81,9 +81,10 @@ func (f *systemFinder) text(tokens sqltext.Tokens, schema string) {
 	if !f.session.Dynamic && tokens.Find(0, "prepare") < 0 {
 		return
 	}
-	// Check each string literal as a statement, because dynamic SQL might execute it. The literal
-	// may be only the beginning of a statement and end within a name, so only names that are
-	// qualified with a schema count.
+	// Check each string literal as a statement, because dynamic SQL might execute it. Pass no
+	// default schema, so that only names with an explicit schema count. An unqualified name is
+	// unreliable, because the literal may be a fragment of a statement that ends in the middle of
+	// that name.
 	for _, t := range tokens {
 		if t.Kind == sqltext.String {
 			f.statement(sqltext.Tokenize(t.Value(), f.session.Mode), "")
@@ -174,8 +175,9 @@ var aggregates = []string{
 	"std", "stddev", "stddev_pop", "stddev_samp", "sum", "var_pop", "var_samp", "variance",
 }
 
-// view examines the query of a view. It follows "Updatable and Insertable Views" in the MySQL
-// manual.
+// view examines the query of a CREATE VIEW. If the view would be updatable, clients could write to
+// its tables through it, so each table in the mysql schema is recorded as changed. The rules are
+// those of "Updatable and Insertable Views" in the MySQL manual.
 func (f *systemFinder) view(s sqltext.Tokens, schema string) {
 	for s.Is(0, "(") && s.Find(0, "union", "except", "intersect") < 0 {
 		s = s[1:max(s.SkipParentheses(0)-1, 1)]

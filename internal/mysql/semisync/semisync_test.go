@@ -48,7 +48,7 @@ func expect(t *testing.T, tr *Tracker, want int) {
 	}
 }
 
-func TestNewestChosenPositionIsAcknowledgedOnce(t *testing.T) {
+func TestNewestCommittedPositionIsAcknowledgedOnce(t *testing.T) {
 	var tr Tracker
 	tr.Sent(at(10))
 	tr.Propose(at(10))
@@ -77,8 +77,8 @@ func TestSplitTransactionIsAcknowledgedAfterLastChunk(t *testing.T) {
 	expect(t, &tr, 30)
 }
 
-// A resent transaction is already in the log, but it must not be acknowledged while an earlier
-// transaction is still waiting to be chosen.
+// A transaction that the server sends again is already in the replicated log. Even so, it must not
+// be acknowledged while an earlier transaction is not yet committed to that log.
 func TestAckOfResentTransactionWaitsForEarlierTransactions(t *testing.T) {
 	var tr Tracker
 	tr.Sent(at(10))
@@ -108,7 +108,7 @@ func TestAckIsRepeatedAfterReconnect(t *testing.T) {
 	expect(t, &tr, 10)
 }
 
-func TestAckNeverExceedsChosenPosition(t *testing.T) {
+func TestAckNeverExceedsCommittedPosition(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var tr Tracker
 		var inFlight []int

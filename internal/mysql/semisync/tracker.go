@@ -2,17 +2,17 @@ package semisync
 
 import "fmt"
 
-// Tracker records which binary log positions a server has sent, and which of these positions are
-// chosen in the replicated log. One Tracker covers all connections to one server process. It is not
-// safe for concurrent use.
+// Tracker determines which binary log position may be acknowledged to a server. It records which
+// positions the server has sent, and which of them are chosen, that is, committed to the replicated
+// log. One Tracker covers all connections to one server process. It is not safe for concurrent use.
 type Tracker struct {
 	sent   Position // newest position received from the server
 	chosen Position // newest position through which everything is chosen
 	acked  Position // newest position acknowledged on this connection
 
-	// pending holds the binary log end position of each value that is proposed but not yet chosen,
-	// oldest first. If a transaction is split into several values, only the last value has a
-	// nonzero position.
+	// pending holds the binary log end position of each entry that is proposed to the replicated
+	// log but not yet committed, oldest first. If a transaction is split into several entries, only
+	// the last one has a nonzero position.
 	pending []Position
 	head    int // pending[:head] are already chosen
 }
@@ -25,8 +25,8 @@ func (t *Tracker) Sent(p Position) {
 	}
 }
 
-// Propose records that a value ending at p has been proposed to the log. The position is zero if
-// the value does not complete a transaction.
+// Propose records that an entry has been proposed to the replicated log. The entry ends at the
+// binary log position p. Pass the zero position if the entry does not complete a transaction.
 func (t *Tracker) Propose(p Position) {
 	if p.After(t.sent) {
 		panic(fmt.Sprintf("semisync: propose %v, only %v was sent", p, t.sent))
@@ -34,8 +34,8 @@ func (t *Tracker) Propose(p Position) {
 	t.pending = append(t.pending, p)
 }
 
-// Skip records that the events ending at p are already in the log. They count as chosen once all
-// earlier values are chosen.
+// Skip records that the events ending at p need no proposal, because they are already in the
+// replicated log. They can be acknowledged as soon as all earlier proposals are committed.
 func (t *Tracker) Skip(p Position) {
 	if p.After(t.sent) {
 		panic(fmt.Sprintf("semisync: skip %v, only %v was sent", p, t.sent))
@@ -71,8 +71,9 @@ func (t *Tracker) advance(p Position) {
 	}
 }
 
-// Next returns the position to acknowledge, or false if the newest chosen position has already been
-// acknowledged. The caller must send the returned position.
+// Next returns the newest binary log position that is committed to the replicated log. The caller
+// must send the server an acknowledgement for it. Next returns false if that position has already
+// been acknowledged.
 func (t *Tracker) Next() (Position, bool) {
 	if !t.chosen.After(t.acked) {
 		return Position{}, false
@@ -81,20 +82,22 @@ func (t *Tracker) Next() (Position, bool) {
 	return t.acked, true
 }
 
-// Reconnected notes a new connection to the same server process, so that the newest chosen position
-// is acknowledged again. The previous acknowledgement may have been lost with the old connection,
-// and the server would not request another acknowledgement. This is because the replica reports the
-// waiting transactions as received, so the server does not resend them.
+// Reconnected notes a new connection to the same server process, so that Next returns the newest
+// committed position again. The previous acknowledgement may have been lost with the old
+// connection. The server would never ask for it again: the replica reports the waiting transactions
+// as received when it connects, so the server does not resend them.
 func (t *Tracker) Reconnected() { t.acked = Position{} }
 
-// Drained reports whether everything that the server has sent is chosen and
-// acknowledged.
+// Drained reports whether everything that the server has sent is committed to the replicated log,
+// and has been acknowledged to the server.
 func (t *Tracker) Drained() bool {
 	return t.head == len(t.pending) && t.acked == t.sent
 }
 
-// InFlight returns the number of values that are proposed but not yet chosen.
+// InFlight returns the number of entries that were proposed to the replicated log, but are not yet
+// committed.
 func (t *Tracker) InFlight() int { return len(t.pending) - t.head }
 
-// Positions returns the newest positions sent, chosen and acknowledged.
+// Positions returns the newest binary log position that the server has sent, the newest that is
+// committed to the replicated log, and the newest that has been acknowledged.
 func (t *Tracker) Positions() (sent, chosen, acked Position) { return t.sent, t.chosen, t.acked }

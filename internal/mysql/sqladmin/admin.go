@@ -87,8 +87,8 @@ func (p *ServerProcess) running() bool {
 	}
 }
 
-// lifecycle extends Supervisor with a record of the server process, if any, that may be executing a
-// HeldAlter.
+// lifecycle extends Supervisor. It remembers which server process, if any, may be executing an
+// ALTER TABLE that must not commit yet (see HeldAlter).
 type lifecycle struct {
 	Supervisor
 	held atomic.Pointer[ServerProcess]

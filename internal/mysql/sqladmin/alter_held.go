@@ -30,7 +30,8 @@ const (
 // ErrNotReplicating is returned by Hold if the server's applier is not running.
 var ErrNotReplicating = errors.New("the server is not replicating")
 
-// HeldAlter is an ALTER TABLE on a follower that cannot commit until it is released.
+// HeldAlter is an ALTER TABLE that a follower executes while the master is still executing it. It
+// cannot commit until it is released.
 //
 // A replication channel executes the statement, because an applier is exempt from super_read_only
 // and commits a GTID atomically with DDL. A separate session blocks the commit: it has read the
@@ -44,10 +45,10 @@ type HeldAlter struct {
 	holder  *holder // nil once released
 }
 
-// Hold starts a HeldAlter. It locks the given table, and makes the server replicate one transaction
-// from src. That transaction must be an ALTER TABLE of the locked table. Hold returns ErrBusy while
-// the server's accounts or rows are being changed, or while the server may be cloned. After
-// success, the caller must call Close.
+// Hold starts an ALTER TABLE that is kept from committing; see HeldAlter. It locks the given table,
+// and makes the server replicate one transaction from src. That transaction must be an ALTER TABLE
+// of the locked table. Hold returns ErrBusy while the server's accounts or rows are being changed,
+// or while the server may be cloned. After success, the caller must call Close.
 func (a *Alters) Hold(ctx context.Context, schema, table string, src Source) (*HeldAlter, error) {
 	if st, err := a.replica.Status(ctx); err != nil || !st.SQL {
 		return nil, cmp.Or(err, ErrNotReplicating)
@@ -77,8 +78,8 @@ func (a *Alters) Hold(ctx context.Context, schema, table string, src Source) (*H
 // Holding reports whether a HeldAlter is in progress, that is, started and not yet closed.
 func (a *Alters) Holding() bool { return a.life.altering() }
 
-// Exclude prevents new HeldAlters: Hold returns ErrBusy until the caller calls the returned
-// function. Further calls of that function have no effect.
+// Exclude keeps this follower from starting an ALTER TABLE ahead of the log: Hold returns ErrBusy
+// until the caller calls the returned function. Further calls of that function have no effect.
 func (a *Alters) Exclude() (end func()) {
 	add := func(n int) {
 		a.mu.Lock()
@@ -152,10 +153,13 @@ func (h *HeldAlter) State(ctx context.Context) (AlterState, error) {
 	return st, err
 }
 
-// PassPreparation lets an in-place ALTER take the first of its two exclusive locks, but keeps it
-// from taking the second. The ALTER must already be waiting for the first lock. A new blocking
-// session queues behind the ALTER, and gets its shared lock when the ALTER downgrades the exclusive
-// lock. Do not use PassPreparation for a statement that needs only one exclusive lock, because that
+// PassPreparation lets an in-place ALTER TABLE get past its preparation phase, but still keeps it
+// from committing. Such an ALTER locks its table exclusively twice: to prepare, and to commit. It
+// must already be waiting for the first lock.
+//
+// PassPreparation queues a new blocking session behind the ALTER, and closes the old one. The new
+// session gets its shared lock when the ALTER downgrades the first lock, and so blocks the second.
+// Do not use PassPreparation for a statement that needs only one exclusive lock, because that
 // statement would commit.
 func (h *HeldAlter) PassPreparation(ctx context.Context) error {
 	next, err := h.lock(ctx, "PENDING")
@@ -175,10 +179,10 @@ func (h *HeldAlter) Release() {
 	}
 }
 
-// Close rolls back the ALTER TABLE unless that statement has committed, and removes the statement's
-// replication channel. The table stays locked until the channel is removed or the server process
-// exits. An unresponsive server is killed, because a normal shutdown would wait for the statement
-// forever.
+// Close rolls back the ALTER TABLE unless it has committed, and removes the replication channel
+// that executes it. The table stays locked until the channel is removed or the server process
+// exits. If the channel cannot be removed within cleanupTimeout, Close kills the server, because a
+// normal shutdown would wait for the ALTER TABLE forever.
 func (h *HeldAlter) Close() {
 	backoff := retry.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 	var failingSince time.Time

@@ -13,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Alters supports concurrent ALTER TABLE. On a master, it observes the running ALTER TABLE
-// statements. On a follower, it executes the same statements, but keeps them from committing (see
-// HeldAlter). Both tasks need the Performance Schema.
+// Alters lets followers run an ALTER TABLE at the same time as the master. On a master, it observes
+// the running ALTER TABLE statements. On a follower, it executes the same statements, but keeps
+// them from committing (see HeldAlter). Both tasks need the Performance Schema.
 type Alters struct {
 	*Client
 	life     *lifecycle
@@ -45,16 +45,17 @@ const (
 	LockExclusive  = "EXCLUSIVE"
 )
 
-// InPlace reports whether the statement is between the two exclusive locks of an in-place ALTER.
+// InPlace reports whether the lock belongs to an in-place ALTER TABLE that is doing its main work.
+// Such an ALTER locks its table exclusively only before and after that phase.
 func (l TableLock) InPlace() bool {
 	return l.Type != LockExclusive && (l.State == "altering table" || strings.HasPrefix(l.State, "alter table ("))
 }
 
-// lockType is an SQL expression for the actual type of a metadata lock. The alias l is the lock,
-// and t is the thread that owns it. The expression is needed because MySQL 8.4 still shows
-// SHARED_UPGRADABLE after a lock has been upgraded. It assumes that a table-copying ALTER has
-// upgraded its lock if the ALTER is copying rows, or has locked the tablespace of its temporary
-// table.
+// lockType is an SQL expression for the actual type of a metadata lock. The query must call the
+// lock's row l, and the owning thread's row t. The column LOCK_TYPE is not enough, because MySQL
+// 8.4 still shows SHARED_UPGRADABLE after a lock has been upgraded. The expression therefore infers
+// the upgrade for an ALTER TABLE that copies its table. The lock counts as upgraded if the ALTER is
+// copying rows, or has locked the tablespace of its temporary table.
 const lockType = `IF(l.LOCK_TYPE = '` + LockUpgradable + `' AND (t.PROCESSLIST_STATE = 'copy to tmp table' OR EXISTS (
 		SELECT 1 FROM performance_schema.metadata_locks s
 		WHERE s.OWNER_THREAD_ID = t.THREAD_ID AND s.OBJECT_TYPE = 'TABLESPACE' AND s.LOCK_TYPE = 'EXCLUSIVE'
@@ -78,9 +79,9 @@ func (a *Alters) Locks(ctx context.Context) ([]TableLock, error) {
 	return locks, nil
 }
 
-// Describe reads the statement that owns a lock. The lock's session might begin another statement
-// during the call. The result is therefore valid only if Alters.Locks still returns the same
-// statement afterward.
+// Describe reads the text and session settings of the statement that owns a lock. The session might
+// begin another statement during the call. The caller must therefore call Alters.Locks afterward,
+// and discard the result unless the same statement still owns the lock.
 func (a *Alters) Describe(ctx context.Context, l TableLock) (*queryevent.Execution, error) {
 	variables, err := threadVariables(ctx, a.db, l.Statement.Thread)
 	if err != nil {

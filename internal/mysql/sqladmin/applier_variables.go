@@ -36,7 +36,9 @@ const ReadThreads = "innodb_parallel_read_threads"
 // Their global values therefore stay changed until the applier next stops or restarts. These
 // variables do not affect the results of queries.
 type ApplierVariables struct {
-	// Interrupt, if set, ends an ALTER TABLE that has started with the global values.
+	// Interrupt, if set, aborts an ALTER TABLE that this server has started ahead of the log (see
+	// HeldAlter). That statement runs with the global variables, so Use calls Interrupt when the
+	// applier needs other values.
 	Interrupt func()
 
 	replica  *Replica
@@ -53,9 +55,9 @@ type ApplierVariables struct {
 // Overridden reports whether the applier uses values that differ from the global ones.
 func (v *ApplierVariables) Overridden() bool { return v.overridden.Load() }
 
-// Use sets the applier's session variables to the given values. All other variables get their
-// global values. If any variable changes, Use first waits until the server has executed the given
-// GTID set. An empty value stands for NULL.
+// Use sets the applier's session variables to the given values, where an empty value stands for
+// NULL. All other variables get their global values. A change requires a restart of the applier.
+// Before that restart, Use waits until the server has executed the given GTID set.
 func (v *ApplierVariables) Use(ctx context.Context, executed string, values map[string]string) error {
 	v.mu.Lock()
 	global, wanted, err := v.resolve(ctx, values)
@@ -177,9 +179,9 @@ func (v *ApplierVariables) endClientsAfter(ctx context.Context, newest uint64) e
 	return errors.Join(err, v.replica.sessions.end(ctx, ids))
 }
 
-// closeTables flushes the table cache. In a cached table, the expressions of generated columns keep
-// some variables of the session that opened the table. Without the flush, the applier would compute
-// these columns with stale variable values.
+// closeTables flushes the table cache. While a table is cached, its generated columns are computed
+// with some session variables of whichever session opened the table. Without the flush, the applier
+// would therefore compute these columns with stale variable values.
 func (v *ApplierVariables) closeTables(ctx context.Context) error {
 	conn, err := v.replica.db.Conn(ctx)
 	if err != nil {
@@ -219,8 +221,9 @@ func (v *ApplierVariables) restoreGlobals(ctx context.Context) error {
 	return err
 }
 
-// resolve returns two maps: the server's global variables, and the same variables with the given
-// values applied as overrides. Variables that this server lacks are omitted. The caller holds v.mu.
+// resolve computes the variables with which the applier should start. The first result holds the
+// server's global values. The second holds the same variables, overridden by the given values.
+// Variables that this server lacks are omitted. The caller holds v.mu.
 func (v *ApplierVariables) resolve(ctx context.Context, values map[string]string) (global, wanted map[string]string, err error) {
 	names := append(slices.Clone(DDLVariables), ReadThreads)
 	for name := range values {

@@ -107,9 +107,11 @@ func (r *Replica) VariableColumns(ctx context.Context, executed string, name tab
 const errUnknownDatabase = 1049
 
 // ApplierBusy reports whether the applier is executing a long statement or waiting for a lock. In
-// either case, the caller should not clear super_read_only, because the variable could not be set
-// again until the applier finishes. A long statement is detected as soon as it starts, because the
-// process list measures an applier's time from the start of the statement on the source.
+// either case, the caller should not clear super_read_only, because setting it again would block
+// until the applier finishes.
+//
+// A statement that ran long on the source is detected as soon as the applier starts it. This works
+// because the process list counts an applier's time from the statement's start on the source.
 func (r *Replica) ApplierBusy(ctx context.Context) (bool, error) {
 	ids, err := r.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isApplierSession+
 		" AND ("+waitsForLock+" OR time > 1 AND state NOT LIKE 'Waiting%' AND state NOT LIKE 'Replica has%')")

@@ -20,10 +20,12 @@ const (
 	// for deadlocks and errors. It is shorter than the one second that a worker sleeps after a
 	// deadlock.
 	stalledAfter = 250 * time.Millisecond
-	// serialFor is how long batches run serially after a deadlock among workers.
+	// serialFor is how long the replica applies batches one at a time, rather than in parallel,
+	// after a deadlock among its worker threads.
 	serialFor = 10 * time.Minute
-	// settledFor is how long batching stays suspended after Settle returns. During this time, a
-	// client can query gtid_executed without seeing gaps.
+	// settledFor is how long the replica keeps applying transactions singly, rather than in
+	// batches, after Settle returns. Batches leave temporary gaps in gtid_executed, so this pause
+	// lets a client read that variable without gaps.
 	settledFor = 250 * time.Millisecond
 )
 
@@ -39,9 +41,10 @@ type Batches struct {
 // Ledger returns the batches that are in progress.
 func (b *Batches) Ledger() *batch.Ledger { return &b.replica.batches }
 
-// Attach begins a replication stream for a replica that has announced its GTID set. For each batch
-// that the replica has executed or received, the announced set contains only one GTID. Attach adds
-// the remaining GTIDs of those batches to the set.
+// Attach begins a replication stream, given the GTID set that the replica announced when it
+// connected. A batch of transactions is applied under a single GTID, so that set lacks the GTIDs of
+// the other transactions in each batch that the replica has executed or received. Attach adds them
+// to the set.
 func (b *Batches) Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error) {
 	b.storing.Lock() // block further stores, because the announced set may lack the most recently stored GTIDs
 	defer b.storing.Unlock()
@@ -123,10 +126,12 @@ func (b *Batches) step(ctx context.Context) error {
 	return errors.Join(b.noteDeadlocks(ctx), b.retrySeparately(ctx))
 }
 
-// noteDeadlocks makes batches run serially if the applier has retried a transaction, which
-// indicates a deadlock. Workers can deadlock because the master ignores the gap locks of unique
-// indexes when it computes dependencies. These locks conflict far more often between batches than
-// between single transactions.
+// noteDeadlocks checks whether the applier has retried a transaction, which indicates a deadlock
+// among its workers. If so, batches are applied one at a time for a while.
+//
+// Workers can deadlock because the master ignores the gap locks of unique indexes when it decides
+// which transactions may be applied in parallel. These locks conflict far more often between
+// batches than between single transactions.
 func (b *Batches) noteDeadlocks(ctx context.Context) error {
 	before := b.retries
 	err := b.replica.QueryRow(ctx, "count repeated transactions",
@@ -137,8 +142,9 @@ func (b *Batches) noteDeadlocks(ctx context.Context) error {
 	return err
 }
 
-// mayHaveFailed reports whether replication has stopped at an error that a batch may have caused.
-// Replica.Status does not report such an error, because retrySeparately is about to clear it.
+// mayHaveFailed reports whether replication has stopped at an error that may be due to applying
+// several transactions as one batch. Replica.Status hides such an error, because retrySeparately is
+// about to apply the transactions one by one.
 func (b *Batches) mayHaveFailed(st ReplicaStatus) bool {
 	return st.IO && st.SQLErrno != 0 && b.Ledger().Pending() > 0 && !b.Ledger().Failed()
 }
@@ -153,9 +159,9 @@ func (b *Batches) retrySeparately(ctx context.Context) error {
 	})
 }
 
-// Renew waits until the server has executed the given GTID set, and then restarts replication to
-// empty Retrieved_Gtid_Set. Retrieved_Gtid_Set grows by one interval for each batch, and only a
-// restart of replication can empty it.
+// Renew empties the replica's Retrieved_Gtid_Set, which grows by one interval for each batch of
+// transactions. Only a restart of replication can empty that set. Renew waits until the server has
+// executed the given GTID set, and then restarts replication.
 func (b *Batches) Renew(ctx context.Context, executed string) error {
 	stream := b.Ledger().Stream()
 	for late := true; late && b.Ledger().Stream() == stream; {
@@ -167,9 +173,10 @@ func (b *Batches) Renew(ctx context.Context, executed string) error {
 	return b.replica.restart(ctx, func(st ReplicaStatus) bool { return st.IO && st.SQL && b.Ledger().Stream() == stream }, nil)
 }
 
-// Settle closes the gaps in gtid_executed before a client queries that variable. It briefly
-// suspends batching, and waits for the batches in progress. It stops waiting if the applier is
-// blocked, for example by the client's global read lock.
+// Settle is called before a client queries gtid_executed, to close the gaps that applying
+// transactions in batches leaves in that set. It briefly suspends batching, and waits for the
+// batches in progress. It stops waiting if the applier is blocked, for example by the client's
+// global read lock.
 func (b *Batches) Settle(ctx context.Context) error {
 	resume := b.Ledger().Pause()
 	defer func() { time.AfterFunc(settledFor, resume) }()

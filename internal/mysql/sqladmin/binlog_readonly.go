@@ -34,10 +34,10 @@ func (b *Binlog) recordReadOnlyPosition(ctx context.Context) error {
 	return nil
 }
 
-// Logged searches the binary log for the given transactions, and returns the GTIDs of those that
-// are harmless. A transaction is harmless if it has no row events, and the callback accepts all of
-// its statements. The search covers only transactions that were logged after the server became
-// read-only.
+// Logged searches the binary log for the given transactions, and returns the GTIDs of those that it
+// finds to be harmless. A transaction is harmless if it has no row events, and the callback returns
+// true for all of its statements. Only transactions that were logged after the server became
+// read-only are searched.
 func (b *Binlog) Logged(ctx context.Context, want *gtid.Set, harmless func(statement string) bool) (*gtid.Set, error) {
 	b.mu.Lock()
 	from := b.readOnlyAt
@@ -68,9 +68,9 @@ func (b *Binlog) files(ctx context.Context) ([]binlogFile, error) {
 	return files, nil
 }
 
-// read scans the binary log from the given position to the end of that file. It calls the first
-// callback once per transaction, with the GTID and a flag. The flag is true if the transaction is
-// harmless; see Binlog.Logged.
+// read scans the binary log from the given position to the end of that file. For each transaction,
+// it calls the callback "pass" with the GTID and a flag. The flag is true if the transaction has no
+// row events, and the callback "harmless" accepts all of its statements.
 func (b *Binlog) read(ctx context.Context, at binlogPosition, pass func(gtid.GTID, bool), harmless func(string) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()

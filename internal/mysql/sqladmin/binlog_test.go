@@ -87,8 +87,8 @@ func TestEmptyTransactionsAreWrittenToBinlog(t *testing.T) {
 	if err != nil || all.Count() != 5 || found.Count() != 4 {
 		t.Errorf("want all of %v except the row transaction: %v, %v", all, found, err)
 	}
-	// Binlog.Logged skips everything that was logged before the server became read-only, because
-	// that part may be long.
+	// Binlog.Logged examines only what was logged since the server became read-only, because the
+	// earlier part of the binary log may be long.
 	if err := s.Binlog.SetReadOnly(sqltest.Context(t), true); err != nil {
 		t.Fatal(err)
 	}

@@ -188,8 +188,8 @@ func (s *Admin) Flush(ctx context.Context) (executed string, err error) {
 	return executed, nil
 }
 
-// flush makes committed changes durable. Changes that bypassed the binary log need this flush,
-// because the replicated log cannot restore them after a power failure.
+// flush makes committed changes durable. It is needed for changes that bypassed the binary log:
+// they are not in the replicated log, so nothing could restore them after a power failure.
 func (c *Client) flush(ctx context.Context) error {
 	return c.Exec(ctx, "flush the engine's log", "FLUSH LOCAL ENGINE LOGS")
 }

@@ -44,8 +44,9 @@ type Event struct {
 	client, collation, dbCol string
 }
 
-// replicated reports whether the event has the status that replicas give to replicated events. A
-// new master must restore the original status.
+// replicated reports whether the scheduled event has the status REPLICA_SIDE_DISABLED, which a
+// replica gives to the events that it receives from its source. After a promotion, the new master
+// must restore the status that the event had on the source.
 func (e Event) replicated() bool {
 	return e.Status == "REPLICA_SIDE_DISABLED" || e.Status == "SLAVESIDE_DISABLED"
 }
@@ -53,10 +54,10 @@ func (e Event) replicated() bool {
 // Events manages the scheduled events of a server.
 type Events struct{ *Client }
 
-// Enable lets scheduled events run on this server. The server must be the writable master, with its
-// semi-sync replica (the relay's tail) attached. For each replicated event, Enable logs one ALTER
-// EVENT and waits for the acknowledgement. The callback selects the events that
-// must stay disabled. Enable can be called repeatedly.
+// Enable lets scheduled events run on this server, which must be the writable master. The node must
+// be attached to it as its semi-sync replica. Enable restores the status of each event that arrived
+// by replication, with an ALTER EVENT that is logged and waits for its acknowledgement. The
+// callback selects the events that must stay disabled. Enable can be called repeatedly.
 //
 // An event whose scheduled time has passed is left unchanged. If an event cannot be altered, the
 // error names it, and the other events still run. If the configuration disables the scheduler, the
@@ -65,8 +66,8 @@ func (e *Events) Enable(ctx context.Context, disabled func(schema, name string) 
 	return e.restoreStatus(ctx, disabled, e.cfg.EventScheduler)
 }
 
-// RestoreStatus restores the status of replicated events as Enable does, but does not start the
-// scheduler.
+// RestoreStatus gives each scheduled event with the status REPLICA_SIDE_DISABLED the status that it
+// had on the source. Unlike Enable, it does not start the scheduler.
 func (e *Events) RestoreStatus(ctx context.Context, disabled func(schema, name string) bool) error {
 	return e.restoreStatus(ctx, disabled, false)
 }
@@ -88,9 +89,9 @@ func (e *Events) restoreStatus(ctx context.Context, disabled func(schema, name s
 	if err != nil {
 		return err
 	}
-	// Also select each event that is disabled on this server although the replicated log does not
-	// record it as disabled. This can happen after an upgrade. Disabling the event again records
-	// its status in the log.
+	// Also keep each event that is disabled on this server, but is not recorded as disabled in the
+	// replicated log. This can happen after an upgrade. Running ALTER EVENT ... DISABLE for such an
+	// event records its status in the log.
 	events = slices.DeleteFunc(events, func(e Event) bool { return !e.replicated() && (e.Status != "DISABLED" || disabled(e.Schema, e.Name)) })
 	err = AlterEvents(ctx, conn, events, func(e Event) bool { return e.replicated() && !disabled(e.Schema, e.Name) })
 	if !start {

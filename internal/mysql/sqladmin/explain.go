@@ -83,9 +83,9 @@ func explainOn(ctx context.Context, conn *sql.Conn, x Sample, query string) ([]P
 	if err != nil {
 		return nil, err
 	}
-	// Compute the sample's digest again. If it equals the recorded digest, this session parses the
-	// sample as the client's session did. In a multi-statement query, the digest includes the
-	// semicolon that follows the statement.
+	// Verify that this session parses the sample statement as the client's session did, by
+	// computing the digest again and comparing it with the recorded one. In a multi-statement
+	// query, the digest includes the semicolon that follows the statement.
 	var same bool
 	err = conn.QueryRowContext(ctx, "SELECT STATEMENT_DIGEST(?) = ?", x.Text, x.Digest).Scan(&same)
 	if err == nil && !same || wire.HasCode(err, errDigestParse, errDigestParseSilent) {

@@ -99,7 +99,7 @@ func (e explained) executes(t *testing.T, f func()) bool {
 	return marked || fetched > fetchedBefore+2 || changed > changedBefore
 }
 
-func TestExplainNeverExecutes(t *testing.T) {
+func TestExplainExecutesNoPartOfStatement(t *testing.T) {
 	e := startExplained(t)
 	refused := func(t *testing.T, x Sample, reason string) {
 		t.Helper()

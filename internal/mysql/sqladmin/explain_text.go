@@ -9,7 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Unexplainable is the reason why a sample is not explained. It contains no literal of the sample.
+// Unexplainable is the reason why a sample statement cannot be explained. The reason never contains
+// a literal from the statement.
 type Unexplainable string
 
 func (u Unexplainable) Error() string { return string(u) }
@@ -19,9 +20,10 @@ const (
 	errMisread   = Unexplainable("the sample depends on the sql_mode or the character set of its session")
 )
 
-// beforeParenthesis lists the words that may precede an opening parenthesis: keywords, and built-in
-// functions that have no side effect and do not wait. The optimizer evaluates a function whose
-// arguments are constant, so those that multiply the length of a string, such as HEX, are left out.
+// beforeParenthesis lists the words that may precede an opening parenthesis in a statement that is
+// explained. They are keywords, and built-in functions that have no side effect and do not wait.
+// The restriction is needed because even EXPLAIN evaluates a function whose arguments are constant.
+// For the same reason, the list omits functions that multiply the length of a string, such as HEX.
 var beforeParenthesis = strings.Fields(`all and as between by case distinct div else from having in index interval join key like mod not of on
 	or over partition regexp rlike row select straight_join then using when where xor
 	binary cast char convert datetime decimal coalesce greatest if ifnull isnull least nullif
@@ -36,8 +38,9 @@ var beforeParenthesis = strings.Fields(`all and as between by case distinct div 
 	timestampdiff to_days unix_timestamp utc_date utc_timestamp week weekday year yearweek
 	json_array json_contains json_contains_path json_extract json_length json_object json_overlaps json_type json_unquote json_value`)
 
-// maxNesting limits the depth of parentheses. Nested functions can build huge strings, and the server cannot
-// interrupt a comparison of those.
+// maxNesting limits the depth of parentheses in a statement that is explained. Nested function
+// calls can build huge strings, and the server cannot be interrupted while it compares such
+// strings.
 const maxNesting = 10
 
 // timeLimitHint matches an optimizer hint that has no effect on the plan.

@@ -142,7 +142,8 @@ func (f *FullTextIndexes) recordPath() string {
 	return filepath.Join(f.cfg.DataDir, fullTextName)
 }
 
-// load reads the stored record. It returns the zero value if the file is missing or invalid.
+// load reads the file that records which tables had intact FULLTEXT indexes at the last start. It
+// returns the zero value if the file is missing or invalid.
 func (f *FullTextIndexes) load() fullTextRecord {
 	r, _, _ := datadir.Load[fullTextRecord](f.recordPath())
 	return r
@@ -152,8 +153,9 @@ func (f *FullTextIndexes) store() error {
 	return datadir.Save(f.recordPath(), f.record)
 }
 
-// list returns the tables with FULLTEXT indexes, smallest first. The modification times of their
-// files are up to date, because crash recovery has already written its changes to the files.
+// list returns the tables with FULLTEXT indexes, smallest first, with the modification times of
+// their files. These times reflect the changes made by crash recovery, which has already written
+// them to the files.
 func (f *FullTextIndexes) list(ctx context.Context) (tables []fullTextTable, err error) {
 	tables, err = table.Collect(ctx, f.db, "SELECT DISTINCT table_schema, table_name FROM information_schema.statistics WHERE index_type = 'FULLTEXT'", nil,
 		func(t *fullTextTable) []any {
@@ -246,9 +248,10 @@ func (f *FullTextIndexes) rebuild(ctx context.Context, t fullTextTable) error {
 	})
 }
 
-// lockTimeout returns the SET statement that limits the lock waits of a rebuild. Normally, the
-// limit is long enough for an interrupted transaction to roll back. If a prepared XA transaction
-// exists, the limit is short, because that transaction will not release its locks.
+// lockTimeout returns the SET statement that limits the lock waits of a FULLTEXT rebuild. Normally,
+// the limit is long enough for crash recovery to roll back a transaction that holds the lock. If a
+// prepared XA transaction exists, the limit is short, because that transaction keeps its locks
+// however long the rebuild waits.
 func lockTimeout(ctx context.Context, conn *sql.Conn) string {
 	if prepared, err := table.Records[map[string]string](ctx, conn, "XA RECOVER"); err != nil || len(prepared) > 0 {
 		return ShortLockWait + ", innodb_lock_wait_timeout = 1"

@@ -25,7 +25,8 @@ type GTIDTable struct {
 	seen *gtid.Set  // the table's content when it was last found correct
 }
 
-// Protect records the content of the table. Call it before clients can write.
+// Protect starts watching mysql.gtid_executed for changes by clients, by recording its current
+// content. Call it before clients can write.
 func (g *GTIDTable) Protect(ctx context.Context) (err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -36,7 +37,8 @@ func (g *GTIDTable) Protect(ctx context.Context) (err error) {
 	return err
 }
 
-// Release ends the protection, so that the node can change the server's GTIDs.
+// Release turns off Changed and Restore until the next call of Protect, so that the node itself can
+// change the server's GTIDs.
 func (g *GTIDTable) Release() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -46,8 +48,9 @@ func (g *GTIDTable) Release() {
 // protected reports whether Protect applies to the running process. The caller holds mu.
 func (g *GTIDTable) protected() bool { return g.pid != 0 && g.pid == g.life.PID() }
 
-// Changed reports whether the table has lost a GTID, or has one that the server has not executed. It
-// returns false unless the running server is protected.
+// Changed reports whether mysql.gtid_executed has lost a GTID, or has one that the server has not
+// executed. It checks only between Protect and Release, and only the process for which Protect was
+// called. Otherwise it returns false.
 func (g *GTIDTable) Changed(ctx context.Context) (bool, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -69,8 +72,9 @@ func (g *GTIDTable) Changed(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// Restore replaces the table's rows with the executed GTIDs, if the running server is protected. The
-// caller must prevent a change of the server's role meanwhile.
+// Restore repairs mysql.gtid_executed, by replacing its rows with the GTID set in the server's
+// memory. It acts only between Protect and Release, and only on the process for which Protect was
+// called. The caller must prevent a change of the server's role meanwhile.
 func (g *GTIDTable) Restore(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -86,9 +90,10 @@ func (g *GTIDTable) Restore(ctx context.Context) error {
 // ownerIDs matches the thread IDs in the value of gtid_owned.
 var ownerIDs = regexp.MustCompile(`#[0-9]+`)
 
-// inMemory returns the executed GTIDs, and those of the transactions that are being committed.
-// InnoDB can store a GTID shortly before the server counts it as executed. The two sets together
-// include every GTID that the server had stored before the call.
+// inMemory returns the executed GTIDs, and those of the transactions that are being committed. Both
+// are needed, because InnoDB can write a GTID to mysql.gtid_executed shortly before the server
+// counts it as executed. The two sets together include every GTID that the server had written to
+// that table before the call.
 func (g *GTIDTable) inMemory(ctx context.Context) (executed, committing *gtid.Set, err error) {
 	var owned string
 	if err := g.QueryRow(ctx, "read gtid_owned", "SELECT @@GLOBAL.gtid_owned", &owned); err != nil {

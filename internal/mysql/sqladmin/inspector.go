@@ -18,24 +18,25 @@ import (
 const (
 	// blockedPoll is the interval at which Inspect checks whether its query is waiting for a lock.
 	blockedPoll = 20 * time.Millisecond
-	// inspectionTimeout limits an inspection that is slow but not waiting for a lock. Commits may
-	// be delayed for this long.
+	// inspectionTimeout limits a call of Inspect that is slow but not waiting for a lock. Commits
+	// whose acknowledgement depends on the result may be delayed for this long.
 	inspectionTimeout = 2 * time.Second
 )
 
-// ErrBlocked means that an inspection was abandoned, because waiting for a lock could cause a
-// deadlock. For example, most queries and all logins need the lock on the privilege cache. An
-// account statement holds that lock until its commit is acknowledged, and the acknowledgement may
-// depend on the inspection.
+// ErrBlocked means that Inspect has stopped waiting for a query that is blocked by a lock, because
+// waiting could cause a deadlock. For example, most queries and all logins need the lock on the
+// privilege cache. An account statement holds that lock until the node acknowledges its commit, and
+// the node may need the query's result before it can do so.
 var ErrBlocked = errors.New("the server cannot be inspected now")
 
 // Inspector examines the sessions and tables of a master. It has its own connections, and needs the
 // Performance Schema.
 type Inspector struct {
 	*Client
-	// monitor is a separate connection on which Inspector.waits detects lock waits. Inspections
-	// never use it. If a blocked inspection occupied it, no other connection could be opened,
-	// because the same lock also blocks logins.
+	// monitor is a separate connection on which Inspector.waits checks whether the inspector's
+	// queries are waiting for a lock. Those queries must never use this connection. If one of them
+	// blocked here, the check could not open another connection, because the same lock also blocks
+	// logins.
 	monitor *sql.DB
 	blocked atomic.Int32 // number of abandoned inspections that still wait for a lock
 }
@@ -104,8 +105,9 @@ func Inspect[T any](ctx context.Context, i *Inspector, f func(context.Context) (
 	}
 }
 
-// waits reports whether a session of the agent is waiting for the privilege cache lock or for FLUSH
-// TABLES. It uses SHOW PROCESSLIST, which works in both situations.
+// waits reports whether a session of the agent is blocked by the privilege cache lock or by FLUSH
+// TABLES. It uses SHOW PROCESSLIST, because neither of these blocks that statement. It also reports
+// true if the query fails.
 func (i *Inspector) waits(ctx context.Context) (waits bool) {
 	ctx, cancel := context.WithTimeout(ctx, inspectionTimeout)
 	defer cancel()
@@ -130,13 +132,13 @@ func (i *Inspector) SessionVariables(ctx context.Context, connection uint32, nam
 	return values, err
 }
 
-// threadVariables returns the named session variables of another thread, or all of them if no name is
-// given.
+// threadVariables returns the named session variables of another thread, or all of them if no name
+// is given.
 //
-// While the server lists these variables, it holds mutexes that the thread needs to commit, and it can
-// wait for the privilege cache. An account statement holds that cache until it has committed, possibly
-// after the inspected thread. The server does not detect this deadlock, so the query has a short time
-// limit and is repeated.
+// The query has a short time limit and is repeated, because it can cause a deadlock that the server
+// does not detect. The query holds mutexes that the inspected thread needs to commit, and can
+// meanwhile wait for the privilege cache. An account statement locks that cache until it has
+// committed, and its commit may be queued behind the inspected thread's.
 func threadVariables(ctx context.Context, db *sql.DB, thread uint64, names ...string) (map[string]string, error) {
 	const minLimit, maxLimit = 50 * time.Millisecond, 400 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
@@ -192,8 +194,8 @@ func (i *Inspector) Interrupt(ctx context.Context, connection uint32) error {
 	return ignoreCode(i.Exec(ctx, "kill statement", "KILL QUERY ?", connection), errNoSuchThread)
 }
 
-// Disconnect kills a connection. If its commit is waiting for an acknowledgement, the commit
-// continues to wait.
+// Disconnect kills a connection. If the connection is in a commit that waits for a semi-sync
+// acknowledgement, that commit continues to wait.
 func (i *Inspector) Disconnect(ctx context.Context, connection uint32) error {
 	return (&Sessions{i.Client}).end(ctx, []uint64{uint64(connection)})
 }
@@ -226,9 +228,9 @@ func (i *Inspector) objectTexts(ctx context.Context, query string) (list []Objec
 }
 
 // StoredExpressions returns the expressions of stored generated columns, functional indexes and
-// check constraints. These expressions can depend on virtual columns, so the result also includes
-// the virtual columns that they might use. If the parameter virtual is true, it includes all
-// virtual columns. Quotes in the expressions are escaped with a backslash.
+// check constraints. It also returns the expressions of the virtual columns to which those might
+// refer or, if the parameter virtual is true, of all virtual columns. Quotes in the expressions are
+// escaped with a backslash.
 func (i *Inspector) StoredExpressions(ctx context.Context, virtual bool) ([]ObjectText, error) {
 	return i.objectTexts(ctx, `SELECT table_schema, table_name, generation_expression FROM information_schema.columns
 		WHERE generation_expression <> '' AND (`+strconv.FormatBool(virtual)+` OR extra LIKE '%STORED%' OR (table_schema, table_name) IN

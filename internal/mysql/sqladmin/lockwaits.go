@@ -217,8 +217,8 @@ func (s *Sessions) metadataWaits(ctx context.Context, waits map[uint32]LockWait)
 	return err
 }
 
-// conflicting returns up to maxBlockers sessions, other than the waiter, whose lock type is
-// incompatible with the wanted type.
+// conflicting returns the sessions whose lock type is incompatible with the type that the waiter
+// has requested. It returns at most maxBlockers sessions, and never the waiter itself.
 func conflicting(byType map[string][]uint32, wanted string, waiter uint32) []uint32 {
 	var all []uint32
 	for lockType, ids := range byType {

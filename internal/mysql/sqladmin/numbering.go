@@ -11,8 +11,8 @@ import (
 )
 
 // Scratch tables (see Scratch) exist only on the master, in a schema that clients cannot change.
-// Their binary log events must be redirected to the real table before they are proposed to the
-// replicated log.
+// Followers do not have them. Before their binary log events are proposed to the replicated log,
+// the events must therefore be rewritten to name the client's table instead.
 const (
 	ScratchSchema = "mysql"
 	ScratchPrefix = "phxsql_scratch_"
@@ -110,10 +110,10 @@ type TableHold struct {
 	*holder
 }
 
-// Hold opens a TableHold on a table. It returns as soon as the lock is requested, even if the lock
-// is not granted yet. Hold normally fails if the table does not exist. However, it succeeds if
-// another statement has locked the table's name, because that statement might be creating the
-// table.
+// Hold opens a session that requests a shared metadata lock on a table, which keeps DDL on the
+// table from committing. It returns as soon as the lock is requested, even if the lock is not
+// granted yet. Hold normally fails if the table does not exist. However, it succeeds if another
+// statement has locked the table's name, because that statement might be creating the table.
 func (i *Inspector) Hold(ctx context.Context, name table.Name) (*TableHold, error) {
 	h := &TableHold{tableLocker: tableLocker{i.Client, name.Schema, name.Name}}
 	var err error
@@ -153,8 +153,9 @@ func (h *TableHold) HasRows(ctx context.Context, n int) (has bool, err error) {
 	return has, err
 }
 
-// Scratch is a helper table with the same columns as a table that a TableHold has locked. Its
-// columns are plain columns, and it has no indexes.
+// Scratch is a helper table through which the rows and the AUTO_INCREMENT counter of a locked table
+// (see TableHold) are written to the binary log. It has the same columns as that table, but as
+// plain columns, and it has no indexes.
 type Scratch struct {
 	hold       *TableHold
 	layout     Layout
@@ -171,8 +172,8 @@ func (h *TableHold) NewScratch(ctx context.Context, name string, l Layout) (*Scr
 		return nil, err
 	}
 	s := &Scratch{hold: h, layout: l, name: ScratchSchema + "." + sqltext.Name(name), conn: conn, end: end}
-	// lock_wait_timeout breaks a possible deadlock: CREATE TABLE waits for a backup lock, which in
-	// turn waits for the DDL that this hold blocks.
+	// lock_wait_timeout breaks a possible deadlock: this CREATE TABLE waits for a backup lock, the
+	// backup lock waits for the client's DDL, and that DDL is blocked by this TableHold.
 	err = table.Exec(ctx, conn, table.Settings+", sql_log_bin = OFF, lock_wait_timeout = 10, innodb_strict_mode = OFF, "+
 		"sql_require_primary_key = OFF, sql_generate_invisible_primary_key = OFF, explicit_defaults_for_timestamp = ON",
 		"CREATE TABLE "+s.name+" ("+strings.Join(l.definitions, ", ")+") ENGINE = InnoDB ROW_FORMAT = DYNAMIC")
@@ -186,11 +187,12 @@ func (h *TableHold) NewScratch(ctx context.Context, name string, l Layout) (*Scr
 	return s, nil
 }
 
-// Connections returns the IDs of the connections through which LogCounter and LogRows write.
+// Connections returns the IDs of the two connections that write to the scratch table, in LogCounter
+// and LogRows.
 func (s *Scratch) Connections() []uint32 { return []uint32{s.connection, uint32(s.hold.connection)} }
 
-// LogCounter reads the AUTO_INCREMENT counter of the table that the TableHold has locked. It writes
-// that value to the binary log, as an ALTER TABLE of the scratch table.
+// LogCounter writes the AUTO_INCREMENT counter of the locked table (see TableHold) to the binary
+// log. It does so by setting the scratch table's counter to that value with ALTER TABLE.
 func (s *Scratch) LogCounter(ctx context.Context) error {
 	var counter uint64
 	err := table.Exec(ctx, s.hold.conn, "SET information_schema_stats_expiry = 0")
@@ -207,10 +209,12 @@ func (s *Scratch) LogCounter(ctx context.Context) error {
 	return nil
 }
 
-// LogRows reads the rows of the table that the TableHold has locked, and writes them to the binary
-// log. It inserts them twice into the scratch table, as rowevent.Reinsertion expects. Committing
-// these inserts ends the TableHold. The rows stay locked until that commit. Without the row locks,
-// other sessions could change the rows if the blocked DDL statement failed.
+// LogRows writes the rows of the locked table (see TableHold) to the binary log, by inserting them
+// into the scratch table. It inserts them twice, because rowevent.Reinsertion turns the first copy
+// into deletions and the second into insertions. Committing these inserts ends the TableHold.
+//
+// The rows stay locked until that commit. Otherwise, other sessions could change them if the DDL
+// statement that the TableHold blocks were to fail.
 func (s *Scratch) LogRows(ctx context.Context) error {
 	insert := "INSERT INTO " + s.name + " SELECT " + strings.Join(s.layout.values, ", ") + " FROM " + s.hold.name().Quoted() + " USE INDEX () FOR SHARE"
 	err := table.Exec(ctx, s.hold.conn,

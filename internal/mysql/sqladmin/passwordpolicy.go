@@ -14,10 +14,11 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// MySQL's component validate_password is enforced only while the server accepts writes. Otherwise an
-// applier would also check the accounts that it creates. It would stop at an account without a
-// password, even if the master had accepted that account under an earlier policy. The component stays
-// installed on a former master and in its clones, with values that accept every password.
+// MySQL's component validate_password is enforced only while the server accepts writes. On a
+// replica, it would also check the accounts that the applier creates. Replication would then stop
+// at an account without a password, even if the master had accepted that account under an earlier
+// policy. On a former master and in its clones, the component stays installed, but is configured to
+// accept every password.
 
 // PasswordPolicy holds the variables of validate_password, by name without the component's prefix.
 // The values are spelled as the server shows them.
@@ -147,8 +148,8 @@ func (c *Client) enforcePasswordPolicy(ctx context.Context) {
 	}
 }
 
-// relaxPasswordPolicy makes the server accept every password until the next call of
-// ApplyPasswordPolicy that finds it writable.
+// relaxPasswordPolicy makes the server accept every password. The policy is enforced again when
+// ApplyPasswordPolicy is called while the server is writable.
 func (c *Client) relaxPasswordPolicy(ctx context.Context) error {
 	v := &c.passwords
 	v.mu.Lock()

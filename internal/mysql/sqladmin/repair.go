@@ -20,10 +20,10 @@ const pendingName = "phxsql_repair.json"
 
 func (c Config) pending() string { return filepath.Join(c.DataDir, pendingName) }
 
-// Promise is a function that durably stores the remaining statements of a repair. An empty list
-// clears the stored statements. Any statements that are still stored when the repair ends are
-// executed immediately afterward. If the repair is interrupted, they are executed at the server's
-// next start, before the server is used.
+// Promise is a function with which a repair durably stores statements that must run even if the
+// repair does not finish. An empty list clears the stored statements. Any statements that are still
+// stored when the repair ends are executed immediately afterward. If the repair is interrupted,
+// they are executed at the server's next start, before the server is used.
 type Promise func(statements []string) error
 
 // Repairs changes data on this server only, bypassing the binary log.
@@ -94,7 +94,8 @@ func (r *Repairs) savePending(statements []string) error {
 	return nil
 }
 
-// clearPending makes the repair durable, and then removes the pending statements.
+// clearPending makes a repair's changes durable, and then deletes the statements that the repair
+// had stored with Promise.
 func (r *Repairs) clearPending() error {
 	if _, err := os.Stat(r.cfg.pending()); errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -111,7 +112,7 @@ func (r *Repairs) clearPending() error {
 	return nil
 }
 
-// executePending executes the pending statements of an unfinished repair, if any.
+// executePending executes the statements that an unfinished repair has stored with Promise, if any.
 func (r *Repairs) executePending(ctx context.Context, conn *sql.Conn) error {
 	statements, _, err := datadir.Load[[]string](r.cfg.pending())
 	if err != nil {

@@ -31,7 +31,8 @@ type Source struct {
 	Password string
 }
 
-// Replica controls the server's replication from the log of its own node.
+// Replica controls replication on this server. Its replication source is the node's own agent,
+// which serves the replicated log.
 //
 // The user name and password for the source are supplied each time the receiver starts. The server
 // keeps them only in memory, so they appear in no table and in no clone.
@@ -64,9 +65,9 @@ func (r *Replica) Start(ctx context.Context, src Source) error {
 	})
 }
 
-// restart discards the relay logs and restarts replication. It does nothing unless the first
-// callback returns true for the current status. The second callback is optional, and is called just
-// before replication stops. Callers of Status do not see the interruption.
+// restart discards the relay logs and restarts replication, if the callback "wanted" returns true
+// for the current status. The second callback is optional, and is called just before replication
+// stops. Callers of Status do not see the interruption.
 func (r *Replica) restart(ctx context.Context, wanted func(ReplicaStatus) bool, before func(ReplicaStatus)) error {
 	v := r.variables
 	v.mu.Lock()
@@ -302,8 +303,8 @@ func (r *Replica) AwaitExecuted(ctx context.Context, set string) error {
 	}
 }
 
-// waitFor waits up to waitStep for the server to execute the GTID set. Meanwhile, no transaction is
-// delayed to form a batch.
+// waitFor waits up to waitStep for the server to execute the GTID set. Meanwhile, transactions are
+// sent to the applier at once, instead of being delayed to collect them into a batch.
 func (r *Replica) waitFor(ctx context.Context, set string) (late bool, err error) {
 	defer r.batches.Hurry()()
 	return r.waitOnce(ctx, set, waitStep)

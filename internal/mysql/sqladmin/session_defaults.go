@@ -10,9 +10,10 @@ import (
 	"time"
 )
 
-// sessionDefaults holds the original values of the global variables that ApplierVariables changes
-// temporarily. If an agent session begins during the change, its variables are reset to these
-// values. The session would otherwise keep the applier's values, and pass them on to each table
+// sessionDefaults keeps the applier's variable values out of the agent's own sessions.
+// ApplierVariables temporarily sets global variables to the applier's values, and this type holds
+// the original values meanwhile. An agent session that begins during that time is reset to the
+// original values. Otherwise it would keep the applier's values, and pass them on to each table
 // that it opens.
 type sessionDefaults struct {
 	mu     sync.Mutex
@@ -33,9 +34,10 @@ func (d *sessionDefaults) displace(values map[string]string) (restored func()) {
 	}
 }
 
-// since returns the variables that a session must reset, with their original values. The argument
-// is the time at which the session's login began. The result is nil if the global variables had
-// already been restored at that time.
+// since returns the global variables that had the applier's temporary values while a session was
+// logging in, with their original values. The session must reset these variables. The argument is
+// the time at which the login began. The result is nil if the global variables had already been
+// restored at that time.
 func (d *sessionDefaults) since(began time.Time) map[string]string {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -38,9 +38,10 @@ func (s *Sessions) InTransaction(ctx context.Context) (map[uint64]bool, error) {
 	return open, nil
 }
 
-// These SQL conditions classify sessions by properties that a client cannot imitate. The user name
-// alone is not enough, because a client can use any name that does not belong to an existing
-// localhost account. However, a client's host is never empty, and its command is never Daemon.
+// These SQL conditions classify the rows of the process list by properties that a client cannot
+// imitate. The user name alone is not enough, because a client can have any name, even "system
+// user", unless a localhost account already has it. However, a client's host is never empty, and
+// its command is never Daemon.
 const (
 	isApplierSession     = "(user = 'system user' AND COALESCE(host, '') = '')"
 	isReceiverSession    = "(user = 'system user' AND host = 'connecting host')"
@@ -148,9 +149,9 @@ func (s *Sessions) Interrupt(ctx context.Context, id uint32) error {
 	return ignoreCode(s.Exec(ctx, "kill statement", "KILL QUERY ?", id), errNoSuchThread)
 }
 
-// EndDumps kills the binlog dump thread that a former master keeps for its disconnected semi-sync
-// replica. While that thread exists, a shutdown waits 8 s before it stops the replication threads.
-// If EndDumps fails, the shutdown is only slower.
+// EndDumps speeds up the shutdown of a former master, by killing the binlog dump thread of its
+// disconnected semi-sync replica. While that thread exists, a shutdown waits 8 s before it stops
+// the replication threads. If EndDumps fails, the shutdown is only slower.
 func (s *Sessions) EndDumps(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

@@ -28,7 +28,9 @@ var ErrNotInstrumented = errors.New("the Performance Schema is disabled or incom
 
 // inventoryQuery returns one row for each item of session state. The columns are the item's kind,
 // owner, name and text. The owner is a thread ID, except for temporary tables, which clients can
-// create only in InnoDB. The result also includes the query's own table locks, which proves that
+// create only in InnoDB.
+//
+// The result also includes the table locks of the query itself, so that the caller can verify that
 // metadata locks are instrumented. The query avoids joins, because each index lookup in these
 // Performance Schema tables is a full scan.
 const inventoryQuery = `

@@ -36,8 +36,9 @@ func (s *Sessions) Oversized(ctx context.Context, rows int) ([]uint32, error) {
 		var client bool
 		var state, statement string
 		err := row.Scan(&id, &client, &state, &statement)
-		// The InnoDB status quotes running statements. If a statement's text looks like a
-		// transaction entry, the status cannot be trusted, and no session is reported.
+		// The InnoDB status includes the text of running statements. If such a text itself looks
+		// like one of the status's transaction entries, the status cannot be parsed reliably, so
+		// report no session.
 		if listedTransaction.MatchString(statement) {
 			quoted = true
 		}
@@ -54,8 +55,10 @@ func (s *Sessions) Oversized(ctx context.Context, rows int) ([]uint32, error) {
 	return ids, nil
 }
 
-// transactionsAbove returns the connections that have more than the given number of undo log records in an
-// InnoDB status. If a statement's text makes a connection appear several times, the lowest number counts.
+// transactionsAbove parses the output of SHOW ENGINE INNODB STATUS, and returns the connections
+// that have more than the given number of undo log records. The output quotes statements, whose
+// text can imitate the entry of a connection. If a connection appears several times, the lowest
+// number therefore counts.
 func transactionsAbove(status string, records int) map[uint32]bool {
 	_, list, complete := strings.Cut(status, "\nLIST OF TRANSACTIONS FOR EACH SESSION:\n")
 	if !complete { // the server omits the beginning of a list that is too long

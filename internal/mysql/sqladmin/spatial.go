@@ -36,8 +36,9 @@ const (
 // hidden indexes visible, so a master never has a hidden index.
 type SpatialIndexes struct {
 	server *Admin
-	// Interrupt is called to end a HeldAlter, because indexes cannot be changed while one is
-	// running. It is optional, and must be set before replication starts.
+	// Interrupt is called to abort an ALTER TABLE that this follower has started ahead of the log
+	// (see HeldAlter), because indexes cannot be changed while one is running. It is optional, and
+	// must be set before replication starts.
 	Interrupt func()
 
 	mu     sync.Mutex   // held during each index change, so that Replica.Stop waits for it
@@ -112,9 +113,10 @@ func (s *SpatialIndexes) showAtStart(ctx context.Context) error {
 	return s.show(ctx)
 }
 
-// retryChange calls the first callback, which changes indexes, while holding Supervisor.Work and
-// s.mu. It retries if the server is busy or a lock wait times out. After each timeout it calls the
-// optional second callback, and gives up if that callback returns an error.
+// retryChange runs the callback "change", which hides or shows indexes, while holding
+// Supervisor.Work and s.mu. It retries if the server is busy or a lock wait times out. After each
+// timeout, it calls the callback "blocked" unless that is nil, and gives up if that callback
+// returns an error.
 func (s *SpatialIndexes) retryChange(ctx context.Context, change func() error, blocked func(context.Context) error) error {
 	for warned := false; ; {
 		err := ErrBusy
@@ -144,9 +146,10 @@ func (s *SpatialIndexes) retryChange(ctx context.Context, change func() error, b
 	}
 }
 
-// evictPrepared rolls back prepared XA transactions, to prevent a deadlock. Such a transaction may
-// hold the lock that Hide needs, and the relay does not send its commit or rollback until Hide
-// returns.
+// evictPrepared rolls back prepared XA transactions on this replica, to prevent a deadlock. Such a
+// transaction may hold the metadata lock for which Hide is waiting. It would never release that
+// lock, because the replica receives no further transactions, including the XA COMMIT or XA
+// ROLLBACK, until Hide returns.
 func (s *SpatialIndexes) evictPrepared(ctx context.Context) error {
 	if err := s.server.EvictPrepared(ctx); !errors.Is(err, ErrBusy) {
 		return err
@@ -227,9 +230,9 @@ func (s *SpatialIndexes) show(ctx context.Context) error {
 	return nil
 }
 
-// restore makes a table's hidden indexes visible again. It ignores indexes that the hiddenRecord
-// names but the table lacks. The record can be outdated or edited if the table was loaded from a
-// dump of a follower.
+// restore makes a table's hidden indexes visible again. The given record lists them. It ignores
+// listed indexes that the table lacks, because the record can be outdated or edited if the table
+// was loaded from a dump of a follower.
 func (s *SpatialIndexes) restore(ctx context.Context, name table.Name, record hiddenRecord) error {
 	parts, err := table.Records[map[string]string](ctx, s.server.db, "SHOW INDEX FROM "+name.Quoted())
 	if err != nil {
@@ -247,8 +250,9 @@ func (s *SpatialIndexes) restore(ctx context.Context, name table.Name, record hi
 	return s.alter(ctx, name, append(changes, setAttribute(record.Original))...)
 }
 
-// record parses a table's SECONDARY_ENGINE_ATTRIBUTE. If no index is hidden, the result has the
-// attribute's current value in Original.
+// record reads which of a table's indexes this server has hidden, from the table's
+// SECONDARY_ENGINE_ATTRIBUTE. If no index is hidden, the field Original of the result holds the
+// attribute's current value.
 func (s *SpatialIndexes) record(ctx context.Context, name table.Name) (hiddenRecord, error) {
 	var attribute sql.NullString
 	err := s.server.db.QueryRowContext(ctx, `SELECT secondary_engine_attribute FROM information_schema.tables_extensions
@@ -273,10 +277,11 @@ func setVisibility(indexes []string, visibility string) string {
 
 func setAttribute(value string) string { return "SECONDARY_ENGINE_ATTRIBUTE = " + sqltext.Text(value) }
 
-// alter executes a separate ALTER TABLE for each change, because MySQL 8.4 rebuilds the table if
-// one statement changes both an index and the attribute. As a safeguard, LOCK = NONE makes any
-// rebuild of a table with a SPATIAL index fail. Cancellation of ctx is ignored, because an
-// abandoned statement could commit later.
+// alter applies changes to a table on this server only, with a separate ALTER TABLE for each. MySQL
+// 8.4 would rebuild the table if one statement changed both an index and
+// SECONDARY_ENGINE_ATTRIBUTE. As a safeguard, the statements use LOCK = NONE, with which a rebuild
+// of a table with a SPATIAL index fails. Cancellation of ctx is ignored, because an abandoned
+// statement could commit later.
 func (s *SpatialIndexes) alter(ctx context.Context, name table.Name, changes ...string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), indexChangeTimeout)
 	defer cancel()

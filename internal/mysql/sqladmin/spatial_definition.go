@@ -10,9 +10,10 @@ import (
 // UnhiddenWarning is the warning that SHOW CREATE TABLE returns if Unhidden has changed its result.
 const UnhiddenWarning = "phxsql: an index that this node has hidden while it applies changes is shown as visible"
 
-// Unhidden edits the output of SHOW CREATE TABLE so that it shows the indexes that SpatialIndexes
-// has hidden as visible, and omits the record of them. A dump of a follower then has the same
-// definition as the master. Any other text is returned unchanged.
+// Unhidden edits the output of SHOW CREATE TABLE, so that a dump of a follower has the same table
+// definition as the master. It shows the indexes that SpatialIndexes has hidden as visible, and
+// removes the list of these indexes from SECONDARY_ENGINE_ATTRIBUTE. Any other text is returned
+// unchanged.
 func Unhidden(create string) string {
 	const option, optionEnd = " /*!80021 SECONDARY_ENGINE_ATTRIBUTE='", "' */"
 	head, rest, found := strings.Cut(create, option)
@@ -36,8 +37,9 @@ func Unhidden(create string) string {
 	return head + tail
 }
 
-// parseShownRecord parses an attribute as SHOW CREATE TABLE prints it. Only some releases of MySQL
-// escape it. The field Original of the result is in the form that the same server would print.
+// parseShownRecord reads the list of hidden indexes from a SECONDARY_ENGINE_ATTRIBUTE as SHOW
+// CREATE TABLE prints it. Only some releases of MySQL escape the attribute's text. If the input is
+// escaped, the field Original of the result is escaped too.
 func parseShownRecord(shown string) (record hiddenRecord, ok bool) {
 	escape, unescape := strings.NewReplacer(`\`, `\\`, "'", "''"), strings.NewReplacer(`\\`, `\`, "''", "'")
 	if plain := unescape.Replace(shown); escape.Replace(plain) == shown && json.Unmarshal([]byte(plain), &record) == nil {

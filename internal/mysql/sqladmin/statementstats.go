@@ -74,8 +74,9 @@ type Latency [91]uint64
 // LatencyBound returns the upper bound of a bucket of Latency in seconds.
 func LatencyBound(bucket int) float64 { return 1e-5 * math.Pow(10, float64(bucket)/10) }
 
-// Latency returns the histogram of a digest's executions since Digest.FirstSeen. Each bucket merges
-// five of the server's 450 buckets, whose upper bounds begin at 10 µs.
+// Latency returns the latency histogram of the statements with the given digest, counted since
+// Digest.FirstSeen. The server has 450 buckets, the first of which ends at 10 µs. Each bucket of
+// the result merges five of them.
 func (s *Sessions) Latency(ctx context.Context, schema, digest string) (*Latency, error) {
 	var l Latency
 	where, args := byDigest(schema, digest)

@@ -17,7 +17,8 @@ type tableLocker struct {
 	schema, table string
 }
 
-// holder is a session that has, or waits for, a shared metadata lock.
+// holder is a session that has, or waits for, a shared metadata lock on a table, in order to keep
+// DDL on that table from committing.
 type holder struct {
 	conn               *sql.Conn
 	thread, connection uint64

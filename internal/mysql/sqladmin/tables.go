@@ -44,8 +44,8 @@ func (t *Tables) Cascades(ctx context.Context) (children map[string][]string, er
 	return t.cascades(ctx, "TRUE")
 }
 
-// UnloggedCascades is like Cascades, but returns nothing if the server logs the rows that cascades
-// change.
+// UnloggedCascades returns the foreign key cascades whose row changes are missing from the binary
+// log, in the same form as Cascades. It returns nothing if the server logs those changes.
 func (t *Tables) UnloggedCascades(ctx context.Context) (children map[string][]string, err error) {
 	return t.cascades(ctx, "TRUE /*!90600 AND @@GLOBAL.innodb_native_foreign_keys */")
 }

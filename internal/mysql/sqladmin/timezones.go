@@ -21,12 +21,14 @@ const zoneBatch = 2000
 // TimeZones manages the time zone tables in the mysql schema.
 type TimeZones struct {
 	*Client
-	// filler is the ID of the connection that Fill uses, or 0. It stays set after a failure, because
-	// the commit may still be waiting in the server.
+	// filler is the ID of the connection through which Fill loads the time zone tables, or 0. It
+	// stays set after Fill fails, because that connection's commit may still be waiting in the
+	// server.
 	filler atomic.Uint32
 }
 
-// Fills reports whether Fill writes to the tables through the given connection.
+// Fills reports whether the given connection ID is the one through which Fill loads the time zone
+// tables.
 func (z *TimeZones) Fills(connection uint32) bool {
 	return connection != 0 && z.filler.Load() == connection
 }
@@ -39,8 +41,8 @@ func (z *TimeZones) Known(ctx context.Context) (bool, error) {
 }
 
 // Fill replaces the contents of the time zone tables. The rows are written to the binary log as one
-// transaction, so the server must be the writable master, with its semi-sync replica (the relay's
-// tail) attached.
+// transaction. The server must therefore be the writable master, and the node must be attached to
+// it as its semi-sync replica.
 func (z *TimeZones) Fill(ctx context.Context, db zoneinfo.Database) error {
 	if readOnly, err := z.AnyReadOnly(ctx); err != nil || readOnly {
 		return fmt.Errorf("load the time zone tables: %w", cmp.Or(err, ErrReadOnly))

@@ -15,16 +15,17 @@ const (
 	// selectivitySample is the number of rows that are sampled to compare the selectivity of
 	// indexes.
 	selectivitySample = 2000
-	// moreSelective is the threshold for preferring another index to a table's first index. The
-	// other index must have more distinct values by this factor.
+	// moreSelective is the factor by which a later index must have more distinct values than a
+	// table's first index. Only then is the first index hidden, so that the applier searches the
+	// later one.
 	moreSelective = 10
 )
 
-// HideUnselective speeds up the applier of a server that must apply its backlog before promotion.
-// To find a row in a table without a key, the applier scans a range of the first index, however
-// large that range is. HideUnselective examines the tables that the applier is changing, and hides
-// their first indexes if a later index is much more selective. Stopping replication makes the
-// indexes visible again.
+// HideUnselective speeds up a server that must apply its backlog before promotion. To find a row in
+// a table without a key, the applier searches the table's first index, however many rows match
+// there. HideUnselective therefore examines the tables that the applier is changing. If a later
+// index is much more selective, it makes the indexes before that one invisible. Stopping
+// replication makes them visible again.
 //
 // Indexes are hidden only if the given callback returns true. The callback must return true only if
 // nothing in the backlog depends on table definitions.
@@ -55,8 +56,9 @@ func (s *SpatialIndexes) HideUnselective(ctx context.Context, settled func() boo
 	return nil
 }
 
-// unselective returns the indexes of a table that precede a much more selective index. It returns
-// nothing if the table has a key.
+// unselective returns the indexes to hide, so that the applier finds a table's rows through a much
+// more selective index. These are the indexes that the applier would consider before that one. It
+// returns nothing if the table has a primary key, or a unique key on NOT NULL columns.
 func (s *SpatialIndexes) unselective(ctx context.Context, name table.Name) ([]string, error) {
 	parts, err := searchableParts(ctx, s.server.db, name)
 	if err != nil {

@@ -16,8 +16,9 @@ import (
 // ranges of integer keys. Pages beyond the limit are listed by page number instead.
 const MaxRangeBytes = 16 << 20
 
-// smallBitmap is the size in bytes of a bitmap that covers the first 64 pages of a tablespace. For
-// a bitmap this small, Describe does not open the tablespace file to find key ranges.
+// smallBitmap is the size in bytes of a bitmap that covers the first 64 pages of a tablespace. If
+// no later page of a tablespace is cached, Describe lists the pages by number, and does not open
+// the file to convert them to key ranges.
 const smallBitmap = 8
 
 // WorkingSet describes a server's cached data to other members. It uses key ranges, which identify
@@ -51,7 +52,8 @@ func (b BufferPool) Describe(ctx context.Context, pages PageSet) (WorkingSet, er
 	return set, nil
 }
 
-// locate returns the pages of a working set in the given tablespaces.
+// locate converts a working set, which describes another server's cached data, to pages of this
+// server's given tablespaces.
 func (set WorkingSet) locate(ctx context.Context, spaces map[uint64]tablespace) (PageSet, error) {
 	pages := PageSet{}
 	for _, space := range spaces {

@@ -105,9 +105,9 @@ func (s *Admin) WaitsForPrepared(ctx context.Context) (bool, error) {
 }
 
 // EvictPrepared rolls back the prepared XA transactions on this replica only, to release their
-// locks. The server receives these transactions again only after a restart. The restart is required
-// before a promotion, or as soon as the applier stops at the XA COMMIT or XA ROLLBACK of one of
-// these transactions.
+// locks. Replication delivers these transactions again only after the server restarts. The server
+// must therefore be restarted before a promotion. It must also be restarted as soon as the applier
+// fails at the XA COMMIT or XA ROLLBACK of one of these transactions.
 func (s *Admin) EvictPrepared(ctx context.Context) error {
 	if !s.life.Work.TryLock() {
 		return ErrBusy

@@ -30,9 +30,9 @@ func (i *Inspector) LocksRows(ctx context.Context, connection uint32, name table
 }
 
 // MayHavePrepared reports whether a prepared XA transaction might have written to a table. The
-// server does not show who owns the table's write locks, so the caller passes the number of write
-// locks whose owners it knows. The result is true if the table has further write locks, and at
-// least one XA transaction is prepared.
+// server does not show who owns the table's SHARED_WRITE metadata locks, so MayHavePrepared counts
+// them. The caller passes the number of such locks that it can account for. The result is true if
+// the table has more than that, and at least one XA transaction is prepared.
 func (i *Inspector) MayHavePrepared(ctx context.Context, name table.Name, known int) (bool, error) {
 	prepared, err := table.Records[map[string]string](ctx, i.db, "XA RECOVER")
 	if err != nil || len(prepared) == 0 {

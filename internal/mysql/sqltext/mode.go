@@ -50,7 +50,7 @@ const (
 	ShiftJIS // also cp932
 )
 
-// EncodingOf returns the class of a character set, given its name.
+// EncodingOf returns the Encoding with which to tokenize text in the named character set.
 func EncodingOf(charset string) Encoding {
 	switch strings.ToLower(charset) {
 	case "utf8", "utf8mb3", "utf8mb4":
@@ -67,8 +67,9 @@ func EncodingOf(charset string) Encoding {
 	return OtherASCII
 }
 
-// EncodingOfCollation returns the class of a character set, given the ID of one of its collations.
-// It returns UTF8 in place of OtherASCII, because both are tokenized alike.
+// EncodingOfCollation returns the Encoding with which to tokenize text, given the ID of a collation
+// of the text's character set. It returns UTF8 in place of OtherASCII, because both are tokenized
+// alike.
 func EncodingOfCollation(id uint16) Encoding {
 	switch id {
 	case 28, 87, 248, 249, 250:

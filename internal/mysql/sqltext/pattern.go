@@ -14,8 +14,9 @@ func Pattern(text string) string { return patternEscapes.Replace(text) }
 // likeToGlob converts a LIKE pattern to a pattern for path.Match that matches at least as much.
 var likeToGlob = strings.NewReplacer(`\`, "", "%", "*", "_", "?")
 
-// MayShowVariable reports whether the LIKE or WHERE clause of SHOW VARIABLES may match a lowercase
-// variable name. It returns false for the explicit lists of other names that drivers usually send.
+// MayShowVariable reports whether SHOW VARIABLES with the given LIKE or WHERE clause may return the
+// variable with the given lowercase name. It returns false only for a simple clause whose strings
+// all fail to match the name, such as the lists of names that drivers send.
 func MayShowVariable(filter Tokens, name string) bool {
 	return len(filter) == 0 || slices.ContainsFunc(filter, func(t Token) bool {
 		if t.Kind != String {

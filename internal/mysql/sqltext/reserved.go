@@ -24,8 +24,9 @@ func QuoteReserved(text string, mode Mode, version int) string {
 	return e.String()
 }
 
-// isOldKeyword reports whether token i is a keyword in syntax that MySQL 5.7 already had, such as
-// ROW in FOR EACH ROW. Such a word became reserved only later, but it must not be quoted.
+// isOldKeyword reports whether token i is used as a keyword in syntax that MySQL 5.7 already had,
+// such as ROW in FOR EACH ROW. Words that became reserved after 5.7 are quoted where they are
+// identifiers, but must not be quoted in such a place.
 func isOldKeyword(s Tokens, i int) bool {
 	switch s[i].Lower() {
 	case "row":

@@ -43,8 +43,8 @@ func (d Definition) RowChecksum(version Checksum) string {
 	if version == ChecksumCRC32 {
 		return d.rowCRC32()
 	}
-	// CONCAT_WS omits NULL values. In ChecksumSHA256Raw, a NULL still cannot be confused with
-	// another value, because every non-NULL column contributes a nonempty first string.
+	// ChecksumSHA256Raw uses CONCAT_WS, which omits NULL values. A NULL still cannot be confused
+	// with another value, because any other value adds at least one character to the hashed text.
 	concat, field, parts := "CONCAT_WS", "%s, ','", []string{"_binary''"}
 	if version == ChecksumSHA256 {
 		concat, field, parts = "CONCAT", "COALESCE(%s, 'N'), ','", []string{"''"}

@@ -19,7 +19,7 @@ const (
 	// primary key.
 	AnyKey KeyChoice = iota
 	// AscendingPrimaryKey allows only the primary key, in ascending order. Members that run earlier
-	// releases can read only ranges of this kind.
+	// PhxSQL releases understand only ranges of such a key.
 	AscendingPrimaryKey
 	// WholeKey allows only a complete unique index, so that no two rows have the same key.
 	WholeKey
@@ -76,10 +76,10 @@ func NextChunk(ctx context.Context, s Session, name Name, rest Range, size int) 
 // Exact reports whether all ranges but the last have about the requested number of rows.
 func (c *Chunker) Exact() bool { return c.key.exact() }
 
-// Next returns the next range and an estimate of its row count. The new range begins at the lower
-// bound of the given range, and holds about the requested number of rows. If that lower bound
-// belongs to a different key, Next starts again with the table's first range. The last range has no
-// upper bound.
+// Next returns the table's next chunk, as a key range, and an estimate of its row count. The
+// parameter rest is the part of the table that remains. The chunk begins where rest begins, and
+// holds about the requested number of rows. If rest refers to different key columns than the
+// Chunker uses, Next starts again with the table's first chunk. The last chunk has no upper bound.
 func (c *Chunker) Next(ctx context.Context, s Session, rest Range, size int) (r Range, rows int, err error) {
 	if r.Key = c.key.names(); len(r.Key) > 0 {
 		if r.Secondary = c.key.index != PrimaryKey; rest.fits(c.key.parts) {
@@ -107,9 +107,9 @@ func (c *Chunker) bound(ctx context.Context, s Session, r Range, size int) (key 
 	columns, condition, order := c.key.query()
 	where, args := r.bounds()
 	if slices.ContainsFunc(c.key.parts, func(k keyColumn) bool { return k.prefix > 0 }) {
-		// With a prefix index, ORDER BY would sort the rest of the table, so it is omitted. The
-		// index order is good enough, because any value after the lower bound is a valid upper
-		// bound.
+		// Omit ORDER BY if the key has a prefix index, because the server would have to sort the
+		// rest of the table. Reading in index order is good enough: any key value above the chunk's
+		// lower bound is a valid upper bound.
 		advances, more := r.boundsOf(c.key.expressions())
 		where, args, order = where+" AND "+advances, append(args, more...), ""
 	}

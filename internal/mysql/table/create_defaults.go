@@ -22,9 +22,9 @@ func mayBeConverted(text string) bool {
 	return strings.ContainsFunc(text, func(r rune) bool { return r == '?' || r > unicode.MaxASCII })
 }
 
-// withExactDefault corrects a column's literal default in the output of SHOW CREATE TABLE. That
-// output shows only six digits of a FLOAT. Before MySQL 8.0.29, the server also replaces characters
-// outside utf8mb3, or prints them as raw bytes.
+// withExactDefault corrects a column's literal default in the output of SHOW CREATE TABLE, which
+// can be inexact in two ways. A FLOAT has only six digits. And before MySQL 8.0.29, characters
+// outside utf8mb3 are replaced or printed as raw bytes.
 func (d Definition) withExactDefault(ctx context.Context, s Session, create string, c Column) (string, error) {
 	clause := c.Clause(create)
 	tokens := sqltext.Tokenize(clause, sqltext.Mode{})
@@ -54,9 +54,10 @@ func sameFloat(a, b string) bool {
 	return errX == nil && errY == nil && x == y
 }
 
-// storedDefault returns the exact default value of a column. It needs only the SELECT privilege. To
-// work on an empty table, it applies DEFAULT() to the all-NULL row of an outer join. That row is
-// materialized first, because DEFAULT() would otherwise return NULL.
+// storedDefault returns the exact default value of a column. It needs only the SELECT privilege.
+// DEFAULT() needs a row, and the table may be empty, so the query produces an all-NULL row with an
+// outer join. It copies that row into a derived table, because DEFAULT() would return NULL for the
+// join's own row.
 func (d Definition) storedDefault(ctx context.Context, s Session, c Column) (string, error) {
 	name := sqltext.Name(c.Name)
 	value := "DEFAULT(" + name + ")"

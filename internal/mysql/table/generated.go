@@ -41,9 +41,9 @@ func (g Group) Write(ctx context.Context, s Session, d Definition, verb Verb) er
 	return g.with(ctx, s, func() error { return d.Write(ctx, s, verb, g.Rows) })
 }
 
-// Commit inserts the group's rows in one transaction. The session variables stay set until the
-// transaction ends, because the agent reads these variables at commit time to store them in the
-// replicated log.
+// Commit inserts the group's rows in one transaction, with the group's session variables set. The
+// variables stay set until the commit has finished, because the agent reads them during the commit,
+// to store them in the replicated log.
 func (g Group) Commit(ctx context.Context, s Session, d Definition) error {
 	return g.with(ctx, s, func() error {
 		if err := Exec(ctx, s, "START TRANSACTION"); err != nil {
@@ -66,11 +66,11 @@ func (g Group) with(ctx context.Context, s Session, f func() error) error {
 	return errors.Join(f(), Exec(ctx, s, resetEnvironment))
 }
 
-// Reopen prepares a table for Write, and must be called outside a transaction. The server reads
-// div_precision_increment only when it opens a table. If a generated column uses division, Reopen
-// therefore closes the table and opens it again with the group's variables. The parameter
-// closeTable is the SQL statement that closes the table, such as FLUSH TABLES. Calling Reopen on
-// the zero Group restores the server's default.
+// Reopen makes the group's div_precision_increment take effect before Write. It must be called
+// outside a transaction. The server reads that variable only when it opens a table. If a generated
+// column uses division, Reopen therefore closes the table, and opens it again with the group's
+// session variables set. The parameter closeTable is the SQL statement that closes the table, such
+// as FLUSH TABLES. Calling Reopen on the zero Group restores the server's default.
 func (g Group) Reopen(ctx context.Context, s Session, d Definition, closeTable string) error {
 	if !d.Divides() {
 		return nil
@@ -159,8 +159,9 @@ func (p *Planner) match(ctx context.Context, s Session, e environment, rows []Ro
 	return g, rest, nil
 }
 
-// search finds a combination of session variables that reproduces a row, and adds it to p.known. It
-// varies one variable at a time, and keeps the value that gives the fewest mismatched columns.
+// search finds session variables with which the server computes the row's stored generated values
+// again, and adds that combination to p.known. It varies one variable at a time, and keeps the
+// value that gives the fewest mismatched columns.
 func (p *Planner) search(ctx context.Context, s Session, row Row) error {
 	var best environment
 	fewest, err := p.try(ctx, s, best, []Row{row})

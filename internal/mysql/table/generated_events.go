@@ -19,7 +19,8 @@ type Variables struct {
 	custom      bool
 }
 
-// With calls f with the variables set, and then restores Settings.
+// With sets the session variables to v and calls f. Afterward, it resets them to the values with
+// which this package normally works; see Settings.
 func (v Variables) With(ctx context.Context, s Session, f func() error) error {
 	set := serverDefaults
 	if v.custom {
@@ -63,9 +64,9 @@ func (p *Planner) Replicates(ctx context.Context, s Session, rows []Row) (bool, 
 	return len(others) == 0, err
 }
 
-// tryDefaults computes the generated columns with the server's default variables, and returns the
-// rows that do not match. It also returns a map that gives the index of each such row in the input.
-// The map is keyed by the address of the row's first value.
+// tryDefaults finds the rows whose generated columns get different values when they are computed
+// with the server's default variables. The second result holds these rows. The first result gives
+// the index of each of them in the input, keyed by the address of the row's first value.
 func (p *Planner) tryDefaults(ctx context.Context, s Session, rows []Row) (positions map[*[]byte]int, rest []Row, err error) {
 	if err := p.prepare(ctx, s); err != nil {
 		return nil, nil, err

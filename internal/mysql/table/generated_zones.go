@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// PlanZones is like PlanEvents, but for row events in the replicated log, where the time zone is the
-// only session variable that can be recorded. It returns the time zone for each row. The zone is
-// empty if the row needs the server's default, or if no zone reproduces the row.
+// PlanZones returns, for each row, the time zone with which the server computes the row's stored
+// generated values again. It is like PlanEvents, but for row events in the replicated log, which
+// can record no other session variable. The zone is empty if the row needs the server's default, or
+// if no zone reproduces the row.
 func (p *Planner) PlanZones(ctx context.Context, s Session, rows []Row) ([]string, error) {
 	zones := make([]string, len(rows))
 	if !p.table.HasStoredGenerated() {

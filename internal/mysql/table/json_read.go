@@ -95,8 +95,9 @@ func parseDocument(v []byte) (*jsonValue, error) {
 	return &root, nil
 }
 
-// assignCodes assigns type codes to all object members if container is '{', or to all array
-// elements if it is '['. It returns the unused codes.
+// assignCodes takes JSON type codes from the start of the given list, and assigns them to values in
+// the document, at every depth. If the parameter container is '{', it assigns them to object
+// members; if it is '[', to array elements. It returns the unused codes.
 func (v *jsonValue) assignCodes(container byte, codes []byte) []byte {
 	if v.text[0] == container {
 		for i := range v.children {

@@ -7,10 +7,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// PinnedVariable is a session variable whose value the replicated log cannot carry along with the
-// rows. The server takes the value from whichever session opens a table, even for a read. Later
-// sessions and the applier then reuse that open table. If a table's stored expressions depend on
-// the variable, every session that uses the table must therefore keep the variable's global value.
+// PinnedVariable is a session variable that must keep its global value in every session that uses a
+// table whose stored expressions depend on it. The server takes the variable's value from whichever
+// session opens the table, even for a read. Later sessions and the applier then reuse that open
+// table, and with it the value. The replicated log therefore cannot carry the value along with the
+// rows.
 type PinnedVariable struct {
 	Name string
 
@@ -18,7 +19,8 @@ type PinnedVariable struct {
 	formatters []string // date formatting functions, which depend on the variable only if the format includes a month or day name
 }
 
-// PinnedVariables lists all pinned variables. It must not be changed.
+// PinnedVariables lists the session variables that must keep their global value if a table's stored
+// expressions depend on them; see PinnedVariable. The list must not be changed.
 var PinnedVariables = [...]PinnedVariable{
 	{Name: "div_precision_increment", operations: []string{"/"}},
 	{Name: "block_encryption_mode", operations: []string{"aes_encrypt", "aes_decrypt"}},

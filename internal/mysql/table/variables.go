@@ -26,9 +26,9 @@ var variables = [...]variable{
 	{"block_encryption_mode", defaultOr(encryptionModes())},
 }
 
-// defaultOr returns the candidate values for a PinnedVariable: the global value (DEFAULT), followed
-// by the given values. The global value comes first, because a cluster accepts no other value for a
-// table that depends on the variable.
+// defaultOr returns the values to try for a PinnedVariable: DEFAULT, which is the global value,
+// followed by the given values. The global value comes first, because it is the only value with
+// which a cluster lets sessions use a table that depends on the variable.
 func defaultOr(others []string) []string { return append([]string{"DEFAULT"}, others...) }
 
 func numbers(from, to int) []string {
@@ -39,8 +39,9 @@ func numbers(from, to int) []string {
 	return list
 }
 
-// timeZones returns all UTC offsets in use, whole hours first. Named time zones are not needed,
-// because each row can be written with its own offset.
+// timeZones returns all UTC offsets in use, whole hours first. They are the values of time_zone
+// that are tried in order to reproduce a generated column. Named time zones are not needed, because
+// each row can be written with its own offset.
 func timeZones() []string {
 	var list []string
 	for _, minute := range []int{0, 30, 45, 15} {
@@ -64,8 +65,8 @@ func encryptionModes() []string {
 	return list
 }
 
-// environment is a combination of session variable values. For each variable, it holds the index of
-// a candidate value.
+// environment is one combination of values for the session variables on which generated columns can
+// depend. For each entry of the array "variables", it holds the index of the chosen value.
 type environment [len(variables)]int
 
 func (e environment) statement() string {
@@ -76,6 +77,7 @@ func (e environment) statement() string {
 	return "SET SESSION " + strings.Join(assignments, ", ")
 }
 
-// resetEnvironment is the SET statement that undoes environment.statement.
+// resetEnvironment is the SET statement that resets the session variables on which generated
+// columns can depend. It undoes the statement that environment.statement returns.
 const resetEnvironment = Settings +
 	", div_precision_increment = DEFAULT, default_week_format = DEFAULT, lc_time_names = DEFAULT, block_encryption_mode = DEFAULT"

@@ -179,8 +179,9 @@ func (b *statement) utf8(v []byte) {
 	b.add(" USING utf8mb4)")
 }
 
-// opaque adds a spatial value or a vector. An empty value is written as DEFAULT, because a NOT NULL
-// column can get an empty value only as its implicit default.
+// opaque adds a spatial value or a vector to the statement. An empty value cannot be assigned
+// directly: a NOT NULL column can get it only as its implicit default. It is therefore written as
+// DEFAULT.
 func (b *statement) opaque(v []byte) {
 	if len(v) == 0 {
 		b.add("DEFAULT")

@@ -10,11 +10,11 @@ import (
 // NativePassword is the default authentication plugin of MySQL 5.7.
 const NativePassword = "mysql_native_password"
 
-// BridgedPassword supports clients that log in with mysql_native_password to a server that lacks
-// that plugin. Given the client's password p, it returns two values: the plugin's hash
-// SHA1(SHA1(p)), and a password for the server's account, which is derived from SHA1(p). At login,
-// RecoverBridgedPassword needs both the hash and the client's scramble to compute the derived
-// password.
+// BridgedPassword lets a client log in with mysql_native_password although the server lacks that
+// plugin. For the client's password p, it returns the plugin's hash SHA1(SHA1(p)), and a password
+// that is derived from SHA1(p). The server's account gets the derived password. At each login,
+// RecoverBridgedPassword computes the derived password again, for which it needs both the hash and
+// the client's authentication response.
 func BridgedPassword(p string) (hash []byte, derived string) {
 	once := sha1.Sum([]byte(p)) //nolint:gosec // see the import
 	twice := sha1.Sum(once[:])  //nolint:gosec // see the import

@@ -18,9 +18,9 @@ const (
 	formerName   = ".former"   // subdirectory with the content that the node had under its previous ID
 )
 
-// Settle returns the node ID to use with a data directory, or 0 if the node must choose a new ID.
-// If Discard was called or the log is missing, Settle first moves the directory's content to a
-// hidden subdirectory.
+// Settle prepares a data directory for a start, and returns the node ID to use with it, or 0 if the
+// node must choose a new ID. If Discard was called or the replicated log is missing, Settle moves
+// the directory's content to a hidden subdirectory, and returns 0.
 func Settle(dir string) (paxos.NodeID, error) {
 	id, err := Owner(dir)
 	switch {

@@ -25,8 +25,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// MaxLifetime is the longest lifetime that Add accepts. It distinguishes an address of this package
-// from those of other programs.
+// MaxLifetime is the longest lifetime that Add accepts. An address with a longer lifetime must
+// therefore have been configured by another program.
 const MaxLifetime = time.Minute
 
 // ErrNoNetwork means that an address belongs to none of this machine's networks.
@@ -89,7 +89,8 @@ func findLink(ip netip.Addr) (*netlink.LinkAttrs, error) {
 	return found, nil
 }
 
-// dumpAttempts limits how often dump reads a kernel table.
+// dumpAttempts limits how often the function dump rereads a kernel table that changed while it was
+// being read.
 const dumpAttempts = 5
 
 // dump reads a kernel table, and reads it again if it has changed meanwhile.

@@ -55,9 +55,9 @@ type CertOptions struct {
 	Lifetime time.Duration
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
-	// Key returns the node's own key. Certificates with this key still identify the node even if
-	// the cluster secret is compromised. As long as Key returns nil, certificates use ephemeral
-	// in-memory keys.
+	// Key returns the node's own private key, for which its certificates are issued. Because only
+	// this node has the key, these certificates identify the node even if the cluster secret is
+	// compromised. As long as Key returns nil, certificates use ephemeral in-memory keys.
 	Key func() *Key
 }
 

@@ -64,8 +64,8 @@ func (s *Secret) AuthorityKey() ed25519.PublicKey {
 	return ed25519.NewKeyFromSeed(s.expand(labelCA)).Public().(ed25519.PublicKey)
 }
 
-// HasAuthority reports whether a token's CA key is derived from the primary secret or, during a
-// rotation, from the second secret.
+// HasAuthority reports whether the CA public key in a token belongs to this cluster. The key must
+// be derived from the primary secret or, during a rotation, from the second secret.
 func (s *Secret) HasAuthority(authority ed25519.PublicKey) bool {
 	second := s.Second()
 	return s.AuthorityKey().Equal(authority) || second != nil && second.AuthorityKey().Equal(authority)

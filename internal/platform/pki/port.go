@@ -28,7 +28,8 @@ const innerName = "client-port.phxsql.internal"
 // a client that has no certificate.
 var noClientCertURI = &url.URL{Scheme: "phxsql", Host: "client-port", Path: "/no-client-certificate"}
 
-// Source is the input from which the CAs are derived; see Options.
+// Source holds what the CAs are derived from: one cluster secret's key derivation function, and the
+// cluster's name. See the fields of the same names in Options.
 type Source struct {
 	Derive  func(label string) []byte
 	Cluster string
@@ -61,9 +62,9 @@ type Options struct {
 	// Cert, Key and ClientCA are optional user-supplied PEM files. They are reloaded when they
 	// change.
 	Cert, Key, ClientCA string
-	// Made is the directory with the certificates that mysqld generated under an earlier PhxSQL
-	// release (server-cert.pem, server-key.pem, ca.pem). Those certificates are used as long as the
-	// files exist.
+	// Made is the directory with the certificates that mysqld generated itself under an earlier
+	// PhxSQL release (server-cert.pem, server-key.pem, ca.pem). The client ports keep using those
+	// certificates as long as the files exist.
 	Made string
 	// Lowest and Highest are the allowed TLS versions. Zero means 1.2 for Lowest, and no limit for
 	// Highest.
@@ -275,10 +276,10 @@ func renewed(c **tls.Certificate, now time.Time, issue func() (*tls.Certificate,
 	return fresh, err
 }
 
-// Client returns the certificate that a client presented to this node or to the forwarding member,
-// or nil if the client presented no certificate. An untrusted certificate is an error. Certificates
-// from the inner (member-to-member) CA are accepted only on forwarded connections. The reason is
-// that a former member could also issue such a certificate.
+// Client returns the certificate that a client presented to this node or to the member that
+// forwards it. It returns nil if the client presented no certificate, and an error for an untrusted
+// certificate. Certificates from the inner (member-to-member) CA are accepted only on connections
+// from a forwarding member, because a removed member could still issue such a certificate.
 func (p *Ports) Client(cs tls.ConnectionState, forwarded bool) (*x509.Certificate, error) {
 	if len(cs.PeerCertificates) == 0 {
 		return nil, nil
@@ -330,8 +331,9 @@ func (p *Ports) clientConfig(by *authority, client *x509.Certificate) (*tls.Conf
 	return cfg, nil
 }
 
-// ToMember returns the TLS configuration for a connection to another member's client port. It
-// authenticates this node as a member, whether or not the client has a certificate.
+// ToMember returns the TLS configuration with which this node forwards a client to another member's
+// client port. The argument is the client's certificate, or nil. In both cases, the configuration
+// authenticates this node as a member.
 func (p *Ports) ToMember(client *x509.Certificate) (*tls.Config, error) {
 	by := p.current().inner
 	if client != nil {

@@ -55,7 +55,8 @@ func CurrentLimits() Limits {
 	return machine.within(os.DirFS("/sys/fs/cgroup"), string(membership))
 }
 
-// within lowers the limits to those of a process's cgroups.
+// within returns l, lowered to the CPU and memory limits of a process's cgroups. The parameter
+// membership is the content of /proc/self/cgroup.
 func (l Limits) within(cgroup fs.FS, membership string) Limits {
 	for _, dir := range cgroupDirs(membership, "memory") {
 		if n := memoryLimitIn(cgroup, dir); n > 0 && (n < l.Memory || l.Memory == 0) {

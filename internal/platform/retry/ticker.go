@@ -44,8 +44,9 @@ func NewTicker(period time.Duration) Ticker { return Ticker{time.NewTimer(UntilT
 // Again schedules a tick at the next period boundary.
 func (t Ticker) Again() { t.Reset(UntilTick(t.period)) }
 
-// The constant early sets the tolerance of a tick: a tick can fire up to 1/16 of a period before
-// its boundary. The tolerance is needed because the monotonic clock and the wall clock drift apart.
+// A timer can fire slightly before its period boundary, because the monotonic clock and the wall
+// clock drift apart. To avoid a second tick for the same boundary, UntilTick skips a boundary that
+// is at most 1/16 of a period away.
 const early = 16
 
 // UntilTick returns the time until the next period boundary. Boundaries are at multiples of the period,

@@ -28,7 +28,7 @@ func TestTickerFiresOncePerPeriodUntilCanceled(t *testing.T) {
 }
 
 // Tickers that start at different times tick at the same instants.
-func TestTicksAreAligned(t *testing.T) {
+func TestTickersWithSamePeriodTickTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		for _, late := range []time.Duration{0, 130 * time.Millisecond, 500 * time.Millisecond} {

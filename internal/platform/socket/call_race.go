@@ -4,9 +4,9 @@ package socket
 
 import "syscall"
 
-// Builds with the race detector use the regular calls of package syscall, as package net does. The
-// detector must know that a socket write happens before the matching read. It recognizes this order
-// only if the write and the read use the calls of the same package.
+// Builds with the race detector do their socket I/O through the regular functions of package
+// syscall, as package net does. The detector must know that a socket write happens before the
+// matching read. It learns this only if both the write and the read go through the same package.
 
 func read(fd uintptr, b []byte) (int, error) { return syscall.Read(int(fd), b) }
 

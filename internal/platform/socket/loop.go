@@ -170,7 +170,8 @@ func (l *Loop) check() {
 	l.watchdog.Reset(loopStall)
 }
 
-// leave starts a new worker goroutine if the given generation is still the current worker.
+// leave hands the event loop to a new worker goroutine. It does nothing if the worker with the
+// given number has already been replaced.
 func (l *Loop) leave(worker uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -44,7 +44,7 @@ type underlying interface {
 	Close() error
 }
 
-// Conn is a Stream whose Read and Write bypass the scheduler.
+// Conn is a Stream whose Read and Write make their system calls without notifying the Go scheduler.
 type Conn struct {
 	underlying
 	in, out transfer

@@ -77,8 +77,8 @@ func send(t *testing.T, c net.Conn, text string) {
 
 func always([]byte) bool { return true }
 
-// Lend must report an EOF that arrives together with the last bytes, whether it arrives before or
-// after the loop polls.
+// When a peer sends data and closes at once, the callback of Lend must get both the data and the
+// EOF. The test repeats this, because the EOF can arrive before or after the event loop polls.
 func TestEventLoopReportsEOFToReadCallback(t *testing.T) {
 	for network, addr := range map[string]string{"tcp": "127.0.0.1:0", "unix": filepath.Join(t.TempDir(), "s")} {
 		for range 300 {
@@ -100,7 +100,7 @@ func TestEventLoopReportsEOFToReadCallback(t *testing.T) {
 
 // Lend ends when the callback returns false, at the deadline, or on Close. In the first two cases
 // the connection remains usable.
-func TestEventLoopReleasesBorrowedConnection(t *testing.T) {
+func TestLendEndsOnCallbackResultDeadlineOrClose(t *testing.T) {
 	a, b := watchedPair(t, "tcp", "127.0.0.1:0")
 	got, over := lend(b, func(b []byte) bool { return string(b) != "enough" })
 	send(t, a, "enough")

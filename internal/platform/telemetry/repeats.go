@@ -18,9 +18,9 @@ const (
 	repeatKeys   = 1000 // distinct records tracked; beyond that, all counts are reset
 )
 
-// repeats is a log handler that rate-limits repeated records. Before it suppresses a series of
-// records, it adds the end time of the suppression to the last record that it writes. The first
-// record after the suppression includes the number of suppressed records.
+// repeats is a log handler that rate-limits repeated records. The last record before a suppression
+// states when the suppression will end. The first record after it states how many records were
+// suppressed.
 type repeats struct {
 	out   slog.Handler
 	seen  *seenRecords
@@ -74,9 +74,10 @@ func (h *repeats) Handle(ctx context.Context, r slog.Record) error {
 	return h.out.Handle(ctx, r)
 }
 
-// take counts one occurrence of a log record. It returns the number of records that were suppressed
-// in the previous window, the count in the current window, and the end of the current window. The
-// first result is nonzero only for the first record of a window.
+// take counts one occurrence of a log record. Occurrences are counted in periods of repeatWindow,
+// and those beyond the limit are suppressed. The results are the number suppressed in the previous
+// period, the count in the current period, and the end of the current period. The first result is
+// nonzero only for the first occurrence in a period.
 func (s *seenRecords) take(key string, now time.Time, limit int) (left, count int, until time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

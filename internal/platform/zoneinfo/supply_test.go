@@ -32,7 +32,7 @@ func TestGeneratedFilesDescribeTheirZones(t *testing.T) {
 	}
 }
 
-func TestZonesThatNeedNoGeneratedFile(t *testing.T) {
+func TestNoZoneFileIsGeneratedWhereNoneIsNeeded(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TZDIR", dir)
 	if err := os.WriteFile(filepath.Join(dir, "Custom"), nil, 0o600); err != nil {
