@@ -10,17 +10,19 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// The disk of one node, the victim, is copied at some point, as by a volume snapshot. Later, one of
-// two faults follows. In a revert, the node starts from a copy of that snapshot. In a duplicate,
-// the two disks are swapped, so that they take turns running under one identity.
+// This file simulates faults that involve an old copy of a disk, such as a volume snapshot. The
+// disk of one node, called the victim, is copied at some point. Later, one of two faults follows.
+// Either the node is reverted to the old copy, or the node alternates between the copy and the
+// original disk, so that both run under one identity.
 
 type restoreKind uint8
 
 const (
 	noRestore restoreKind = iota
-	// In a witnessed restore, the victim restarts after the snapshot is taken, and all nodes stay
-	// connected for a while before the disk is restored. Every member can then detect that the
-	// snapshot is outdated, so all invariants hold.
+	// In a witnessed restore, the other members have seen that the disk's snapshot is outdated
+	// before the disk is restored. To ensure this, the node restarts after the snapshot is taken,
+	// and all nodes stay connected for a while. Every member can then detect the restore, so all
+	// invariants hold.
 	witnessed
 	// In an unwitnessed restore, the disk is restored at any time, so the other members may not
 	// know that it is outdated. Chosen values can then be lost, but the loss must be detected.
@@ -88,9 +90,10 @@ func (t *faultInjector) restoreStep() {
 	}
 }
 
-// leaveBehind partitions off a minority of the nodes, so that every value needs the vote of the
-// victim (the node whose disk will be restored). After the restore, the victim joins that minority.
-// leaveBehind reports whether it created the partition.
+// leaveBehind sets up the worst case for a disk restore. It cuts off a minority of the nodes, so
+// that no value can be chosen without the node whose disk will be restored. After the restore, that
+// node joins the minority, which has missed those values. leaveBehind reports whether it created
+// the partition.
 func (t *faultInjector) leaveBehind(wanted bool) bool {
 	w, r := t.w, &t.restore
 	if !wanted || w.rng.IntN(4) == 0 {
@@ -112,8 +115,9 @@ func (t *faultInjector) separateBehind() {
 	t.quietUntil = w.now + simTime(w.between(200*time.Millisecond, 3*time.Second))
 }
 
-// witness lets all nodes observe a state of the victim that is newer than its snapshot. It restarts
-// the victim, and leaves all nodes running and connected for witnessTime.
+// witness enables all nodes to detect a later restore of the victim's disk from its snapshot. It
+// restarts the victim, so that the victim's state is newer than the snapshot, and leaves all nodes
+// running and connected for witnessTime.
 func (t *faultInjector) witness() {
 	w, r := t.w, &t.restore
 	w.net.healAll()
@@ -176,15 +180,15 @@ func (n *node) noteValue(i paxos.Instance, sum uint64) {
 	n.values[i] = sum
 }
 
-// held reports whether a value is on a node's current disk, or was on one of the node's former
-// disks.
+// held reports whether a value is on a node's current disk, or was on a disk that a restore fault
+// has since replaced.
 func (j *checker) held(n *node, i paxos.Instance, sum uint64) bool {
 	return n.disk.holds(i, sum) || n == j.w.faults.victim && slices.ContainsFunc(j.replacedDisks, func(l logTracker) bool { return l.holds(i, sum) })
 }
 
-// recovery reports whether an encoded membership differs from the current membership only in the
-// Recovery field of the node whose disk was restored. That field records the node's request to
-// resume voting.
+// recovery reports whether an encoded membership is just a request to resume voting, made by the
+// node whose disk was restored. Such a membership equals the current one, except for that node's
+// Recovery field.
 func (j *checker) recovery(data []byte) bool {
 	ms, err := paxos.DecodeMembers(data)
 	return err == nil && j.w.stats.Restores > 0 && slices.EqualFunc(ms.List, j.members[j.current].List, func(a, b paxos.Member) bool {
@@ -242,8 +246,8 @@ func (n *node) refuses(o *node) bool {
 	return slices.ContainsFunc(n.integrity.Conflicts, func(c replica.Conflict) bool { return c.Member == o.id })
 }
 
-// silentBranch looks for an unreported conflict. It returns two nodes whose histories have
-// diverged, where the first node has not reported the conflict.
+// silentBranch returns two nodes that have chosen different values for an instance, and of which
+// the first has not reported that conflict. It returns nil if there is no such pair.
 func (w *world) silentBranch() (a, b *node) {
 	for _, a := range w.nodes {
 		for _, b := range w.nodes {

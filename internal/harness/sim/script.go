@@ -27,8 +27,9 @@ func FindScenario(name string) (Scenario, bool) {
 	return Scenarios[k], true
 }
 
-// Run runs the scenario. The first argument, if true, disables the checks that detect a bug early.
-// The run then fails only if the bug causes actual harm.
+// Run runs the scenario. If the first argument is true, Run does not check the invariants that
+// reveal a bug before it causes harm; see the variable early. The run then fails only if the bug
+// causes actual harm.
 func (sc Scenario) Run(blind, tracing bool) (Stats, *Violation) {
 	w := newWorld(1, tracing)
 	w.blind = blind

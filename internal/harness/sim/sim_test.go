@@ -13,7 +13,8 @@ var fixedSeeds = []uint64{
 	// These seeds found a bug in which disk damage and a power cut left a node with an older
 	// promise, or with fewer chosen instances.
 	1755442207069711, 1755443358114734, 1755443358164416,
-	// With this seed, a vote was acknowledged late, after a chosen value had replaced it.
+	// With this seed, a node acknowledged its vote for a value only after a chosen value had
+	// already replaced that vote.
 	445092,
 	// With these seeds, there was a gap between a node's application state and the start of its
 	// log.
@@ -28,8 +29,8 @@ var fixedSeeds = []uint64{
 	3533333340032,
 	// With this seed, the old and the new membership each had a leader that held a lease.
 	80000045586,
-	// With these seeds, a member learned entries from two diverged histories while its own history
-	// had no checkpoint.
+	// With these seeds, the members' histories had diverged, and one member learned entries from
+	// both histories before its own history had a checkpoint.
 	1502103, 3708703, 14047882,
 }
 

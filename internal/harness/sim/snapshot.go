@@ -9,7 +9,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// snapshot stands for the application's state through an instance.
+// snapshot models the application's state after it has applied the log up to and including a given
+// instance.
 type snapshot struct {
 	through paxos.Instance
 	members paxos.Members // the membership in effect at the snapshot's last instance

@@ -82,7 +82,7 @@ func TestNodePortsAreDerivedFromBasePort(t *testing.T) {
 	}
 }
 
-func TestSplittingPortsAddNoConflictBetweenDemos(t *testing.T) {
+func TestSplittingPortsDoNotConflictWithOtherDemos(t *testing.T) {
 	conflict := func(distance int, withSplit bool) bool {
 		var all []string
 		for _, base := range []int{6100, 6100 + distance} {

@@ -27,7 +27,8 @@ import (
 // pollInterval is how often a condition of the cluster is checked.
 const pollInterval = 25 * time.Millisecond
 
-// maxPollPause is the longest pause after a slow check; see Eventually.
+// maxPollPause is the longest time that the function Eventually pauses between two checks of a
+// condition.
 const maxPollPause = 250 * time.Millisecond
 
 // SmallBufferPool is a value of Options.BufferPool with which servers start faster.

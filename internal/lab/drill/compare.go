@@ -30,8 +30,9 @@ func (c *Cluster) Compare(ctx context.Context) error {
 	}
 }
 
-// compareOnce compares the nodes once. The first result is true if the nodes' GTID sets differed,
-// or changed during the comparison. In that case, a reported difference is inconclusive.
+// compareOnce compares the data of all nodes once. The first result is true if the nodes were not
+// at the same GTID set throughout. In that case, a reported difference may be due to replication
+// lag.
 func compareOnce(ctx context.Context, c *Cluster) (moving bool, err error) {
 	first, executed := "", ""
 	for _, n := range c.Nodes.withData() {

@@ -47,8 +47,9 @@ const createTableStep = 1
 func (d *ddl) steps(n int) []string {
 	t, u, other := fmt.Sprintf("t%d", n), fmt.Sprintf("'storm%d'@'%%'", n), fmt.Sprintf("%s%d", ddlSchema, n)
 	return []string{
-		// This DROP normally does nothing. It detects a member that replays statements late: a late
-		// DROP would remove the table that the next statement creates.
+		// The table does not exist yet, so this DROP normally does nothing. It exposes a member
+		// that applies statements out of order: there, the DROP would remove the table that the
+		// next statement creates.
 		"DROP TABLE IF EXISTS " + t,
 		"CREATE TABLE " + t + " (id INT AUTO_INCREMENT PRIMARY KEY, a INT, b VARCHAR(40) DEFAULT 'x')",
 		"INSERT INTO " + t + " (a) VALUES (1), (2), (3)",

@@ -221,7 +221,8 @@ func (r *run) auditFindsNothing(ctx context.Context) error {
 	if !slices.ContainsFunc(r.loads, func(l Load) bool { _, ok := l.(*sqlLoad); return ok }) {
 		return nil
 	}
-	// AcceptMaster makes the result also report a master whose data differs from the majority's.
+	// Set AcceptMaster so that the result also reports a master whose data differs from that of the
+	// majority.
 	res, err := api.RunAudit.Call(ctx, r.c.API(), api.AuditRequest{AcceptMaster: []string{api.AllTables}})
 	if err != nil {
 		return fmt.Errorf("audit: %w", err)

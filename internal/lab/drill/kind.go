@@ -10,10 +10,11 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// Kind is a kind of fault that a schedule can select. To add a kind, append it to Kinds in an init
+// Kind is a kind of fault that a drill can schedule. To add a kind, append it to Kinds in an init
 // function; see kinds_*.go for examples. Node.Heal and Cluster.Heal must be able to undo every
 // fault, so extend them as needed. If a fault's Inject returns an error, the drill reports a
-// violated guarantee, unless the error comes from the helper function named refusal.
+// violated guarantee. To avoid that when the cluster merely refuses an operation, pass the error
+// through the function refusal.
 type Kind struct {
 	// Name identifies this kind, and Family identifies the group of kinds that it belongs to. A
 	// drill can select kinds by either value.

@@ -36,9 +36,9 @@ func driftApart(rng *rand.Rand) Fault {
 	}
 }
 
-// jumpAhead advances the master's clock, by about a lease duration or by much more. A jump on the
-// master is safe, because it only makes the leader's lease expire early. Followers are excluded,
-// because a jump on a follower would exceed the allowed clock error.
+// jumpAhead advances the master's clock, by about a lease duration or by much more. All guarantees
+// must still hold, because the jump only makes the master's lease expire early. A follower's clock
+// never jumps, because that would exceed the clock error that the cluster tolerates.
 func jumpAhead(rng *rand.Rand) Fault {
 	by := timeBetween(rng, 100*time.Millisecond, 2*time.Second)
 	if rng.IntN(3) == 0 {

@@ -25,7 +25,8 @@ func slow(from, to time.Duration) linkShaper {
 	}
 }
 
-// oneWay applies the shaping in one random direction only.
+// oneWay returns a linkShaper that degrades a link like the given one, but only in one direction,
+// which it chooses at random.
 func oneWay(make linkShaper) linkShaper {
 	return func(rng *rand.Rand) (out, in netlab.Shape) {
 		out, in = make(rng)

@@ -19,8 +19,8 @@ const familySnapshot = "snapshot"
 // members record that the node has started.
 const settleTime = 2 * time.Second
 
-// exposureTime is how long clients keep writing while only a bare majority of the nodes is up. It
-// is measured from the first acknowledged write.
+// exposureTime is how long clients keep writing while only the smallest possible majority of the
+// nodes is up. It is measured from the first acknowledged write.
 const exposureTime = 1500 * time.Millisecond
 
 // copyDir replaces the contents of the destination directory with a copy of the source directory's
@@ -72,8 +72,8 @@ func killAndWait(ctx context.Context, n *Node) error {
 	})
 }
 
-// healAndSettle starts all nodes. It returns when every node is voting and has recorded the latest
-// start of every other node.
+// healAndSettle starts all nodes and waits until they are healthy. It then waits for settleTime, so
+// that every node records the latest start of every other node.
 func (c *Cluster) healAndSettle(ctx context.Context) error {
 	if err := c.Heal(); err != nil {
 		return err
@@ -85,9 +85,9 @@ func (c *Cluster) healAndSettle(ctx context.Context) error {
 	return nil
 }
 
-// diskFault holds the node whose disk is to be reverted, and the saved snapshots of that disk.
-// Before the disk is reverted to a snapshot, all members have learned that the snapshot is
-// outdated.
+// diskFault is the state of a fault that reverts a node's disk to an earlier snapshot. It holds the
+// node and the saved snapshots. A snapshot is used only after all members have seen a newer state
+// of the node, so that they can detect the revert.
 type diskFault struct {
 	c      *Cluster
 	victim *Node
@@ -100,9 +100,10 @@ func (f *diskFault) save(ctx context.Context) error {
 	return SaveDisk(ctx, f.victim, dir)
 }
 
-// revertToMinority commits writes while a minority of the nodes is down, and then kills all nodes.
-// It reverts the victim's disk to a snapshot, and starts only the victim and that minority.
-// Together they form a quorum that lacks the committed writes.
+// revertToMinority builds a quorum in which no node has the latest committed writes. It stops a
+// minority of the nodes, waits for more writes to commit, and then kills all nodes. It reverts the
+// disk of f.victim to an older snapshot. Finally, it starts only f.victim and the minority that
+// missed the writes.
 func (f *diskFault) revertToMinority(ctx context.Context, rng *rand.Rand, snapshot string) error {
 	others := slices.DeleteFunc(slices.Clone(f.c.Nodes), func(n *Node) bool { return n == f.victim })
 	rng.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
@@ -123,10 +124,10 @@ func (f *diskFault) revertToMinority(ctx context.Context, rng *rand.Rand, snapsh
 	return awaitRestart(ctx, func() error { return f.abstains(ctx, behind) })
 }
 
-// abstains checks two conditions. First, the node whose disk was reverted has detected its loss of
-// state. Second, mysqld is running on the nodes that missed the writes. Without the second
-// condition the test would prove nothing, because a node cannot become the master while its mysqld
-// is down.
+// abstains returns nil once the node whose disk was reverted has detected that it has lost state.
+// It also requires that mysqld is running on that node and on the given nodes, which have missed
+// writes. Otherwise the drill would prove nothing, because a node cannot become the master while
+// its mysqld is down.
 func (f *diskFault) abstains(ctx context.Context, behind Nodes) error {
 	for _, n := range append(Nodes{f.victim}, behind...) {
 		switch m, err := n.Self(ctx); {

@@ -203,9 +203,9 @@ func endReadOnly(ctx context.Context, conn *sql.Conn) {
 	_, _ = conn.ExecContext(ctx, "ROLLBACK")
 }
 
-// base returns the key of the first register currently in use. The workload periodically moves to
-// new registers, because a write with an unknown outcome makes all later checks of its register
-// more expensive.
+// base returns the lowest key of the registers (rows) that are currently in use. The workload
+// periodically moves on to new registers, because a write with an unknown outcome makes the rest of
+// its register's history more expensive to check.
 func (r *Registers) base() int {
 	if r.lifetime == 0 {
 		return 0

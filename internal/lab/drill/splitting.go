@@ -28,8 +28,8 @@ func (s SplitResult) String() string {
 type clientError struct {
 	node  int
 	split bool // the port is a splitting port, and not a read-write port
-	// The field previous is the time at which the client's previous operation ended. The connection
-	// either worked at that time or was opened later. The field at is the time of the error.
+	// The field at is the time of the error. The field previous is the time at which the same
+	// client's previous operation ended. Whatever broke the connection happened between the two.
 	previous, at int64
 	err          error
 }
@@ -76,9 +76,9 @@ func checkFollowerFaults(faults []FaultRecord, changes []Change, failed []client
 	}
 	var repaired int64 // the end of the previous fault
 	for _, f := range faults {
-		// Keep only the errors that this fault can have caused. Ignore a client that has been idle
-		// since an earlier fault or state change, because that event may have broken its
-		// connection.
+		// Keep only the errors that this fault can have caused. Ignore the error of a client that
+		// had not used its connection since an earlier fault or state change, because that event
+		// may have broken the connection.
 		during := slices.DeleteFunc(slices.Clone(failed), func(e clientError) bool {
 			return e.at < f.InjectedAt || e.at > f.HealthyAt ||
 				e.previous < max(repaired, lastChange(f.Master, f.InjectedAt), lastChange(e.node, f.InjectedAt))

@@ -162,8 +162,8 @@ func (t *xaTxn) recordDecision(err error) string {
 			return fmt.Sprintf("transaction %d was prepared, but the server does not know it", t.id)
 		}
 		// The server does not know the XID. Either the transaction was never prepared, or an
-		// earlier attempt has committed it or rolled it back. The outcome is still unknown: the
-		// earlier attempt might be in flight, and could be lost if the master fails.
+		// earlier XA COMMIT or XA ROLLBACK has ended it. That earlier statement may not be durable
+		// yet, and could be lost if the master fails. The outcome therefore remains unknown.
 		t.decided = Unknown
 	case o == Acknowledged:
 		t.decided = Acknowledged

@@ -123,9 +123,9 @@ func (t *tree) apply(c change) {
 	}
 }
 
-// undoes reports whether a directory change cancels out the unsynced creation of a name. That is
-// the case if the change removes the name, and no other change to the name came in between. If the
-// result is true, undoes has discarded the pending creation.
+// undoes reports whether a directory change removes a name whose creation is not durable yet, and
+// that has not been changed in between. The creation and the removal then cancel out, so undoes
+// discards the pending creation.
 func (t *tree) undoes(c change) bool {
 	if len(c) != 1 || c[0].node != nil || c[0].dir.durable[c[0].name] != nil {
 		return false

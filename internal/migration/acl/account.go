@@ -58,7 +58,8 @@ type Account struct {
 	Attribute string
 	// Grants are sorted and unique.
 	Grants []Grant
-	// Patterns is true if the account's server matches wildcards in the schema names of grants.
+	// Patterns is true if the server that has this account treats % and _ in the schema name of a
+	// grant as wildcards.
 	Patterns bool
 	// Lost lists the properties of a MariaDB account that MySQL cannot express.
 	Lost []string `json:",omitempty"`

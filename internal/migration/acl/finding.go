@@ -12,8 +12,8 @@ import (
 type Finding struct {
 	Name     string // a stable identifier
 	What, Do string
-	// After is the advice to show once the cut-over is complete. It replaces the advice in
-	// Finding.Do.
+	// After is the advice to show once the cut-over is complete. Before the cut-over, the advice in
+	// the field Do is shown instead.
 	After    string
 	Accounts []string
 	// Blocks means that the cut-over is refused unless the user accepts the finding.
@@ -113,8 +113,9 @@ func (r *Reconciler) findings(j *Job, t *target, failed []step) []Finding {
 	return all
 }
 
-// classify returns the names of the findings about a source account. The last argument is true if
-// clients can log in to the cluster with this user name, through any account that has the name.
+// classify returns the names of the findings that apply to a source account. The last argument is
+// true if any account with the same user name, whatever its host, lets clients log in to the
+// cluster.
 func (r *Reconciler) classify(j *Job, t *target, a *Account, reachable bool) (names []string) {
 	have := t.accounts[a.Name]
 	managed := j.manages(a, have)
@@ -165,9 +166,10 @@ func (t *target) matchesClients(host string) bool {
 }
 
 // Forwarded returns a finding about accounts that cannot log in through the cluster's read-write
-// port before the cut-over. Until then, that port forwards connections to the source, which sees a
-// member's address instead of the client's, and may reject the login. The list of member addresses
-// is empty if they are unknown.
+// port before the cut-over. Until then, that port forwards connections to the source. The source
+// sees a member's address instead of the client's, so it may reject an account that is restricted
+// to certain hosts. The last argument lists the members' addresses, and is empty if they are
+// unknown.
 func Forwarded(source []Account, members []string) []Finding {
 	f := Finding{
 		Name: "address_bound",

@@ -74,8 +74,9 @@ type globalPriv struct {
 
 var nativeHash = regexp.MustCompile(`^(\*[0-9A-Fa-f]{40})?$`)
 
-// credentials returns the method that a cluster is most likely to support, and the plugins of the
-// other methods. The plugin is empty if no login can succeed.
+// credentials chooses among the authentication methods of a MariaDB account. It returns the
+// credentials of the method that a cluster is most likely to support, and the plugin names of the
+// other methods. The chosen plugin is empty if no login to the account can succeed.
 func (p *globalPriv) credentials() (c Credentials, others []string) {
 	methods := p.Alternatives
 	if len(methods) == 0 {
@@ -231,8 +232,9 @@ func (m mariaDBAccounts) addGrants(tables map[string][]row) {
 	}
 }
 
-// nameRoles gives each role the host %, which MySQL assumes for a name without a host. If a user
-// account already has the resulting name, the role instead gets a host that matches no client.
+// nameRoles gives each MariaDB role a host, because roles have one in MySQL but not in MariaDB. The
+// host is normally %, which MySQL assumes for a name without a host. If a user account already has
+// that name and host, the role instead gets a host that matches no client.
 func (m mariaDBAccounts) nameRoles() {
 	for name, a := range m {
 		if name.Host != "" {
@@ -245,7 +247,8 @@ func (m mariaDBAccounts) nameRoles() {
 	}
 }
 
-// grantPublic makes PUBLIC a default role of every user, or removes it if it has no privileges.
+// grantPublic emulates MariaDB's role PUBLIC, whose privileges every account has, by making it a
+// default role of every user. If PUBLIC has no privileges, it is omitted instead.
 func (m mariaDBAccounts) grantPublic() {
 	public := m[Name{User: publicRole}]
 	if public == nil || len(public.Grants) == 0 {

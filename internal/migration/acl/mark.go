@@ -11,8 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// These keys in an account's ATTRIBUTE are reserved for the cluster. Under patternsKey, earlier
-// releases record the schema patterns that they have expanded into individual grants.
+// The cluster reserves these keys in the JSON object of an account's ATTRIBUTE clause. Under
+// markKey, an import stores its own information about the account. Under patternsKey, earlier
+// releases list the wildcard grants that they have expanded into grants on individual schemas.
 const (
 	markKey     = "phxsql_import"
 	patternsKey = "phxsql_patterns"
@@ -46,9 +47,9 @@ func withMark(attribute string, m mark) string {
 	return encode(object)
 }
 
-// secret returns a key that identifies the password of an account on the source. Accounts that use
-// mysql_native_password share a key if their hashes are equal, because they then have the same
-// password.
+// secret returns a map key that stands for the password of a source account, without being the
+// password. Accounts that use mysql_native_password get the same key if their hashes are equal,
+// because they then have the same password.
 func (a *Account) secret() string {
 	if a.Plugin == nativePassword {
 		return a.Hash

@@ -27,9 +27,9 @@ type step struct {
 	text    string
 }
 
-// restricted is the name root@localhost. Every cluster has this account as a definer. While
-// partial_revokes is on, it has partial revokes on the mysql schema. With GRANT ... AS
-// root@localhost, the grantee inherits those partial revokes.
+// restricted is the account root@localhost, which every cluster has for use as a definer. While
+// partial_revokes is on, some of its privileges are revoked on the mysql schema. GRANT ... AS
+// root@localhost passes the same restrictions on to the grantee.
 var restricted = Name{"root", "localhost"}
 
 var routineTypes = map[Level]string{Function: "FUNCTION", Procedure: "PROCEDURE"}
@@ -53,9 +53,10 @@ func (t *target) plan(have, want *Account) []step {
 		}
 		add(creating, text)
 	}
-	// If the global GRANT OPTION changes, revoke the dynamic privileges first. Otherwise, changing
-	// that option would also change the dynamic privileges, and would leave duplicate entries in
-	// the server's privilege cache that survive a REVOKE.
+	// If the account gains or loses the global GRANT OPTION, revoke its dynamic privileges first.
+	// Otherwise, the change would also affect the grant option of the dynamic privileges. It would
+	// also leave duplicate entries in the server's privilege cache, which a later REVOKE does not
+	// remove.
 	if have.HasGlobal(grantOption) != want.HasGlobal(grantOption) {
 		dynamic, static := &Account{Grants: have.grantsAt(Dynamic)}, *have
 		for _, group := range byScope(dynamic.Grants) {
@@ -64,9 +65,10 @@ func (t *target) plan(have, want *Account) []step {
 		static.Grants = have.without(dynamic)
 		have = &static
 	}
-	// Before revoking a grant on a schema pattern, remove the account attribute that lists the
-	// expanded patterns. Otherwise, the next master would use that attribute to repeat the REVOKE
-	// on all matching schemas, including schemas on which the privilege was granted directly.
+	// Earlier releases expand a wildcard grant into grants on the matching schemas, and list these
+	// expansions in an account attribute. Remove that attribute before revoking a wildcard grant.
+	// Otherwise, the next master would repeat the REVOKE on all matching schemas, including schemas
+	// on which the privilege was granted directly.
 	if decode(have.Attribute)[patternsKey] != nil && slices.ContainsFunc(have.without(want), Grant.onPattern) {
 		add(revoking, removeAttribute(want.Name, patternsKey))
 	}
@@ -168,10 +170,11 @@ func defaultRoles(account Name, roles []Grant) string {
 	return "ALTER USER " + account.quoted() + " DEFAULT ROLE " + strings.Join(list, ", ")
 }
 
-// identified returns the IDENTIFIED clause that sets credentials. For an empty password, it omits
-// the AS part, because MySQL also omits that part in the binary log. A clause without AS expires
-// the password. Omitting AS here thus gives the master and the followers the same state. The
-// function alter then clears the expiry if necessary.
+// identified returns the IDENTIFIED clause that sets the given credentials. It makes sure that an
+// empty password has the same effect on the master and the followers. MySQL omits the AS part from
+// the binary log if the hash is empty, and a clause without AS expires the password. identified
+// therefore omits AS too, so that the password expires on all members. The function alter then
+// clears the expiry if necessary.
 func identified(c Credentials) string {
 	clause := " IDENTIFIED WITH " + sqltext.Text(c.Plugin)
 	if c.Hash != "" {
@@ -180,9 +183,9 @@ func identified(c Credentials) string {
 	return clause
 }
 
-// alter returns the statements that change all properties of an account except its privileges. One
-// statement changes three things atomically: the credentials, the import's metadata about them (see
-// mark), and the account lock.
+// alter returns the statements that change all properties of an account except its privileges. A
+// single ALTER USER changes the credentials, the import's metadata about them (see the type mark)
+// and the account lock, so these always change together.
 func alter(have, want *Account) []string {
 	head, clauses := "ALTER USER "+want.quoted(), ""
 	var texts []string
@@ -219,8 +222,9 @@ func alter(have, want *Account) []string {
 	if expire {
 		texts = append(texts, head+" PASSWORD EXPIRE")
 	}
-	// Clear the expiry that the IDENTIFIED clause has caused. SET PASSWORD is the only statement
-	// that MySQL logs correctly if the password is empty.
+	// Setting an empty password with ALTER USER has expired the password; see identified. Clear the
+	// expiry with SET PASSWORD, which is the only statement that MySQL logs correctly if the
+	// password is empty.
 	if renew {
 		texts = append(texts, "SET PASSWORD FOR "+want.quoted()+" = ''")
 	}

@@ -17,7 +17,8 @@ type Job struct {
 	// does not exist yet.
 	Cluster Queryer
 	// Execute executes a statement on the cluster, in utf8mb4 and with backslash escapes. It
-	// returns when the effect is visible through Cluster. Errors other than a Refusal end the run.
+	// returns when queries through the field Cluster can see the statement's effect. Any error
+	// other than a Refusal ends the reconciliation.
 	Execute func(ctx context.Context, statement string) error
 	// ID identifies the import. Copied holds the accounts that its initial copy created.
 	ID     string
@@ -26,8 +27,9 @@ type Job struct {
 	// is known, the credentials of the import's own account can be converted to another
 	// authentication plugin automatically.
 	Password string
-	// Self names the account with which the import logs in to the source. Self is needed if the
-	// Password field is empty. The findings never ask the user for this account's password.
+	// Self names the account with which the import logs in to the source. It is needed to recognize
+	// that account if the field Password is empty. The findings never ask the user to supply this
+	// account's password.
 	Self Name
 	// Replicated means that replication applies the source's account statements, so nothing is
 	// reconciled.

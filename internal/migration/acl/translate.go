@@ -72,9 +72,10 @@ func allowed(privilege string) []string {
 }
 
 // schemaGrants returns the schema-level grants that a source account should have in the cluster.
-// While partial_revokes is on, the server does not evaluate patterns. Each schema then gets an
-// explicit grant, with the privileges of the most specific pattern that matches it. The grant on
-// the pattern is kept as well, for schemas that are created later.
+// While partial_revokes is on, the cluster's server does not evaluate wildcards in schema names.
+// Each schema that a wildcard grant matches then gets a grant of its own, with the privileges of
+// the most specific matching pattern. The wildcard grant is kept as well, for schemas that are
+// created later.
 func (t *target) schemaGrants(a *Account) []Grant {
 	if !t.restricts {
 		return patternGrants(a)

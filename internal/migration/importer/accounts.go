@@ -64,8 +64,8 @@ func accountID(n acl.Name) catalog.ID {
 // Imported lists the accounts and events that the initial copy created in the cluster. The
 // replication that follows the copy needs these lists.
 type Imported struct {
-	// ID identifies the import, and is used as acl.Job.ID. It is empty if the cluster has no record
-	// of a copy.
+	// ID identifies the import, and is used as acl.Job.ID. It is empty if the cluster has no Record
+	// of an initial copy.
 	ID       string
 	Accounts map[acl.Name]bool
 	// Events are keyed by schema and lowercase name.

@@ -45,9 +45,9 @@ func (c *checker) accounts(ctx context.Context) error {
 	return errors.Join(c.lostPrivileges(ctx, source), c.events(ctx))
 }
 
-// primaryGrants adds a blocking finding if the source is a primary cluster that still runs with
-// partial_revokes, and the target cluster does not. The primary's account statements are
-// replicated, and they would have a different effect without partial_revokes.
+// primaryGrants blocks replication from a primary cluster that still has partial_revokes on, if the
+// target cluster has it off. The primary cluster's account statements are replicated, and they
+// would have a different effect without partial_revokes.
 func (c *checker) primaryGrants(source []acl.Account) {
 	if c.member && !c.facts.CopyOnly && len(source) > 0 && !source[0].Patterns && c.variables["partial_revokes"] != "ON" {
 		c.report.add(Finding{

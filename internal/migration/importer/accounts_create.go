@@ -52,8 +52,9 @@ func (m *objectCreator) accounts(ctx context.Context, objects []Object) (locked 
 	return locked, err
 }
 
-// claimAccounts adds accounts to the import's record before the copy creates them. The returned map
-// tells, for each source account, whether the record now contains it.
+// claimAccounts notes in the import's Record which accounts the copy is about to create. It leaves
+// out accounts that already exist in the cluster. The returned map tells, for each source account,
+// whether the Record now lists it as created by the import.
 func (m *objectCreator) claimAccounts(ctx context.Context, conn *sql.Conn, source []acl.Account) (map[acl.Name]bool, error) {
 	existing, err := table.Strings(ctx, conn, "SELECT user, host FROM mysql.user")
 	if err != nil {

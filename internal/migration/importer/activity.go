@@ -43,9 +43,10 @@ type TableActivity struct {
 const maxPolledTables = 1000
 
 const (
-	// observedQuery tells whether digests are collected. A stored program or init_connect can set
-	// sql_log_bin without leaving a digest. Therefore observedQuery also checks init_connect, and
-	// programsQuery checks the stored programs.
+	// observedQuery tells whether the Performance Schema collects statement digests, by which the
+	// import detects sessions that turn off binary logging. However, init_connect or a stored
+	// program can set sql_log_bin without leaving a digest. Therefore observedQuery also checks
+	// init_connect, and programsQuery checks the stored programs.
 	observedQuery = `SELECT @@performance_schema AND LOWER(@@init_connect) NOT LIKE '%sql_log_bin%'
 		AND (SELECT COUNT(*) FROM performance_schema.setup_consumers WHERE name IN ('global_instrumentation', 'statements_digest') AND enabled = 'YES') = 2
 		AND (SELECT COUNT(*) FROM performance_schema.setup_instruments WHERE name = 'statement/sql/set_option' AND enabled = 'YES') = 1`
@@ -82,8 +83,9 @@ func (o *Source) Activity(ctx context.Context, earlier *Activity) (a Activity, e
 	return a, nil
 }
 
-// Observes reports whether a.Switches is certain to count every statement that has set sql_log_bin
-// since the earlier Activity was read.
+// Observes reports whether the source has counted every statement that set sql_log_bin between the
+// two readings of its activity. Only then does an unchanged a.Switches prove that no session has
+// turned binary logging off.
 func (a Activity) Observes(earlier Activity) bool {
 	return a.Observed && earlier.Observed && a.Undigested == earlier.Undigested
 }
@@ -101,9 +103,10 @@ func (a *Activity) readClock(ctx context.Context, conn *sql.Conn) error {
 	return err
 }
 
-// readSessions reads which sessions have turned off binary logging. It reads the statement counters
-// before it lists the sessions, so that no such session is missed. A session that turns off logging
-// either appears in the list, or increments a counter that the next call reads.
+// readSessions looks for signs that a session has turned off binary logging. It reads the counters
+// of statements that set sql_log_bin, and then counts the sessions that have sql_log_bin off. This
+// order ensures that no session is missed: a session is either counted now, or increments a
+// statement counter that the next call reads.
 func (a *Activity) readSessions(ctx context.Context, conn *sql.Conn, first bool) error {
 	err := conn.QueryRowContext(ctx, observedQuery).Scan(&a.Observed)
 	if err == nil && a.Observed && first {
@@ -115,7 +118,8 @@ func (a *Activity) readSessions(ctx context.Context, conn *sql.Conn, first bool)
 	if err := conn.QueryRowContext(ctx, switchesQuery).Scan(&a.Switches, &a.Undigested); err != nil {
 		return err
 	}
-	// Avoid the following query if possible, because it locks each session in turn.
+	// List the sessions that have binary logging off only if necessary, because the query locks
+	// each session in turn.
 	if !first || a.Switches+a.Undigested == 0 {
 		return nil
 	}

@@ -107,8 +107,9 @@ func (c *checker) maxAllowedPacket() {
 	}
 }
 
-// generatedKeys checks sql_generate_invisible_primary_key. It must be off in the cluster while the copy
-// creates tables without a primary key, and no client can turn it off for a session.
+// generatedKeys checks sql_generate_invisible_primary_key. If this option is on in the cluster, the
+// tables that the copy creates without a primary key get an extra column. The import cannot avoid
+// that, because no client may turn the option off for its session.
 func (c *checker) generatedKeys() {
 	const option = "sql_generate_invisible_primary_key"
 	var keyless []string

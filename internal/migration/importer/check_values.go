@@ -61,9 +61,9 @@ func nonASCII(column string) string {
 }
 
 // recomputed returns the tables whose stored generated columns would get different values in the
-// cluster. The values can differ because the cluster's applier computes those columns again. Only a
-// sample of each table's rows is tested. The trial run must already have created the tables in
-// scratch schemas.
+// cluster than on the source. This can happen because the cluster's replication applier computes
+// those columns again. Only a sample of each table's rows is tested. The tables must already exist
+// in the cluster's scratch schemas; see the type trial.
 func (c *checker) recomputed(ctx context.Context, t *trial) (tables []string, err error) {
 	for _, o := range byKind(c.objects, catalog.Table) {
 		if !slices.ContainsFunc(o.Tokens(), func(t sqltext.Token) bool { return t.Is("stored") }) {

@@ -64,5 +64,6 @@ func isSnapshotLost(err error) bool {
 	return errors.As(err, &lost)
 }
 
-// isTransient reports whether a retry with the same snapshot may succeed.
+// isTransient reports whether an operation that failed with this error may succeed if it is
+// retried, without a new snapshot of the source.
 func isTransient(err error) bool { return !isSnapshotLost(err) && reconnect.IsTransient(err) }

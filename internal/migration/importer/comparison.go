@@ -39,8 +39,8 @@ type Comparison struct {
 	// Rows and Tables count the rows and tables compared so far. The field About is the estimated
 	// total number of rows.
 	Rows, About, Tables int64
-	// Differ holds the chunks that differ, up to maxDiffer. A table with further differences is
-	// listed in Skipped.
+	// Differ holds the chunks of rows that differ, at most maxDiffer. If further chunks differ,
+	// their table is listed in Skipped instead.
 	Differ []Difference
 	// Skipped are the tables that were not compared in full.
 	Skipped []Skip
@@ -93,7 +93,8 @@ func (c *Comparison) Confirmed() []Difference {
 	return slices.DeleteFunc(slices.Clone(c.Differ), func(d Difference) bool { return !d.confirmed })
 }
 
-// HasUnconfirmed reports whether a difference has been seen only once.
+// HasUnconfirmed reports whether some chunk has differed in only one pair of snapshots so far. A
+// difference is confirmed when a second pair shows it too.
 func (c *Comparison) HasUnconfirmed() bool {
 	return slices.ContainsFunc(c.Differ, func(d Difference) bool { return !d.confirmed })
 }
@@ -323,8 +324,9 @@ func (t task) diffRows(ctx context.Context, v View) (Difference, error) {
 	return d, nil
 }
 
-// count sets d.Rows and d.Keys from the rows that have no match on the other server. A changed row
-// appears as an unmatched row on both servers.
+// count stores in d the number of differing rows and some of their keys. Its input is the rows that
+// exist on only one of the two servers. A changed row is in that input twice, once for each server,
+// but is counted only once.
 func (d *Difference) count(left map[table.Digest]int, keys map[table.Digest]string) {
 	there, here := 0, 0
 	for _, n := range left {

@@ -42,7 +42,7 @@ type Result struct {
 	Tables   int      `json:"tables"`
 	Rows     int64    `json:"rows"`
 	// Same is the number of rows that were skipped because the cluster already had them. Those rows
-	// came from an earlier import, or from an earlier round of this copy.
+	// came from an earlier import, or from an earlier attempt of this copy.
 	Same int64 `json:"same_rows"`
 	// WritePause is the longest time for which writes on the source server were paused to start a
 	// snapshot. Failed attempts at a snapshot are not counted.
@@ -59,7 +59,7 @@ type Result struct {
 const (
 	// maxRounds limits the number of snapshots that one copy takes.
 	maxRounds = 20
-	// roundPause is the delay between two rounds of a copy. Each round uses a new snapshot.
+	// roundPause is how long a copy waits before it tries again with a new snapshot of the source.
 	roundPause = 3 * time.Second
 )
 
@@ -179,8 +179,8 @@ func (c *copier) runRound(ctx context.Context) error {
 	return c.confirm(ctx, all)
 }
 
-// lostIfTransient turns a transient error of the source server, such as a restart, into a
-// snapshotLostError, so that the copy starts another round.
+// lostIfTransient makes the copy try again with a new snapshot after a transient error of the
+// source server, such as a restart. It does so by wrapping the error in a snapshotLostError.
 func lostIfTransient(err error) error {
 	if isTransient(err) && !errors.Is(err, errUnreadable) && !errors.Is(err, errBusy) {
 		return &snapshotLostError{err}
@@ -188,10 +188,10 @@ func lostIfTransient(err error) error {
 	return err
 }
 
-// lostIfAltered turns an error into a snapshotLostError if a table definition has changed since the
-// snapshot started. A snapshotLostError makes the copy start another round. The check is needed
-// because the server does not invalidate a snapshot after DDL that does not rebuild the table, such
-// as renaming a column.
+// lostIfAltered checks whether an error of the copy may be due to DDL on the source. If a table
+// definition has changed since the snapshot started, it returns a snapshotLostError, which makes
+// the copy try again with a new snapshot. The server itself does not report a snapshot as invalid
+// after DDL that does not rebuild the table, such as renaming a column.
 func (c *copier) lostIfAltered(ctx context.Context, tables []Object, failure error) error {
 	if !isSnapshotLost(failure) {
 		if now, err := c.source.definitions(ctx); err == nil && checksumAll(byKind(now, catalog.Table)) != checksumAll(tables) {

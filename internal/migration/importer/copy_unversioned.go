@@ -17,8 +17,8 @@ import (
 // snapshot starts, and again when it is copied. If both reads return the same rows, the table also
 // had these rows at the snapshot's position.
 
-// maxUnstableRounds is the number of rounds in which a non-InnoDB table may change before the copy
-// fails.
+// maxUnstableRounds limits how often a copy starts over because a non-InnoDB table changed while it
+// was being copied. At the limit, the copy fails.
 const maxUnstableRounds = 5
 
 // unversioned is a non-InnoDB table, which snapshots do not cover, together with the sum of its row
@@ -33,8 +33,9 @@ func (c *copier) readUnversioned(ctx context.Context) ([]unversioned, error) {
 	if tables = slices.DeleteFunc(tables, catalog.TableStatus.IsInnoDB); err != nil || len(tables) == 0 {
 		return nil, err
 	}
-	// A SELECT locks a non-InnoDB table. The snapshot is started only for its watchdog, which disconnects a
-	// reader that blocks other sessions.
+	// A SELECT on a non-InnoDB table locks the table, and could block the source's writers. Start a
+	// snapshot although it does not cover such tables, because its watchdog disconnects a reader
+	// that blocks other sessions.
 	s, err := c.source.awaitSnapshot(ctx, 1, c.o.OnMessage)
 	if err != nil {
 		return nil, err

@@ -30,8 +30,9 @@ type objectCreator struct {
 var creationOrder = []catalog.Kind{catalog.Schema, catalog.Table, catalog.Function, catalog.Procedure, catalog.View, catalog.Event}
 
 // prepare creates all objects that must exist before the rows are copied. Triggers and accounts are
-// created later, unless a view needs the accounts. If the cluster rejects a definition, prepare detects the rejection before any row
-// is copied.
+// created after the rows, unless a view needs the accounts. prepare nevertheless tests the
+// triggers, so that any definition that the cluster rejects is found before the first row is
+// copied.
 func (m *objectCreator) prepare(ctx context.Context, all []Object) error {
 	if err := m.removeStale(ctx, all); err != nil {
 		return err
@@ -60,21 +61,22 @@ func (m *objectCreator) createViews(ctx context.Context, all []Object) error {
 	views, earlier := byKind(all, catalog.View), m.failed
 	failed, err := createAll(ctx, views, m.create)
 	for before := len(views) + 1; err == nil && len(failed) > 0 && len(failed) < before; {
-		// Reconcile the accounts on every iteration, to grant the privileges on the views that have
-		// been created in the meantime.
+		// Update the accounts on every iteration. Privileges on a view can be granted only after
+		// the view exists, and the previous iteration may have created more views.
 		if _, err = m.accounts(ctx, byKind(all, kindAccount)); err == nil {
 			before = len(failed)
 			failed, err = createAll(ctx, views, m.create)
 		}
 	}
-	// Discard the failures of accounts here, because they are reported at the end of the copy.
+	// Discard the errors for accounts that could not be created here. The end of the copy reports
+	// them.
 	m.failed = slices.Concat(earlier, failed)
 	return err
 }
 
-// removeStale cleans up after an earlier round of the copy. It drops all triggers that the round
-// created. It drops the round's other objects only if the source server no longer has them, or the
-// filter no longer selects them.
+// removeStale cleans up after an earlier attempt at the copy. It drops all triggers that the
+// attempt created. It drops the attempt's other objects only if the source server no longer has
+// them, or the filter no longer selects them.
 func (m *objectCreator) removeStale(ctx context.Context, all []Object) error {
 	keep := map[catalog.ID]bool{}
 	for _, o := range all {
@@ -139,7 +141,7 @@ func createAll(ctx context.Context, objects []Object, create func(context.Contex
 	return failed, err
 }
 
-// create creates an object, unless an earlier round has already created it.
+// create creates an object, unless an earlier attempt at the copy has already created it.
 func (m *objectCreator) create(ctx context.Context, o Object) error {
 	sum, p := checksum(o), o.ID
 	if m.record.created[p] == sum || m.record.created[p] == withoutIndexes+sum {

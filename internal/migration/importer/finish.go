@@ -41,8 +41,8 @@ func removeRecord(ctx context.Context, s *reconnect.Session) error {
 		if err != nil {
 			return err
 		}
-		// Check that the schema exists first. MySQL logs a DROP DATABASE even if it has no effect,
-		// and replicas of the cluster would receive it.
+		// Drop the schema only if it exists. MySQL logs DROP DATABASE IF EXISTS even if it has no
+		// effect, and replicas of the cluster would receive the statement.
 		if collation, err := catalog.SchemaCollation(ctx, conn, recordSchema); err != nil {
 			return err
 		} else if collation != "" {

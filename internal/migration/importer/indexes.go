@@ -18,8 +18,8 @@ const (
 	// deferIndexesRows is the minimum number of rows for which a table's secondary indexes are
 	// created after its rows are copied.
 	deferIndexesRows = 50_000
-	// withoutIndexes is the marker in the import's record for a table whose deferred indexes have
-	// not been created yet.
+	// withoutIndexes marks a table in the import's Record as lacking its secondary indexes, which
+	// are created only after its rows have been copied.
 	withoutIndexes = "rows:"
 	// errDuplicateKey is the MySQL error for creating an index that already exists.
 	errDuplicateKey = 1061

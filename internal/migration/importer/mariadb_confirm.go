@@ -15,11 +15,11 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// confirm completes the copy of a MariaDB server. The last argument holds the definitions that were
-// copied. No replication follows the copy, so any later write on the source would be lost. If the
-// source is read-only, confirm therefore verifies that it has not changed since the copy began. It
-// compares the data instead of binary log positions, because the binary log may be disabled or
-// incomplete.
+// confirm performs the final checks of a copy from a MariaDB server. The last argument holds the
+// definitions that were copied. The cluster cannot replicate from MariaDB, so any write on the
+// source after the copy began would be lost. If the source is read-only, confirm therefore verifies
+// that no such write has occurred. It compares the data instead of binary log positions, because
+// the binary log may be disabled or incomplete.
 func (c *copier) confirm(ctx context.Context, copied []Object) error {
 	if len(c.creator.failed) > 0 && !c.o.LeaveOut {
 		return rejected(c.creator.failed, rejectedObjectsHint)

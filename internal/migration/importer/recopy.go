@@ -45,10 +45,11 @@ type Recopier struct {
 
 // Recopied is the result of Recopier.Copy.
 type Recopied struct {
-	// Equal is false if the replica computes stored generated columns differently.
+	// Equal is true if the table matches the source after the copy. It is false if the replica
+	// computes stored generated columns differently.
 	Equal bool
-	// Keyed is true if the table has a primary key, so that later row events can find a row even if
-	// its other values differ.
+	// Keyed is true if the table has a primary key. Replication of such a table can continue even
+	// if some values still differ, because row events find their rows by the key.
 	Keyed bool
 }
 
@@ -187,9 +188,9 @@ func encodingOf(ctx context.Context, s table.Session, d table.Definition) (*rowe
 	return t, err
 }
 
-// replace rewrites the differing chunks on the replica, and reports whether they match the source
-// afterward. All deletions precede the insertions, because a value of a unique key can move to
-// another chunk.
+// replace rewrites the differing chunks of rows on the replica, and reports whether they match the
+// source afterward. It deletes the obsolete rows of all chunks before it inserts any row.
+// Otherwise, an insert could fail on a unique key value that has moved from a row in another chunk.
 func (c *tableRecopy) replace(ctx context.Context, chunks []differingChunk) (equal bool, err error) {
 	each := func(f func(context.Context, *differingChunk) error) {
 		for i := 0; i < len(chunks) && err == nil; i++ {
@@ -308,8 +309,8 @@ func (c *tableRecopy) image(row table.Row, selected func(table.Column) bool) (im
 	return image, nil
 }
 
-// add appends a row to the current change. It begins another change if the current one is full or
-// has another time zone.
+// add appends a row's before and after images to the Change (a group of row events) that is being
+// built. It first starts a new Change if the current one is full or uses another time zone.
 func (c *tableRecopy) add(ctx context.Context, before, after rowevent.Image, zone string) error {
 	if c.size >= changeBytes || zone != c.zone {
 		if err := c.flush(ctx); err != nil {

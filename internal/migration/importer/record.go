@@ -27,17 +27,17 @@ type Record struct {
 	// Source is the source server's UUID, and Address is the address that the import connected to.
 	Source  string `json:"source"`
 	Address string `json:"address"`
-	// InitialGTIDs is the source's GTID set when the copy began. Any server that has executed this
-	// set, such as another member of a source cluster, can replace the source.
+	// InitialGTIDs is the source's GTID set when the copy began. An interrupted copy can resume
+	// from any server that has executed this set, such as another member of a source cluster.
 	InitialGTIDs string `json:"had,omitempty"`
 	// Position is set when the copy is complete.
 	Position *Position `json:"position,omitempty"`
-	// Events lists the scheduled events that Finish enables if the import only copies and does not
-	// replicate.
+	// Events lists the scheduled events to enable in the cluster when a copy-only import (one
+	// without replication) ends; see Finish.
 	Events []string `json:"events,omitempty"`
-	// Kept lists the cluster's own objects: those that existed when the copy completed, but did not
-	// belong to the import. Kept is nil in three cases: the copy is not complete, Adopt has been
-	// called, or an earlier release wrote the record.
+	// Kept lists the objects that were in the cluster when the copy completed, and that the import
+	// did not create. It is nil if the copy is not complete, if Adopt has been called, or if an
+	// earlier release wrote the record.
 	Kept []string `json:"kept"`
 	// created holds the checksum of each created definition, or "" if the definition is unknown.
 	created map[catalog.ID]string
@@ -117,9 +117,8 @@ func dropStatement(p catalog.ID) string {
 	return p.Drop()
 }
 
-// foreign lists the cluster's objects that were not created by an import. It splits them into two
-// lists. The first list holds the objects whose names also exist on the source server, and the
-// second list holds the rest.
+// foreign lists the objects in the cluster that no import has created. The first result holds those
+// whose names also exist on the source server. The second result holds the others.
 func (r *Record) foreign(ctx context.Context, cluster table.Queryer, source []Object) (taken, others []string, err error) {
 	wanted := map[catalog.ID]bool{}
 	for _, o := range source {

@@ -29,8 +29,8 @@ const batchRows = 50_000
 // errNoLocalData means that LOAD DATA LOCAL is disabled.
 const errNoLocalData = 3948
 
-// snapshotLostError means that the snapshot is lost or a table has been altered since it started.
-// The copy then starts another round.
+// snapshotLostError means that the copy must try again with a new snapshot of the source. Either
+// the snapshot is no longer usable, or a table has been altered since it started.
 type snapshotLostError struct{ error }
 
 func (e *snapshotLostError) Unwrap() error { return e.error }

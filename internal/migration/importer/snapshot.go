@@ -71,10 +71,11 @@ func (o *Source) awaitSnapshot(ctx context.Context, n int, notify func(string)) 
 	}
 }
 
-// snapshot starts a snapshot with n readers. If the server has no binary log, the snapshot has only
-// one reader, because nothing can prove that two sessions see the same data. A MariaDB server also
-// gets only one reader, unless the server is read-only. For a read-only MariaDB server,
-// copier.confirm later proves that the data has not changed.
+// snapshot starts a snapshot of the source server, with n sessions that read from it. Several
+// sessions can be used only if they provably see the same data, and the proof normally relies on
+// MySQL's binary log position. A server without a binary log therefore gets only one session. So
+// does a MariaDB server, unless it is read-only; in that case, copier.confirm later proves that the
+// data has not changed.
 func (o *Source) snapshot(ctx context.Context, n int) (*snapshot, error) {
 	if !o.hasPositions() && !o.readOnlyMariaDB() {
 		n = 1
@@ -182,8 +183,9 @@ func (s *snapshot) each(f func(*Reader) error) error {
 // ownersQuery counts the sessions that own a GTID; gtid_owned lists each as uuid:number#session.
 const ownersQuery = `SELECT @@GLOBAL.gtid_mode = 'ON', LENGTH(@@GLOBAL.gtid_owned) - LENGTH(REPLACE(@@GLOBAL.gtid_owned, '#', ''))`
 
-// waitingAppliersQuery lists the replication appliers that own a GTID but have not logged their
-// transaction.
+// waitingAppliersQuery lists the source's replication applier threads that are waiting in the
+// middle of a transaction. Such a thread owns a GTID, but has not written its transaction to the
+// binary log.
 const waitingAppliersQuery = `SELECT id FROM information_schema.processlist WHERE user = 'system user'
 	AND state IN ('Waiting for global read lock', 'Waiting for table metadata lock', 'Waiting for preceding transaction to commit')`
 
@@ -191,10 +193,10 @@ const waitingAppliersQuery = `SELECT id FROM information_schema.processlist WHER
 func (s *snapshot) noCommits(ctx context.Context) error {
 	owners, err := s.owners(ctx)
 	if err == nil && owners > 0 {
-		// A replication applier that is waiting owns a GTID, but is not committing. List the
-		// waiting appliers, count the GTID owners again, and subtract the appliers from that count.
-		// The subtraction is safe: unless the binary log position moves, each listed applier still
-		// owns its GTID at the second count.
+		// A replication applier that is waiting owns a GTID, but is not committing, so it must not
+		// be counted. List the waiting appliers, count the GTID owners again, and subtract the
+		// number of appliers. A listed applier cannot have released its GTID before the second
+		// count without moving the binary log position, and any such move makes the attempt fail.
 		var waiting [][]string
 		if waiting, err = table.Strings(ctx, s.control, waitingAppliersQuery); len(waiting) > 0 {
 			owners, err = s.owners(ctx)

@@ -21,9 +21,11 @@ import (
 // that no other session has run DDL in between.
 
 const (
-	// The server's DDL counters also count statements on temporary tables and excluded schemas, so
-	// they may never stop increasing. The import therefore retries at most maxDDLWaits times, with
-	// a delay of ddlWait. After that, it ignores the counters and requires only equal definitions.
+	// The import reads the definitions again if the source's statement counters show concurrent
+	// DDL. These counters also count DDL on temporary tables and excluded schemas, so they may
+	// never stop increasing. The import therefore retries at most maxDDLWaits times, with a delay
+	// of ddlWait. After that, it ignores the counters and requires only that two readings are
+	// equal.
 	maxDDLWaits = 5
 	ddlWait     = time.Second
 )
@@ -34,9 +36,10 @@ var ddlCounter = regexp.MustCompile(`^Com_(create_|alter_|drop_|rename_|grant|re
 // definitionsReading is the result of reading all definitions once.
 type definitionsReading struct {
 	objects []Object
-	// The fields first and last hold the server's count of DDL statements before and after the
-	// definitions were read. The field own counts the DDL statements that this session ran on
-	// temporary tables in order to read the definitions.
+	// These counts reveal whether another session ran DDL while the definitions were read. The
+	// fields first and last hold the server's count of DDL statements before and after the reading.
+	// The reading itself runs some DDL on temporary tables, and the field own counts those
+	// statements.
 	first, last, own int64
 }
 

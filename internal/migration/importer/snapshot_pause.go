@@ -76,9 +76,9 @@ func (r *request) ended() bool {
 	}
 }
 
-// lockTimeouts is a statement that makes the server itself end a pause of its writers. After one
-// second, the server times out a pending lock request, and closes an idle session that holds a
-// lock.
+// lockTimeouts is a statement that limits how long the import's locks can block writers on the
+// source, even if the import hangs. After one second, the server itself times out a pending lock
+// request, and closes an idle session that holds a lock.
 const lockTimeouts = "SET SESSION lock_wait_timeout = 1, wait_timeout = 1"
 
 // pauseWriters pauses the source server's writers. The caller must end the returned pause.
@@ -106,8 +106,9 @@ func (o *Source) pauseWriters(ctx context.Context, control *session) (*pause, er
 // until after the FLUSH has timed out, even if the client disconnects.
 const blockerStatement = "SELECT SLEEP(4), (SELECT 1 FROM %s WHERE FALSE FOR UPDATE)"
 
-// requestGlobalLock starts the blocker statement and requests the global read lock. It reports
-// false if the request is not possible because the account lacks a privilege or the server is
+// requestGlobalLock makes new writes on the source queue behind a request for the global read lock.
+// It first starts blockerStatement, which keeps the server from granting that lock. It reports
+// false if the request is not possible, because the account lacks a privilege or the server is
 // read-only.
 func (p *pause) requestGlobalLock(ctx context.Context, control *session) (bool, error) {
 	tables, err := table.Strings(ctx, control,
@@ -134,10 +135,13 @@ func (p *pause) requestGlobalLock(ctx context.Context, control *session) (bool, 
 	return p.requests[0].awaitState(ctx, control, "Waiting for global read lock")
 }
 
-// safeToRequest returns errBusy if it is unsafe to request the global read lock now. The request is
-// unsafe in two cases. First, blockerStatement has been running for so long that it could end while
-// the request is pending. Second, some statement is waiting for a metadata lock that a transaction
-// holds, so delaying that transaction would cause a deadlock.
+// safeToRequest returns errBusy if it is unsafe to request the global read lock now.
+//
+// The lock must never be granted, and only the running blockerStatement prevents that. The request
+// is therefore unsafe if that statement could end while the request is pending.
+//
+// The request is also unsafe if some statement is waiting for a metadata lock that a transaction
+// holds. The request would delay that transaction, and so cause a deadlock.
 func (p *pause) safeToRequest(ctx context.Context, control *session, blockerStarted time.Time) error {
 	waiting, err := table.Strings(ctx, control, "SELECT id FROM information_schema.processlist WHERE state = 'Waiting for table metadata lock' LIMIT 1")
 	switch {
@@ -195,9 +199,9 @@ func (p *pause) resume() {
 	})
 }
 
-// withdrawAll interrupts the lock requests, and then the statement that blocks them
-// (blockerStatement). That statement is interrupted only after the server has answered the
-// requests, so that the lock is never granted.
+// withdrawAll lets the source's writers continue. It first cancels the pending lock requests. Only
+// after the server has answered them does it cancel blockerStatement, because that statement is
+// what keeps the global read lock from being granted.
 func (p *pause) withdrawAll() {
 	answered := p.withdraw(p.requests)
 	p.duration = time.Since(p.began)

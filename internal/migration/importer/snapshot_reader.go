@@ -37,7 +37,7 @@ func newReader(s *session) *Reader {
 	return r
 }
 
-// tableRead describes a reader's current access to one table.
+// tableRead records which table a Reader is reading, and since when.
 type tableRead struct {
 	table table.Name
 	since time.Time

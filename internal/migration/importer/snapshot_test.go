@@ -87,9 +87,9 @@ func awaitState(t *testing.T, db *sql.DB, state string) (id string) {
 	return id
 }
 
-// The source server runs with binlog_group_commit_sync_delay, which makes snapshots hard to take.
-// Most of the time, a transaction is already in the binary log but not yet committed. With several
-// writers, some commit is always in progress.
+// The source server runs with binlog_group_commit_sync_delay, which delays each commit after its
+// write to the binary log. With several writers, some commit is then always in progress, so a
+// consistent snapshot is hard to take.
 func TestSnapshotsAreConsistentWithoutStallingWriters(t *testing.T) {
 	t.Parallel()
 	for series, options := range map[string][]string{
@@ -186,8 +186,9 @@ func checkYield(t *testing.T, old *sourceServer, from *Source) {
 	}
 }
 
-// checkTransientDDL verifies that a table is noticed although it exists only between two readings of
-// the definitions, and that the temporary tables of a reading are not taken for DDL of other sessions.
+// checkTransientDDL tests how the import detects DDL that runs while it reads the source's
+// definitions. It must notice a table that is created and dropped between two readings. It must not
+// mistake its own temporary tables for DDL of another session.
 func checkTransientDDL(t *testing.T, old *sourceServer, from *Source) {
 	run(t, old.db, "CREATE TABLE app.members (e ENUM('a', 'b?') CHARACTER SET utf8mb4)")
 	read := func() definitionsReading {
@@ -197,7 +198,7 @@ func checkTransientDDL(t *testing.T, old *sourceServer, from *Source) {
 		}
 		return r
 	}
-	// The global counters can be inexact while a session ends.
+	// Retry, because the server's global statement counters can be inexact while a session ends.
 	testenv.Eventually(t, "two readings without DDL", func() bool { return !read().overlapsDDL(read()) })
 	before := read()
 	run(t, old.db, "CREATE TABLE app.transient (id INT)", "DROP TABLE app.transient")

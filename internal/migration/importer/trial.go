@@ -36,9 +36,10 @@ var scratchName = regexp.MustCompile(scratchPrefix + `\d+`)
 
 func isScratch(schema string) bool { return schema != "" && scratchName.FindString(schema) == schema }
 
-// try creates the objects in scratch schemas. It returns the tables and the other objects that the
-// cluster rejects, each with its error. Before it drops the scratch schemas again, it calls the
-// given function, which can examine the created objects.
+// try finds out which definitions the cluster rejects, by creating the objects in temporary scratch
+// schemas. It returns the rejected tables and the other rejected objects, each with its error.
+// Before it drops the scratch schemas again, it calls the given function, which can examine the
+// created objects.
 func (c *Cluster) try(ctx context.Context, objects []Object, examine func(*trial) error) (tables, others []string, err error) {
 	t := &trial{to: c.session("check"), scratch: map[string]string{}, known: map[[2]string]bool{}}
 	defer t.to.Close()

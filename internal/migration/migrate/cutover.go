@@ -91,9 +91,9 @@ func Abort(ctx context.Context, c *api.Client, req api.FollowAbort, remove bool,
 	return done, err
 }
 
-// Reverse makes a former primary cluster replicate from the new primary cluster. The last argument
-// is the new primary's GTID set at the cut-over. If that argument is empty, Reverse asks the new
-// primary for the set.
+// Reverse makes a former primary cluster replicate from the cluster that has replaced it. The last
+// argument is the GTID set that the new primary cluster had at the cut-over. If it is empty,
+// Reverse asks the new primary cluster for that set.
 func Reverse(ctx context.Context, c *api.Client, source Source, gtids string) (st api.FollowStatus, err error) {
 	if gtids == "" {
 		if gtids, err = cutoverGTIDs(ctx, source.Config); err != nil {

@@ -191,17 +191,18 @@ func (i *Import) copy(ctx context.Context, to *importer.Cluster, res *Result) (e
 	return importer.Forget(ctx, to) // the events stay disabled, because the source goes on running them
 }
 
-// checkMembers runs a consistency check after a copy. The check repairs followers whose rows differ
-// from the master's rows. Stored generated columns can cause such differences. The master uses
-// special session settings to reproduce the source's values, but followers compute these columns
-// without those settings.
+// checkMembers runs a consistency check after a copy, in order to repair followers whose rows
+// differ from the master's. Stored generated columns can cause such differences, because each
+// server computes them itself. The master does so with special session settings that reproduce the
+// source's values, but the followers lack those settings.
 func (i *Import) checkMembers(ctx context.Context, c *api.Client) error {
 	st, err := c.Status(ctx)
 	if err != nil || len(st.Members) < 2 {
 		return err
 	}
 	i.OnMessage("checking the stored generated columns on all members")
-	// The master's rows are correct, because they come from the source.
+	// Let the consistency check treat the master's rows as correct, because they were copied
+	// directly from the source.
 	res, err := api.RunAudit.Call(ctx, c, api.AuditRequest{AcceptMaster: []string{api.AllTables}})
 	for _, d := range res.Diverged {
 		if d.Failed != "" || d.Undecided {

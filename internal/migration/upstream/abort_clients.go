@@ -27,9 +27,10 @@ type Clients struct {
 	Bytes    uint64 // the total received from clients
 }
 
-// onClients reports whether sessions stay open on the read-write port, or clients send something to
-// it. The second condition finds applications that connect for each request. A health check that only
-// connects meets neither condition.
+// onClients reports whether clients are using this node's read-write port. It observes the port
+// briefly. The port is in use if it has sessions at both the start and the end of that time. It is
+// also in use if clients send data, which detects applications that connect for each request. A
+// health check that only connects does not count.
 func (f *Replicator) onClients(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (bool, error) {
 	before := f.o.Clients()
 	err := retry.Sleep(ctx, observeFor)
@@ -37,8 +38,9 @@ func (f *Replicator) onClients(ctx context.Context, _ paxos.NodeID, _ peers.Noth
 	return before.Sessions > 0 && after.Sessions > 0 || after.Bytes > before.Bytes, err
 }
 
-// checkNoClients refuses an abort while clients reach the source through the read-write ports,
-// because they would go on writing to the cluster's copy. Members that do not answer are ignored.
+// checkNoClients refuses to abort the import while clients use the cluster's read-write ports.
+// During the import, these ports forward to the source. After an abort, the same clients would
+// write to the cluster's copy of the data instead. Members that do not answer are ignored.
 func (f *Replicator) checkNoClients(ctx context.Context) error {
 	now, _ := f.o.Journal.Settings()
 	st, ok := Followed(now)

@@ -131,8 +131,8 @@ func (m *mirror) withSessions(ctx context.Context, creds login, src *source, do 
 	return do(&s)
 }
 
-// withNewConn calls withSessions on a new connection to the source, with a timeout of
-// mirrorTimeout.
+// withNewConn opens a new connection to the source, and calls the given function with a session on
+// the source and a session on this node's server. The time limit is mirrorTimeout.
 func (m *mirror) withNewConn(ctx context.Context, st State, do func(context.Context, *mirrorSessions) error) error {
 	ctx, cancel := context.WithTimeout(ctx, mirrorTimeout)
 	defer cancel()
@@ -172,9 +172,9 @@ func (m *mirror) start(ctx context.Context, creds login) (stop func()) {
 	return func() { cancel(); running.Wait() }
 }
 
-// reconcile updates the cluster's accounts and events from the source, and stores the findings. The
-// last argument is true for the final reconciliation, when the cluster has applied the source's
-// last transaction.
+// reconcile makes the cluster's accounts and scheduled events match the source's, and stores the
+// problems that it finds. The last argument is true for the call during the cut-over, when the
+// cluster has applied the source's last transaction.
 func (m *mirror) reconcile(ctx context.Context, s *mirrorSessions, final bool) error {
 	events, err := m.reconcileEvents(ctx, s, final)
 	if err != nil {
@@ -188,8 +188,8 @@ func (m *mirror) reconcile(ctx context.Context, s *mirrorSessions, final bool) e
 }
 
 // checkAccounts rejects the cut-over if some accounts would be unable to log in afterward. It also
-// reconciles the accounts and events in advance. This leaves no work for the final reconciliation,
-// which runs while writes are blocked.
+// brings the cluster's accounts and scheduled events up to date with the source. The cut-over
+// repeats that step while writes are blocked, and then finds nothing left to do.
 func (m *mirror) checkAccounts(ctx context.Context, st State, accept []string) error {
 	err := m.withNewConn(ctx, st, func(ctx context.Context, s *mirrorSessions) error {
 		m.reconciler.Retry()
@@ -225,8 +225,9 @@ type handover struct {
 	apply func(now *journal.Settings, c *entry.Change) error
 }
 
-// synchronize reconciles accounts and events with the source for the last time, during the
-// cut-over. The last argument tells whether the source has stopped accepting writes.
+// synchronize makes the cluster's accounts and scheduled events match the source's for the last
+// time, during the cut-over. The last argument tells whether the source has stopped accepting
+// writes.
 func (m *mirror) synchronize(ctx context.Context, st State, stopped bool) (handover, error) {
 	err := m.withNewConn(ctx, st, func(ctx context.Context, s *mirrorSessions) error { return m.reconcile(ctx, s, true) })
 	if reason, do := lockedOut(m.lastFindings(), st.Accept); err == nil && reason != "" && !st.Force {
@@ -238,14 +239,16 @@ func (m *mirror) synchronize(ctx context.Context, st State, stopped bool) (hando
 	return m.handOver(ctx, stopped, err), nil
 }
 
-// withoutSource decides what happens to accounts and events if the source is unreachable at the
-// cut-over.
+// withoutSource takes the place of handOver if the source is unreachable at the cut-over. It
+// decides in which state the accounts and scheduled events are left.
 func (m *mirror) withoutSource(ctx context.Context) handover {
 	return m.handOver(ctx, true, errors.New("it cannot be reached"))
 }
 
-// handOver decides what happens to accounts and events after their final reconciliation with the
-// source. The last argument is the error that the reconciliation returned, or nil.
+// handOver decides in which state the cut-over leaves the scheduled events, and collects the
+// notices about accounts and events for the operator. It is called after accounts and events have
+// been copied from the source for the last time. The last argument is the error of that copy, or
+// nil.
 func (m *mirror) handOver(ctx context.Context, stopped bool, failed error) handover {
 	h := m.handOverEvents(ctx, stopped)
 	for _, a := range m.lastFindings() {

@@ -18,8 +18,8 @@ import (
 // were altered after the last complete comparison started.
 
 const (
-	// maxFinalCompareRows and finalCompareTimeout limit the comparison that runs while writes are
-	// blocked. If either is exceeded, the cut-over fails.
+	// maxFinalCompareRows and finalCompareTimeout limit the last comparison of rows in a cut-over,
+	// which runs while writes are blocked. If either limit is exceeded, the cut-over fails.
 	maxFinalCompareRows = 500_000
 	finalCompareTimeout = 15 * time.Second
 )
@@ -31,8 +31,9 @@ type alterations struct {
 	epoch   atomic.Uint64
 }
 
-// beginEpoch is called when this node starts to read the source's binary log. If the epoch is new,
-// all tables are marked as altered, because another leader might have read DDL in the meantime.
+// beginEpoch is called when this node starts to read the source's binary log. If the node has been
+// elected again since its last call, another leader may have read DDL in the meantime. All tables
+// are then marked as altered.
 func (a *alterations) beginEpoch(epoch uint64) {
 	if a.epoch.Swap(epoch) != epoch {
 		a.record(nil)
@@ -66,11 +67,10 @@ func (a *alterations) since(t time.Time) func(table.Name) bool {
 // comparesRows reports whether a cut-over requires that all rows have been compared.
 func comparesRows(accept []string) bool { return !slices.Contains(accept, api.NotCompared) }
 
-// remainingTables returns a predicate that selects the tables that must still be compared. The last
-// complete comparison does not cover a table in three cases: the comparison skipped the table, the
-// table was altered after the comparison started, or the table may have unlogged changes. Tables
-// whose differences the operator has accepted are excluded. If no table remains, the predicate is
-// nil.
+// remainingTables selects the tables whose rows the cut-over must still compare, and returns the
+// selection as a predicate. These are the tables that the last complete comparison skipped, that
+// were altered after it started, or that may have changed without binary logging. Tables whose
+// differences the operator has accepted are left out. If no table remains, the predicate is nil.
 func (c *cutover) remainingTables(st State, unlogged suspicion) func(table.Name) bool {
 	altered, skipped := c.altered.since(c.comparison.coveredFrom(st)), map[table.Name]bool{}
 	for _, name := range slices.Concat(unlogged.required, unlogged.spare) {
@@ -89,8 +89,9 @@ func (c *cutover) remainingTables(st State, unlogged suspicion) func(table.Name)
 	}
 }
 
-// compareRemaining compares the rows of the tables that remainingTables selects. Writes on the
-// source must have stopped, and this node's server must have applied every write.
+// compareRemaining compares the tables whose rows the last complete comparison has not proved
+// equal; see remainingTables. Writes on the source must have stopped, and this node's server must
+// have applied every write.
 func (c *cutover) compareRemaining(ctx context.Context, st State) error {
 	if st.Force {
 		return nil
@@ -120,7 +121,8 @@ func (c *cutover) compareRemaining(ctx context.Context, st State) error {
 		if marked, _ := c.markDiffering(ctx, rows.Differ); marked { // if marking fails, the difference is reported below
 			return errRecopying
 		}
-		// Mark the table as altered, which invalidates the last comparison.
+		// Mark the table as altered, so that the last complete comparison no longer counts as proof
+		// that its rows are equal.
 		c.altered.record([]ddl.Name{{Schema: rows.Differ[0].Table.Schema, Name: rows.Differ[0].Table.Name}})
 		_, err = c.judgeRows(differingRows([]api.RowDifference{rows.Differ[0].Report()}), nil)
 	case rows.About > maxFinalCompareRows, err != nil && limited.Err() != nil:

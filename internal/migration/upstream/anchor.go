@@ -23,8 +23,8 @@ import (
 // read.
 var errLogReset = errors.New("the source's binary log was reset or truncated, so the cluster may lack transactions")
 
-// anchor identifies a point in the binary log of one server. The zero value means that no point is
-// known.
+// anchor is a point in the source's binary log that the leader has read. If that point later
+// disappears, the binary log was reset. The zero value means that no point is known.
 type anchor struct {
 	Server   string `json:"server"` // server_uuid
 	File     string `json:"file"`
@@ -36,14 +36,16 @@ type anchor struct {
 
 func (a anchor) pos() binlogPos { return binlogPos{file: a.File, position: a.Position} }
 
-// beyond reports whether the anchor lies after the given end of a binary log. It returns false if
-// the two file names have different base names, because such positions cannot be compared.
+// beyond reports whether the anchor is past the given end of the source's binary log. It returns
+// false if the two file names differ in more than their sequence number, because such positions
+// cannot be compared.
 func (a anchor) beyond(end binlogEnd) bool {
 	base := func(file string) string { return strings.TrimSuffix(file, path.Ext(file)) }
 	return base(a.File) == base(end.file) && a.pos().after(binlogPos{file: end.file, position: end.position})
 }
 
-// newestAnchor holds the newest anchor that this node has read. It is safe for concurrent use.
+// newestAnchor holds the latest point in the source's binary log that this node has read. It is
+// safe for concurrent use.
 type newestAnchor struct {
 	mu  sync.Mutex
 	own string // State.Own of the import that the anchor belongs to
@@ -67,9 +69,10 @@ func (n *newestAnchor) set(st State, a anchor) {
 	n.own, n.at = st.Own, a
 }
 
-// advance replaces the newest anchor with the given anchor, if the given anchor is at a later
-// position. It ignores an anchor in a file that has the same name but a different creation time.
-// Moving backward or to such a file would hide a reset of the source's binary log.
+// advance remembers the given point in the source's binary log, if it is later than the point
+// remembered so far. It ignores a point in a file that has the same name but a different creation
+// time. Moving backward, or to such a recreated file, would hide a reset of the source's binary
+// log.
 func (n *newestAnchor) advance(st State, a anchor) {
 	switch old := n.get(st); {
 	case a == anchor{}, a.File == old.File && a.Created != old.Created:
@@ -101,10 +104,11 @@ func (f *Replicator) verifyAnchor(ctx context.Context, st State, src *source) er
 	return nil
 }
 
-// verifyIfStalled calls verifyAnchor if the stream is idle although it has not reached the end of
-// the source's binary log. This can happen after a reset, because the source can keep sending
-// heartbeats for the deleted file. The last argument stores the end position at the latest
-// successful check, so that the check is not repeated while the source stays idle.
+// verifyIfStalled detects a reset of the source's binary log while the stream is connected. After a
+// reset, the source can keep sending heartbeats for the deleted file. The stream is then idle
+// although it has not reached the end of the binary log, and in that case verifyIfStalled calls
+// verifyAnchor. The last argument remembers the end position at the latest successful check, so
+// that the check is not repeated while the source stays idle.
 func (f *Replicator) verifyIfStalled(ctx context.Context, st State, r *stream, src *source, end binlogEnd, verified *binlogPos) error {
 	at := binlogPos{file: end.file, position: end.position}
 	if _, idle := r.age(); !idle || at == f.anchor.get(st).pos() || at == *verified {
@@ -163,8 +167,9 @@ func (r *stream) readStart() error {
 	return nil
 }
 
-// anchor returns the point that the stream has reached. It returns the zero value between two
-// files, and if the source is a cluster. Only the goroutine that reads the stream may call it.
+// anchor returns the point in the source's binary log up to which the stream has read. It returns
+// the zero value while the stream is between two files, and if the source is a PhxSQL cluster. Only
+// the goroutine that reads the stream may call it.
 func (r *stream) anchor() anchor {
 	if r.created == 0 || r.events.trusted {
 		return anchor{}

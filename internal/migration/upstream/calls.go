@@ -169,9 +169,9 @@ func (f *Replicator) probeSource(ctx context.Context, st *State, req *api.Follow
 	return a, nil
 }
 
-// checkUnusedGTIDs returns an error if the cluster's log has GTIDs that the source has yet to assign.
-// That happens if the source's binary log is reset after an earlier import. The source then refuses
-// to send its log.
+// checkUnusedGTIDs detects a source whose binary log was reset after an earlier import. The
+// cluster's log then has GTIDs that the source has not assigned since the reset, and the source
+// refuses to send its binary log. checkUnusedGTIDs returns an error that explains this.
 func (f *Replicator) checkUnusedGTIDs(ctx context.Context, st State, src *source, a sourceInfo) error {
 	uuid, invalid := gtid.ParseUUID(a.uuid)
 	has, err := src.end(ctx)
@@ -188,8 +188,9 @@ func (f *Replicator) checkUnusedGTIDs(ctx context.Context, st State, src *source
 		"repeat the import when the source's gtid_executed includes them; or import into a new cluster")
 }
 
-// checkNoErrantTransactions is used if the source is another cluster. It returns an error if that
-// cluster was promoted before it had received all of this cluster's transactions.
+// checkNoErrantTransactions is used if the source is another cluster that has replaced this one as
+// the primary cluster. It returns an error if this cluster has transactions that the other cluster
+// never received.
 func (f *Replicator) checkNoErrantTransactions(ctx context.Context, st State, src *source) error {
 	has, err := src.end(ctx)
 	if err != nil {

@@ -26,8 +26,8 @@ func (f *Replicator) onCheck(ctx context.Context, _ paxos.NodeID, req api.Follow
 	return st, nil
 }
 
-// tryDump opens both kinds of connections that replication uses, and requests the binary log from
-// its current end.
+// tryDump tests whether replication from the source would work. It opens an SQL connection and a
+// binary log connection, and requests the binary log from its current end.
 func (f *Replicator) tryDump(ctx context.Context, creds login) error {
 	src, err := openSource(creds)
 	if err != nil {

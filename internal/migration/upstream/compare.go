@@ -27,12 +27,13 @@ const (
 	// maxSnapshotAge limits how long a pair of snapshots stays open, because both servers must keep
 	// old row versions meanwhile.
 	maxSnapshotAge = 30 * time.Second
-	// alignTimeout limits how long transactions are held back to start both snapshots at the same
-	// position.
+	// alignTimeout limits how long replication is held back so that a row comparison can start
+	// snapshots of the source and of this node's server with the same transactions.
 	alignTimeout = 5 * time.Second
-	// minAlignBackoff is the initial delay between two attempts to align the snapshots. The delay
-	// doubles up to maxAlignBackoff, because each attempt can hold up replication. While a cut-over
-	// waits for the comparison, the limit is awaitedAlignBackoff.
+	// minAlignBackoff is the initial delay between two attempts to start snapshots that contain the
+	// same transactions on the source and on this node's server. Each attempt can hold up
+	// replication, so the delay doubles up to maxAlignBackoff. While a cut-over waits for the
+	// comparison, the delay is at most awaitedAlignBackoff.
 	minAlignBackoff, maxAlignBackoff, awaitedAlignBackoff = time.Second, time.Minute, 2 * time.Second
 	// comparePollInterval is the interval at which the leader checks whether a comparison is due.
 	comparePollInterval = 200 * time.Millisecond
@@ -57,16 +58,17 @@ type comparison struct {
 	demanded time.Time // a complete comparison that starts after this time is required; set by the demand method
 	asked    time.Time // the last call of the demand method
 
-	// The fields running and complete hold the source's activity at the start of the running pass
-	// and of the last complete pass. They are used to detect unlogged changes. Both are nil if the
+	// These fields hold the source's write statistics, which are used to detect changes that
+	// bypassed the binary log. The field running is from the start of the current comparison, and
+	// the field complete is from the start of the last complete comparison. Both are nil if the
 	// source is a cluster, whose clients cannot turn off the binary log.
 	running, complete *baseline
 	recopies          recopies
 }
 
-// demand requests an immediate, complete comparison of all rows, at the rate
-// config.Audit.VerifyRate. The comparison must start after the given time, so a running comparison
-// that started earlier is restarted.
+// demand requests an immediate comparison of all rows, at the rate config.Audit.VerifyRate. Only a
+// comparison that starts after the given time satisfies the request. If the running comparison
+// started earlier, it is restarted.
 func (c *comparison) demand(since time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -75,7 +77,8 @@ func (c *comparison) demand(since time.Time) {
 	}
 }
 
-// backOff waits after a failed attempt. It shortens the delay if a cut-over waits for the comparison.
+// backOff waits for the given delay after a failed attempt to compare rows. The delay is shortened
+// if a cut-over is waiting for the comparison.
 func (c *comparison) backOff(ctx context.Context, delay time.Duration) {
 	began := time.Now()
 	_ = retry.Until(ctx, comparePollInterval, func() bool {
@@ -86,7 +89,7 @@ func (c *comparison) backOff(ctx context.Context, delay time.Duration) {
 	})
 }
 
-// coveredFrom returns the start time of the last complete pass over all rows, or zero if no pass
+// coveredFrom returns the start time of the last complete comparison of all rows, or zero if none
 // has completed for this source.
 func (c *comparison) coveredFrom(st State) time.Time {
 	c.mu.Lock()
@@ -97,7 +100,8 @@ func (c *comparison) coveredFrom(st State) time.Time {
 	return c.covered
 }
 
-// coveredBaseline returns the baseline of the last complete pass over all rows, or nil.
+// coveredBaseline returns the source's write statistics from the start of the last complete
+// comparison of all rows, or nil.
 func (c *comparison) coveredBaseline(st State) *baseline {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -114,23 +118,24 @@ func (c *comparison) skippedTables() []importer.Skip {
 	return c.skipped
 }
 
-// urgent reports whether the demand method has requested a comparison that is not complete yet.
+// urgent reports whether a comparison of all rows has been requested (see the demand method) and is
+// not complete yet.
 func (c *comparison) urgent() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.demanded.After(c.covered)
 }
 
-// outdated reports whether the running comparison started before the time that was last passed to
-// the demand method.
+// outdated reports whether the running comparison of rows started too early to satisfy the latest
+// request for a comparison; see the demand method.
 func (c *comparison) outdated() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.demanded.After(c.began)
 }
 
-// startPass starts a pass over all rows, unless a pass is already running and is not outdated.
-// Known differences are kept.
+// startPass starts a comparison of all rows from the first table. It does nothing if a comparison
+// is already running and is recent enough; see the outdated method. Known differences are kept.
 func (c *comparison) startPass() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -150,8 +155,9 @@ func (c *comparison) compared(st State) *api.FollowCompared {
 	return &s
 }
 
-// begin prepares the comparison for a source. It keeps the progress if the source is unchanged, and
-// resets it otherwise.
+// begin prepares to compare the rows of the import that st describes. It keeps the progress of an
+// earlier comparison if State.sameSource reports the same import. Otherwise it starts over, and
+// knows only the differences that an earlier leader has found (the last argument).
 func (c *comparison) begin(st State, inherited []api.RowDifference) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -196,8 +202,8 @@ func (c *comparison) finishRecheck() {
 	c.rechecked.Send()
 }
 
-// recheck requests another comparison of the rows that are known to differ, and returns the
-// differences that remain.
+// recheck requests another comparison of the rows that are known to differ, and waits for it for at
+// most recheckTimeout. It returns the differences that remain.
 func (c *comparison) recheck(ctx context.Context, st State) []api.RowDifference {
 	status := c.compared(st)
 	if status == nil || len(status.Differ) == 0 {
@@ -224,9 +230,9 @@ type comparer struct {
 	r   *stream
 	src *importer.Source // nil until connected
 
-	// The fields sent and since measure how far this node's server lags behind the cluster's log.
-	// The first field is a sample of the log's GTID set, or nil if no sample is pending. The second
-	// field is the time of that sample.
+	// These fields measure how far this node's server lags behind the cluster's log. The field sent
+	// holds the GTID set that the log had at the time in the field since; the lag is how long the
+	// server takes to apply that set. The field sent is nil while no measurement is in progress.
 	sent  *gtid.Set
 	since time.Time
 }
@@ -293,8 +299,9 @@ func (c *comparer) due() bool {
 		o.Enabled && status != nil && (status.Done.IsZero() || time.Since(status.Done) > o.Interval.D() || c.rows.Rows > 0)
 }
 
-// checkLag returns an error if the replication lag is too large to start snapshots on both servers
-// within alignTimeout. The check itself does not delay replication.
+// checkLag returns an error if this node's server is too far behind the source for a comparison of
+// rows. A comparison holds back replication until the server has caught up, for at most
+// alignTimeout. checkLag predicts whether that time suffices, without holding anything back.
 func (c *comparer) checkLag(ctx context.Context) error {
 	if !c.r.lagWithin(alignTimeout / 2) {
 		return errors.New("the cluster has not caught up with the source server")
@@ -366,8 +373,8 @@ func (c *comparer) compareOnce(ctx context.Context) error {
 	return err
 }
 
-// finishPass publishes the result of a complete comparison. It keeps the differences that were
-// found, so that the next comparison checks them again.
+// finishPass publishes the result when all rows have been compared. It keeps the differences that
+// were found, so that the next comparison checks them again.
 func (c *comparer) finishPass() {
 	c.publish(true, nil)
 	if confirmed := c.rows.Confirmed(); len(confirmed) > 0 {
@@ -378,8 +385,9 @@ func (c *comparer) finishPass() {
 	c.rows = importer.Comparison{Differ: c.rows.Confirmed()}
 }
 
-// alignSnapshots returns snapshots of the source server and of this node's server at the same position.
-// It leaves the stream's barrier closed, also after an error.
+// alignSnapshots returns snapshots of the source server and of this node's server that contain the
+// same transactions. To get them, it holds back replication with the stream's barrier. Replication
+// is still held back when alignSnapshots returns, even after an error.
 func (c *comparer) alignSnapshots(ctx context.Context) (importer.View, func(), error) {
 	limited, cancel := context.WithTimeout(ctx, alignTimeout)
 	defer cancel()
@@ -439,7 +447,8 @@ func (n *node) localSnapshot(ctx context.Context) (*sql.Conn, func(), error) {
 	return here, end, nil
 }
 
-// announcedDifferences returns the differences that an earlier leader has found for the same source.
+// announcedDifferences returns the differing rows that an earlier leader has found and announced to
+// the other members, if they concern the same source.
 func (f *Replicator) announcedDifferences(st State) []api.RowDifference {
 	for _, s := range f.announcements() {
 		if s.Source == st.Addr() && s.Compared != nil && len(s.Compared.Differ) > 0 {

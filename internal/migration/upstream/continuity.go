@@ -77,10 +77,11 @@ func (s *source) executedWith(ctx context.Context, g gtid.GTID) (*gtid.Set, erro
 	}
 }
 
-// expect verifies that a binary log dump begins with transaction g, and that g has the expected
-// commit time. The last argument tells whether the source has executed g. The check is skipped if
-// the source is a plain MySQL server, because a plain server and its replicas record different
-// commit times for the same transaction.
+// expect detects a primary cluster that has reused a GTID for a different transaction. It verifies
+// that a binary log dump begins with transaction g, and that g has the given commit time. The last
+// argument tells whether the source has executed g at all. The check is skipped if the source is a
+// plain MySQL server, because a plain server and its replicas record different commit times for the
+// same transaction.
 func (r *stream) expect(g gtid.GTID, committed time.Time, present bool) error {
 	_ = r.conn.SetDeadline(time.Now().Add(resendTimeout))
 	for {

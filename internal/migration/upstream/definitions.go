@@ -94,10 +94,10 @@ func omitExpired(ctx context.Context, s table.Session, all map[definition]bool) 
 	return nil
 }
 
-// differingDefinitions describes the definitions that exist on only one side: on the source or in
-// the cluster. Columns and indexes are reported only for tables that exist on both sides. Other
-// objects are reported only if the cluster lacks them, because the cluster may have additional
-// objects of its own.
+// differingDefinitions describes the objects, columns and indexes that exist on the source but not
+// in the cluster, or the other way around. Columns and indexes are reported only for tables that
+// exist on both sides. Other objects are reported only if the cluster lacks them, because the
+// cluster may have additional objects of its own.
 func differingDefinitions(source, cluster map[definition]bool) (differ []mismatch) {
 	shared := func(d definition) bool {
 		t := definition{"table", d.schema, d.table, ""}
@@ -120,10 +120,12 @@ func differingDefinitions(source, cluster map[definition]bool) (differ []mismatc
 func compareMismatches(a, b mismatch) int { return cmp.Compare(a.text, b.text) }
 
 const (
-	// definitionRounds is how many consecutive comparisons must show a difference. One is not
-	// enough, because DDL can run on the source between the reads of the two servers.
+	// definitionRounds is how many consecutive comparisons must show that a definition differs
+	// before the cut-over is refused. One is not enough, because DDL can run on the source after
+	// one server has been read and before the other is.
 	definitionRounds = 3
-	// catchUpTimeout limits how long a round waits for the source's latest transactions.
+	// catchUpTimeout limits how long each comparison of definitions waits for the cluster to
+	// receive the source's latest transactions.
 	catchUpTimeout = 2 * time.Second
 	// definitionsUnread names the error with which a cut-over is refused if the definitions cannot
 	// be read. The operator can override the refusal by passing this name to --accept.
@@ -186,7 +188,8 @@ func (c *cutover) catchUp(ctx context.Context, st State) error {
 	err := c.account.withSource(st, func(src *source) error {
 		last, err := src.end(ctx)
 		if err == nil {
-			// Ignore a timeout: under constant load, some transaction may always be in flight.
+			// Continue after a timeout. Under constant load, the cluster's log may always lack some
+			// transaction that the source has just committed.
 			_ = await(ctx, catchUpTimeout, func() bool { return c.logContains(st, last, c.stream.Load()) })
 		}
 		return err

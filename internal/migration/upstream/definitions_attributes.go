@@ -13,12 +13,13 @@ import (
 // case.
 type attributeQuery struct {
 	name string
-	// The field query holds the SQL text. Each result row has the four fields of the definition
-	// type, followed by one element of the attribute's value, such as one column of an index. The
-	// order of the rows does not matter.
+	// The field query holds the SQL text. The first four columns of each result row identify an
+	// object, like the fields of the type definition. The fifth column is one element of the
+	// attribute's value, such as one column of an index. The order of the rows does not matter.
 	query string
-	// If ofAllTables is true, a table for which the query returns no rows has an empty value.
-	// Otherwise, the value of that table is unknown and is not compared.
+	// The field ofAllTables says how to treat a table for which the query returns no rows. If it is
+	// true, the table's attribute is empty. If it is false, the attribute is unknown and is not
+	// compared.
 	ofAllTables bool
 }
 

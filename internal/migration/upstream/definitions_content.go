@@ -93,9 +93,10 @@ func columnContent(dataType, columnType, nullable, collation, extra, value strin
 	return content{attributes: a}
 }
 
-// differingContents lists the attributes that both sides report and whose values differ. It ignores the
-// body of a program that was defined later in the cluster than on the source, because the import
-// itself has adapted such a program.
+// differingContents lists the attributes that differ between an object on the source and the same
+// object in the cluster. It compares only attributes that both servers report. It ignores the body
+// of a stored program that is newer in the cluster than on the source, because the import itself
+// has adapted such a program.
 func differingContents(source, cluster map[definition]content) (differ []mismatch) {
 	for d, theirs := range source {
 		ours := cluster[d]

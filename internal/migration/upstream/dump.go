@@ -47,7 +47,9 @@ func startDump(c *client.Conn, at dumpStart, uuid gtid.UUID) error {
 	}
 	for _, sql := range []string{
 		fmt.Sprintf("SET @master_heartbeat_period = %d, @source_heartbeat_period = %[1]d", heartbeatPeriod.Nanoseconds()),
-		// This tells the source that the client supports checksums, but does not require them; see readRotate.
+		// Tell the source that this replica understands event checksums, but does not require them.
+		// The setting affects the rotate events that the source generates for this connection; see
+		// readRotate.
 		"SET @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE'",
 		fmt.Sprintf("SET @slave_uuid = '%s', @replica_uuid = '%[1]s'", uuid),
 	} {

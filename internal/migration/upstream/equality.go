@@ -38,8 +38,9 @@ var (
 		recopyHint, "run the missing DDL in the cluster"}
 )
 
-// judge returns an error that refuses the cut-over, unless the operator has accepted all of the
-// mismatches. If there are mismatches and all are accepted, it returns a notice that lists them.
+// judge decides whether differences between the source and the cluster prevent the cut-over. It
+// returns an error if the operator has not accepted every one of them with --accept. If all are
+// accepted, it returns a notice that lists them. If there are none, it returns nothing.
 func (k mismatchKind) judge(found []mismatch, accept []string) ([]api.Problem, error) {
 	var all, refused, names []string
 	for _, m := range found {
@@ -75,12 +76,13 @@ func skippedRows(skipped []importer.Skip) (found []mismatch) {
 	return found
 }
 
-// deferrable reports whether a skipped table can be compared while writes are stopped.
+// deferrable reports whether a table that the row comparison has skipped can still be compared at
+// the end of the cut-over. Writes are stopped at that time, so the table must be small.
 func deferrable(s importer.Skip) bool { return !s.Permanent && s.Rows <= maxFinalCompareRows }
 
-// checkRows refuses the cut-over in two cases. First, rows are known to differ. Second, the
-// comparison has skipped a table, and compareRemaining cannot compare that table after writes have
-// stopped.
+// checkRows refuses the cut-over if rows are known to differ between the source and the cluster. It
+// also refuses if the comparison has skipped a table, unless that table can still be compared after
+// writes have stopped; see compareRemaining.
 func (c *cutover) checkRows(ctx context.Context, st State, accept []string) ([]api.Problem, error) {
 	differ, err := c.judgeRows(append(differingRows(c.comparison.recheck(ctx, st)), staleRows(st)...), accept)
 	if err != nil || !comparesRows(accept) {

@@ -15,7 +15,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// enabled reports whether the next master would run a scheduled event.
+// enabled reports whether a scheduled event is to run once the import has ended and the cluster has
+// a master.
 func (m *mirror) enabled(e sqladmin.Event) bool {
 	return e.Status != "DISABLED" && !m.o.Journal.Disabled().Has(e.Schema, e.Name)
 }
@@ -43,8 +44,8 @@ func (m *mirror) eventsAtStart(ctx context.Context) (es eventState, err error) {
 }
 
 // readScheduler determines whether the source's event scheduler is off, and stores the result in
-// eventState.SchedulerOff. If the source is a PhxSQL cluster, it turns its scheduler off
-// temporarily while it is read-only, and for a short time before and after. readScheduler does not
+// eventState.SchedulerOff. A source that is a PhxSQL cluster turns its scheduler off temporarily:
+// while the cluster is read-only, and for a short time before and after. readScheduler does not
 // record such a temporary stop.
 func (m *mirror) readScheduler(ctx context.Context, s *mirrorSessions) (eventState, error) {
 	var off, readOnly bool

@@ -73,9 +73,9 @@ func (m *mirror) importedEvents(ctx context.Context, es eventState) (enabled []s
 }
 
 // releaseEvents returns a settings change that ends the import's control of scheduled events. Each
-// event keeps its current status. The argument is the new value of engine.run_events, or "" to
-// leave that setting unchanged. The value "true" takes effect only if an import or a restore turned
-// the event scheduler off, and not if the user turned it off.
+// event stays enabled or disabled as it is. The argument is the new value of engine.run_events,
+// which controls the event scheduler; "" leaves it unchanged. The value "true" starts the scheduler
+// only if an import or a restore has stopped it. A scheduler that the user has stopped stays off.
 func releaseEvents(run string) func(*journal.Settings, *entry.Change) error {
 	return func(now *journal.Settings, c *entry.Change) error {
 		eventsKey.Unset(c, now)
@@ -87,10 +87,10 @@ func releaseEvents(run string) func(*journal.Settings, *entry.Change) error {
 	}
 }
 
-// holdEvents keeps the imported events from running when an import ends. It turns the event
-// scheduler off, as part of the settings change that ends the import. A settings change works in
-// any state of the cluster. Later, settleEvents disables the imported events and restores the
-// scheduler's previous setting.
+// holdEvents keeps the imported scheduled events from running when an import ends. It turns the
+// event scheduler off, in the same settings change that ends the import. It does not disable the
+// events themselves, because only a settings change works in every state of the cluster. Later,
+// settleEvents disables the imported events and restores the scheduler's previous setting.
 func holdEvents(now *journal.Settings, c *entry.Change) error {
 	es := eventsKey.Get(now)
 	if es.Held, es.RunEvents = true, now.Values[config.RunEventsKey].Value; es.RunEvents != "false" {
@@ -99,9 +99,10 @@ func holdEvents(now *journal.Settings, c *entry.Change) error {
 	return eventsKey.Set(c, es)
 }
 
-// settleEvents completes the work of holdEvents. On the master, it disables the imported events,
-// and then restores the event scheduler's previous setting. The result is true if this work is
-// still pending. settleEvents is called only while no import is active.
+// settleEvents disables the imported scheduled events after an import has ended; holdEvents has
+// turned the event scheduler off until then. It then restores the scheduler's previous setting.
+// Only the master does this work. The result is true while the work is still pending. settleEvents
+// is called only while no import is active.
 func (m *mirror) settleEvents(ctx context.Context) (pending bool) {
 	m.setFindings(nil, nil)
 	now, _ := m.o.Journal.Settings()
@@ -150,8 +151,9 @@ func restoreScheduler(now *journal.Settings) (entry.Change, error) {
 	return c, nil
 }
 
-// awaitEvents waits until settleEvents has finished. Otherwise, settleEvents could disable an event
-// that the user creates after the command has returned.
+// awaitEvents waits until the master has disabled the imported scheduled events after the end of an
+// import; see settleEvents. If the command returned earlier, the user could create an event that
+// the master would then disable too.
 func (m *mirror) awaitEvents(ctx context.Context) {
 	_ = await(ctx, settleTimeout, func() bool { // after a timeout, the master keeps retrying
 		now, _ := m.o.Journal.Settings()

@@ -8,8 +8,8 @@ import (
 // eventsKey is the setting that holds the state of the imported events.
 const eventsKey journal.Key[eventState] = "follow.events"
 
-// SchedulerOffAsOnSource reports whether a cut-over left the cluster's event scheduler off, to
-// match the source's scheduler. In that case, a new master enables and disables the individual
+// SchedulerOffAsOnSource reports whether a cut-over left the cluster's event scheduler off because
+// the source's scheduler was off. In that case, a new master enables and disables the individual
 // events as usual, but does not start the scheduler.
 func SchedulerOffAsOnSource(s *journal.Settings) bool {
 	run := s.Values[config.RunEventsKey]

@@ -19,11 +19,13 @@ type eventState struct {
 	Own []eventName `json:"own,omitempty"`
 	// SchedulerOff is true if the source's event scheduler was off when it was last checked.
 	SchedulerOff bool `json:"scheduler_off,omitempty"`
-	// Held is true if the import has ended, but the master has not disabled the imported events
-	// yet. Every event that is not listed in the field Own counts as imported.
+	// Held is true while the event scheduler is kept off after an import has ended, because the
+	// master has not disabled the imported events yet. Every event that is not listed in the field
+	// Own counts as imported.
 	Held bool `json:"held,omitempty"`
-	// RunEvents is the value of engine.run_events that the master restores after disabling the
-	// events. It is empty if the setting had no value.
+	// RunEvents is the value that engine.run_events had before the import turned the event
+	// scheduler off. The master restores it after it has disabled the imported events. It is empty
+	// if the setting had no value.
 	RunEvents string `json:"run_events,omitempty"`
 }
 

@@ -17,8 +17,8 @@ import (
 // formerKey is the setting that describes the source of the last cut-over.
 const formerKey journal.Key[formerSource] = "follow.former"
 
-// callFormer is the RPC that asks the leader to update formerKey. It takes an api.FormerSource and
-// returns a paxos.Instance.
+// callFormer is the RPC that asks the leader to update the setting that describes the former source
+// server (formerKey). It takes an api.FormerSource and returns the log position of the update.
 const callFormer = "follow_former"
 
 type formerSource struct {
@@ -94,8 +94,9 @@ func (b *Failback) FormerSource() *binlogserver.FormerSource {
 	return f
 }
 
-// NativeHash returns the mysql_native_password hash of the failback account, or nil for any other
-// user. It is used in proxy.Options.
+// NativeHash returns the mysql_native_password hash of the account with which the former source
+// server replicates from the cluster. It returns nil for any other user. The proxy calls it through
+// proxy.Options.
 func (b *Failback) NativeHash(user string) []byte {
 	if user != failback.User {
 		return nil

@@ -33,8 +33,8 @@ const (
 	// persistsAfter is how long a server's retries must keep failing before the failure is
 	// considered permanent.
 	persistsAfter = time.Second
-	// maxVoidedText limits the text of the voided GTID set, in bytes, because the set must fit into
-	// one setting.
+	// maxVoidedText limits the length in bytes of the GTID set that lists the voided (canceled)
+	// transactions, because the set must fit into one replicated setting.
 	maxVoidedText = 48 << 10
 )
 
@@ -74,9 +74,9 @@ func (f *failureTracker) get() applyFailure {
 
 func (f *failureTracker) persists() bool { return f.get().persists }
 
-// update calls the given function to modify the current failure. The GTID set identifies the
-// failure that the caller has seen. If the current failure has another set, the server has made
-// progress in the meantime, and update does nothing.
+// update calls the given function to modify the recorded applier failure, unless the server has
+// made progress since the caller read that failure. To detect this, the caller passes the failure's
+// executed GTID set.
 func (f *failureTracker) update(executed *gtid.Set, change func(*applyFailure)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -85,8 +85,9 @@ func (f *failureTracker) update(executed *gtid.Set, change func(*applyFailure)) 
 	}
 }
 
-// applier makes all members apply a transaction, by writing the transaction to the log. It voids a
-// transaction that the members fail to apply.
+// applier makes all members apply a transaction, by writing the transaction to the log. If the
+// members fail to apply it, applier voids the transaction, which makes them apply an empty
+// transaction instead.
 type applier struct {
 	*node
 	writer   writer
@@ -94,11 +95,11 @@ type applier struct {
 	failure  failureTracker
 }
 
-// Retries reports whether the caller should respond to an applier error by simply restarting the
-// applier. The result is true if the cause might be a source transaction that fails on all members.
-// The caller must call Retries each time it observes this node's server. The first argument is the
-// server's executed GTID set. The other arguments describe the error that stopped the applier, if
-// any.
+// Retries tells the caller whether to simply restart the replication applier after an error. The
+// result is true if the failed transaction might come from the source and fail on all members. The
+// caller must call Retries each time it checks the state of this node's server. The first argument
+// is the server's executed GTID set. The other arguments describe the error that stopped the
+// applier, if any.
 func (f *Replicator) Retries(executed *gtid.Set, errno int, message string) bool {
 	return f.applier.observe(executed, errno, message)
 }
@@ -155,7 +156,7 @@ func causeOf(message string) string {
 	return strings.TrimSpace(messageOfRows.ReplaceAllString(messageOfQuery.ReplaceAllString(message, "$1"), ""))
 }
 
-// verdict is a member's report on whether it has applied a transaction.
+// verdict is a member's answer when the leader asks whether it has applied a transaction.
 type verdict struct {
 	Applied bool `json:"applied,omitempty"`
 	// Pending means that the member's server is running, but has neither applied the transaction
@@ -207,8 +208,8 @@ func (a *applier) resolve(ctx context.Context, cur applyFailure) error {
 	a.failure.update(cur.executed, func(is *applyFailure) { is.txn, is.appliedElsewhere = first.GTID, is.appliedElsewhere || all.Applied })
 	st, _ := a.state()
 	epoch, leads := a.o.Leads()
-	// Never void a transaction that precedes the import, because a client has already been told
-	// that the transaction is committed.
+	// Never void (cancel) a transaction that entered the log before the import began, because a
+	// client has already been told that it is committed.
 	if !leads || !cur.persists || cur.appliedElsewhere || all.Applied || all.Pending || st.From == 0 || first.Instance < st.From {
 		return nil
 	}
@@ -223,9 +224,10 @@ type refusal struct {
 	Error string `json:"error"`
 }
 
-// void voids a failed transaction and all later transactions. It records the reason in the same
-// change of the settings. Otherwise, the operator could resume the import before the transaction is
-// voided, and the next leader would pause it again.
+// void cancels a transaction that the members cannot apply, and all later transactions in the log.
+// It records the reason, such as a pause of the import, in the same change of the settings. With
+// two separate changes, the operator could resume the import before the transaction is canceled,
+// and the next leader would pause the import again.
 func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFailure, first journal.Missing) error {
 	voiding := func(c *entry.Change) error {
 		if now, leads := a.o.Leads(); !leads || now != epoch {
@@ -251,10 +253,11 @@ func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFai
 	return err
 }
 
-// pauseUnlessComputed voids a failed transaction, and normally pauses the import. There is one
-// exception: the transaction failed because rows differ, in a table whose values the cluster has
-// computed itself. In that case, the table is added to State.Stale so that it is copied again. The
-// import then continues, and reads the transaction again.
+// pauseUnlessComputed voids (cancels in the log) a transaction that the members cannot apply, and
+// normally pauses the import. It does not pause if the cause is differing rows in a table whose
+// values the cluster has computed itself, such as generated columns. Instead, it adds the table to
+// State.Stale, so that the table is copied again. The import then continues by reading the
+// transaction from the source again.
 func (a *applier) pauseUnlessComputed(ctx context.Context, p api.FollowPause, voiding func(*entry.Change) error) error {
 	if p.RowsDiffer {
 		if marked, err := a.markStale(ctx, tablesInError(string(p.Reason))); err != nil {

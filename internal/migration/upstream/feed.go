@@ -61,7 +61,8 @@ type proposal struct {
 	txns int
 }
 
-// add appends a complete transaction: its GTID event (head) and the remaining events (body).
+// add queues a complete transaction to be proposed to the cluster's log. The parameter head is the
+// transaction's GTID event, and body holds its remaining events.
 func (f *feed) add(g gtid.GTID, head []byte, body io.Reader, size uint64, end binlogPos) error {
 	t := entry.Txn{GTID: g, Size: uint64(len(head)) + size}
 	if t.Size > chunkSize {
@@ -135,7 +136,8 @@ func (f *feed) propose(data []byte, fl proposal) error {
 	return nil
 }
 
-// done receives the outcome of a proposal. It is called once for each value, in proposal order.
+// done is the callback that receives the outcome of a proposal to the replicated log. It is called
+// once for each proposed entry, in the order of the proposals.
 func (f *feed) done(i paxos.Instance, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -184,9 +186,9 @@ func (f *feed) empty() bool {
 	return !f.buffered && len(f.inFlight) == 0
 }
 
-// progress describes the transactions that have been chosen so far. It returns three values: the
-// end position of the newest transaction in the source's binary log, the number of transactions,
-// and the position of the newest transaction in the cluster's log.
+// progress describes the transactions that the cluster's log has committed from this feed so far.
+// It returns the end of the newest transaction in the source's binary log, the number of
+// transactions, and the position of the newest transaction in the cluster's log.
 func (f *feed) progress() (end binlogPos, txns int, at paxos.Instance) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

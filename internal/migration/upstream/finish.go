@@ -26,15 +26,16 @@ import (
 const (
 	// cutoverTimeout limits each wait during a cut-over, because writes are blocked meanwhile.
 	cutoverTimeout = 30 * time.Second
-	// idleTimeout limits how long a forced cut-over waits for writes on the source to stop. It
-	// applies only if the cluster has not made the source read-only.
+	// idleTimeout limits how long a forced cut-over waits for the source to become idle. It applies
+	// only if the cluster has not made the source read-only itself.
 	idleTimeout = 10 * time.Second
 )
 
 // Ended describes the latest cut-over.
 type Ended struct {
 	Source string `json:"source"`
-	// File and Position are where the cluster's own transactions begin in its binary log.
+	// File and Position are the position in the cluster's binary log at which the transactions
+	// after the cut-over begin.
 	File     string    `json:"file"`
 	Position uint64    `json:"position"`
 	At       time.Time `json:"at"` // when writes stopped
@@ -60,8 +61,9 @@ type cutover struct {
 	mu        sync.Mutex
 	demanded  time.Time // the cut-over requires a row comparison that started after this time
 	requested time.Time // when a cut-over was last refused because the comparison was incomplete
-	// The fields firstAttempt and lastAttempt hold the times of the first and the latest request in
-	// the current series of cut-over requests; see attemptsWithin.
+	// An operator may have to request the cut-over several times. Requests at intervals of at most
+	// attemptsWithin form a series. These fields hold the times of the first and the latest request
+	// in the current series.
 	firstAttempt, lastAttempt time.Time
 }
 
@@ -150,8 +152,8 @@ func (c *cutover) awaitLastTransaction(ctx context.Context, st State, r *stream,
 	if st.Force && (st.ReadOnly || err != nil) { // in a forced cut-over, rely on the operator to have stopped the applications
 		begun := time.Now()
 		err := await(ctx, idleTimeout, func() bool { return r.idleSince(begun) })
-		// Record the source's GTID set. If the source still accepts writes, the set shows which transactions the
-		// cluster lacks.
+		// Record the source's GTID set for the case that the source still accepts writes. The set
+		// then shows which transactions the cluster lacks.
 		_, _ = c.progress.pollSource(ctx, src)
 		a, queryErr := src.info(ctx)
 		return queryErr == nil && a.readOnly, wrapWaitError(err)
@@ -216,8 +218,8 @@ func await(ctx context.Context, limit time.Duration, met func() bool) error {
 	return nil
 }
 
-// maxSetText limits the text of each GTID set in the type Ended, in bytes. Without the limit, a
-// very large set could prevent the cut-over.
+// maxSetText limits the length in bytes of each GTID set in the record of a completed cut-over
+// (Ended). Without the limit, a very large set could prevent the cut-over.
 const maxSetText = 24 << 10
 
 func truncateSet(set string) string {
@@ -227,8 +229,8 @@ func truncateSet(set string) string {
 	return set
 }
 
-// conclude completes the cut-over by recording the end of the import in the log. The boolean
-// argument tells whether the cluster has every transaction of the source.
+// conclude completes the cut-over by recording the end of the import in the log. The parameter
+// complete is true if the cluster has every transaction of the source.
 func (c *cutover) conclude(ctx context.Context, st State, complete bool, h handover, left remainder) error {
 	if err := c.canServe(); err != nil {
 		return err

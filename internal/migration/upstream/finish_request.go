@@ -18,21 +18,21 @@ import (
 const (
 	// masterTimeout is how long to wait for a master after the import has ended.
 	masterTimeout = 2 * time.Minute
-	// maxUnapplied (in transactions) and maxLag limit the backlog at the start of a cut-over,
-	// because writes are blocked while the backlog is applied.
+	// maxUnapplied and maxLag limit how far the cluster may be behind when a cut-over starts, as a
+	// number of transactions and as a duration. Writes are blocked until the cluster has caught up.
 	maxUnapplied = 5000
 	maxLag       = 10 * time.Second
 	// readyTimeout is the time limit for each wait in the checks that precede a cut-over. The
 	// source is still writable during these checks.
 	readyTimeout = 10 * time.Second
-	// fewRows is the number of rows that can be compared in about a second. repeatedWithin is the
-	// maximum delay after which a cut-over request counts as a repetition of a refused request. See
-	// cutover.comparisonStart for both.
+	// fewRows is the number of rows that can be compared in about a second. If a cut-over request
+	// follows a refused one within the duration repeatedWithin, it counts as a repetition of that
+	// request. See cutover.comparisonStart for the use of both.
 	fewRows        = 100_000
 	repeatedWithin = 15 * time.Second
-	// attemptsWithin is the maximum interval between two cut-over requests that belong to the same
-	// series. Within a series, an operator who corrects the cause of a refusal need not wait for
-	// another comparison of all rows.
+	// attemptsWithin is the maximum interval between two cut-over requests that can share a
+	// comparison of all rows. An operator who corrects the cause of a refusal within this time need
+	// not wait for another comparison.
 	attemptsWithin = 10 * time.Minute
 	// acceptEarlierComparison is a name that the operator can pass to --accept. It lets the
 	// cut-over rely on a comparison that began before the first cut-over request.
@@ -95,7 +95,9 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 		if !ok || cur.Aborting {
 			return entry.Change{}, errNotReplicating
 		}
-		// Record the source's read-only state, unless the cluster itself has made the source read-only.
+		// Remember whether the source was read-only before the cut-over. Skip this if an earlier
+		// attempt at a cut-over may have made it read-only, because the current state then says
+		// nothing about the original one.
 		if fenced := cur.Release || cur.Finishing && !cur.ReadOnly; !fenced {
 			cur.ReadOnly, cur.HadReadOnly = readOnly || err != nil, hadReadOnly
 		}
@@ -105,9 +107,10 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 	})
 }
 
-// fencing determines how writes on the source will be stopped. The result readOnly is true if the
-// operator has already stopped the writes, in one of two ways. Either super_read_only is on, or
-// read_only is on and no account has the privilege to bypass it, as on a hosted service.
+// fencing determines whether the cut-over has to stop the writes on the source, and checks that it
+// can. The first result is true if the operator has already stopped them. This means that
+// super_read_only is on, or that read_only is on and no account has the privilege to bypass it, as
+// on a hosted service. The second result is the source's current value of read_only.
 func (c *cutover) fencing(ctx context.Context, st State, force bool) (readOnly, hadReadOnly bool, err error) {
 	err = c.account.withSource(st, func(src *source) error {
 		if replica, err := src.replicates(ctx); err != nil && !force {
@@ -194,12 +197,13 @@ func (c *cutover) checkReady(ctx context.Context) error {
 	return c.canServe()
 }
 
-// comparisonStart returns the time after which a row comparison must have started to be valid for a
-// cut-over request that arrives now. That time is never earlier than the last table DDL.
+// comparisonStart determines how recent a comparison of all rows must be for a cut-over request
+// that arrives now. It returns the earliest acceptable start time of the comparison. That time is
+// never earlier than the last DDL statement on a table.
 //
-// A plain MySQL server can change rows without logging them, so the comparison must also start
-// after the first request in the current series. If the source has fewer than fewRows rows, the
-// comparison must start after this request.
+// A plain MySQL server can change rows without logging them. The comparison must therefore also
+// start after the operator first requested the cut-over; see attemptsWithin. If the source has
+// fewer than fewRows rows, the comparison must start after this request.
 //
 // A request can be refused because the comparison is incomplete. If it is repeated within the
 // duration repeatedWithin, the required start time stays the same. Otherwise, continual DDL could
@@ -229,7 +233,8 @@ func (c *cutover) requireComparison(ctx context.Context, st State, accept []stri
 	since := c.comparisonStart(time.Now(), c.comparison.compared(st), mayBeUnlogged)
 	c.comparison.demand(since)
 	err := await(ctx, readyTimeout, func() bool {
-		// Read the state again, because the comparison restarts whenever State.Stale changes.
+		// Read the state again, because the comparison restarts whenever the list of tables to copy
+		// again (State.Stale) changes.
 		now, _ := c.state()
 		return c.comparison.coveredFrom(now).After(since) && len(c.dueForRecopy(now)) == 0 || c.paused() != nil
 	})

@@ -14,7 +14,8 @@ import (
 
 // This file implements what a cut-over records and reports about the former source server.
 
-// maxNarrowed limits the encoded size of remainder.Migrated, because it is part of a settings change.
+// maxNarrowed limits the encoded size of the filter in remainder.Migrated, because the filter must
+// fit into a change of the replicated settings.
 const maxNarrowed = 6 << 10
 
 // remainder describes the source server at the end of a cut-over. A later failback needs this
@@ -23,14 +24,15 @@ type remainder struct {
 	// File and Position are the end of the source's binary log. File is empty if that is unknown.
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
-	// Migrated is a filter that excludes, by exact name, the objects that exist only on the source.
-	// If those objects could not be listed, Migrated is the import's own filter, whose patterns can
-	// also match objects that are created later.
+	// Migrated tells which objects belong to the migration. It is a filter that excludes, by exact
+	// name, the objects that exist only on the source. If those objects could not be listed, it is
+	// the import's own filter instead. That filter is less exact, because its patterns can also
+	// match objects that are created later.
 	Migrated filter.Filter `json:"migrated,omitzero"`
 }
 
-// remainder reads the state of the source. If a query fails, the corresponding fields keep their
-// fallback values.
+// remainder reads from the source what a later failback needs to know. It ignores errors: if a
+// query fails, the position stays empty, or the filter stays the given one.
 func (s *source) remainder(ctx context.Context, f filter.Filter) remainder {
 	r := remainder{Migrated: f}
 	if end, err := s.end(ctx); err == nil {
@@ -76,8 +78,8 @@ func (c *cutover) forcedNotices(st State) []api.Problem {
 		Hint:   "keep applications away from it; then run 'phxsql read-only on' there if it is a cluster, or else SET GLOBAL super_read_only = ON",
 	}}
 	if st.byPosition() {
-		// Add no notice about unknown losses. Without GTIDs, the loss is reported as everything
-		// after a position in the source's binary log, which covers all missing transactions.
+		// A source without GTIDs needs no warning that further transactions may be missing. Its
+		// loss is already reported as everything after a position in its binary log.
 		return notices
 	}
 	c.progress.mu.Lock()

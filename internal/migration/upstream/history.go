@@ -7,15 +7,16 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// A voided transaction is a transaction that was canceled after it had entered the cluster's log.
-// Its GTID cannot be used again. When the transaction is read from the source again, it therefore
-// enters the log under an alias GTID. The alias has the same transaction number, and a UUID that is
+// A voided transaction is one that was canceled after it had entered the cluster's log. Its GTID
+// cannot be used again. When the same transaction is read from the source again, it therefore gets
+// a substitute GTID, called an alias. The alias has the same transaction number, and a UUID that is
 // derived from the original UUID. If the transaction is voided again, the next alias is derived
-// from the previous alias. The log alone therefore determines which of the source's transactions
-// are in effect.
+// from the previous alias. Because aliases can be computed, the log alone tells which of the
+// source's transactions are in effect.
 
-// aliasOf returns the alias of a GTID source (a UUID and tag). A voided transaction gets a GTID
-// with this alias when it enters the log again.
+// aliasOf returns the substitute for the UUID and tag of a GTID. If a transaction is voided
+// (canceled in the log) and then added again, its new GTID consists of this substitute and the
+// original transaction number.
 func aliasOf(s gtid.Source) gtid.Source {
 	sum := sha256.Sum256([]byte("phxsql alias " + s.UUID.String() + ":" + s.Tag))
 	return gtid.Source{UUID: gtid.UUID(sum[:16])}
@@ -30,8 +31,9 @@ func historyOf(j *journal.Journal) history {
 	return history{executed: j.Executed(), voided: journal.Voided(j)}
 }
 
-// inEffect returns the GTIDs of the transactions that have taken effect. These are all transactions
-// in the log, except voided transactions that have not yet been added again under an alias GTID.
+// inEffect returns the GTIDs of the transactions in the log that have taken effect. It leaves out a
+// transaction that was voided (canceled in the log), unless that transaction has since entered the
+// log again under a substitute GTID, called an alias.
 func (h history) inEffect() *gtid.Set {
 	set := h.executed.Clone()
 	for s := range h.voided.Sources() {
@@ -40,8 +42,8 @@ func (h history) inEffect() *gtid.Set {
 	return set
 }
 
-// pending returns the voided transactions that have not yet entered the log again under an alias
-// GTID. It considers only the given GTID source (a UUID and tag).
+// pending returns the transactions that were voided (canceled in the log) and have not yet been
+// added again under a substitute GTID. It considers only the GTIDs with the UUID and tag in s.
 func (h history) pending(s gtid.Source) *gtid.Set {
 	set := renamed(h.voided, s, s)
 	if set.Empty() {
@@ -54,9 +56,8 @@ func (h history) pending(s gtid.Source) *gtid.Set {
 	return set
 }
 
-// renamed moves transaction numbers from one GTID source (a UUID and tag) to another. It returns a
-// new set, which has the numbers of the first source under the name of the second source. GTIDs of
-// other sources are omitted.
+// renamed returns the GTIDs of a set that have the UUID and tag in the parameter from, with that
+// UUID and tag replaced by those in the parameter to. The transaction numbers stay the same.
 func renamed(set *gtid.Set, from, to gtid.Source) *gtid.Set {
 	out := &gtid.Set{}
 	for s, intervals := range set.Sources() {
@@ -70,8 +71,9 @@ func renamed(set *gtid.Set, from, to gtid.Source) *gtid.Set {
 	return out
 }
 
-// next returns the GTID under which a transaction of the source enters the log. It returns false if
-// the transaction is already in effect.
+// next returns the GTID with which a transaction of the source must be added to the cluster's log:
+// its own GTID, or an alias if it was voided before. It returns false if the log already has the
+// transaction and has not voided it.
 func (h history) next(g gtid.GTID) (gtid.GTID, bool) {
 	for h.voided.Contains(g) {
 		g = alias(g)
@@ -79,8 +81,8 @@ func (h history) next(g gtid.GTID) (gtid.GTID, bool) {
 	return g, !h.executed.Contains(g)
 }
 
-// original maps a GTID in the cluster's log, which may be an alias, to the transaction's GTID on
-// the source.
+// original returns the GTID that a transaction in the cluster's log has on the source. The two
+// differ if the transaction was voided and then added again under a substitute GTID (an alias).
 func (h history) original(g gtid.GTID) gtid.GTID {
 	for s := range h.voided.Sources() {
 		if aliasOf(s) == g.Source {

@@ -95,11 +95,13 @@ func (a *applier) inject(ctx context.Context, s Statement) (gtid.GTID, error) {
 	return g, a.confirm(ctx, to)
 }
 
-// outcome waits until a transaction is either applied by this node's server or voided.
+// outcome waits until this node's server has applied a transaction, or until the transaction has
+// been voided (canceled in the log).
 func (a *applier) outcome(ctx context.Context, g gtid.GTID) error {
 	for {
 		have, err := a.o.Server.Executed(ctx)
-		// Check for voiding after reading the executed set, because the executed set also includes voided transactions.
+		// A voided (canceled) transaction is applied as an empty one, so its GTID appears in the
+		// executed set too. The check for voiding must therefore come after that set has been read.
 		if journal.Voided(a.o.Journal).Contains(g) {
 			s, _ := a.o.Journal.Settings()
 			r := refusalKey.Get(s)

@@ -100,15 +100,15 @@ func (n *node) canServe() error {
 	return nil
 }
 
-// voidedAt returns the log position at which transactions were last voided.
+// voidedAt returns the position of the latest log entry that voided (canceled) transactions.
 func (n *node) voidedAt() paxos.Instance {
 	s, _ := n.o.Journal.Settings()
 	return journal.VoidKey.ChangedAt(s)
 }
 
 // awaitApplied waits until this node's server has applied the whole log. It returns errStateChanged
-// if transactions are voided in the meantime. To detect this, the caller passes an earlier result
-// of the voidedAt method as the last argument.
+// if transactions are voided (canceled in the log) in the meantime. To detect this, it compares the
+// result of n.voidedAt with the last argument, which the caller has read earlier.
 func (n *node) awaitApplied(ctx context.Context, limit time.Duration, voidedAt paxos.Instance) error {
 	all := n.o.Journal.Executed()
 	var queryErr error
@@ -126,8 +126,8 @@ func (n *node) awaitApplied(ctx context.Context, limit time.Duration, voidedAt p
 	return nil
 }
 
-// confirm proposes the transactions that a feed has buffered, and waits until this node's journal
-// has all transactions of the feed.
+// confirm proposes the transactions that a feed still buffers, and waits until all transactions of
+// the feed are in this node's copy of the log.
 func (n *node) confirm(ctx context.Context, to *feed) error {
 	if err := to.flush(); err != nil {
 		return err
@@ -139,8 +139,9 @@ func (n *node) confirm(ctx context.Context, to *feed) error {
 	return n.o.Journal.Confirm(ctx, to.epoch, at)
 }
 
-// applyNow is like awaitApplied, but is meant for when clients are waiting for a master. Like a
-// promotion, it closes any session on the read-only port that blocks the applier.
+// applyNow waits until this node's server has applied the whole log, like awaitApplied. It is for
+// use while clients are waiting for a master, so it also closes any session on the read-only port
+// that blocks the applier, as a promotion does.
 func (n *node) applyNow(ctx context.Context, limit time.Duration, voidedAt paxos.Instance) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var expediting sync.WaitGroup

@@ -43,8 +43,8 @@ func (f foreignKeys) name(schema, name string) table.Name {
 	return table.Name{Schema: schema, Name: name}
 }
 
-// foreignKeysAfter waits until this node's server has applied the transactions that a stream has
-// added to the log, and then returns the server's foreign keys.
+// foreignKeysAfter returns the cluster's foreign keys as of the stream's current position. It first
+// waits until this node's server has applied all transactions that the stream has added to the log.
 func (n *node) foreignKeysAfter(ctx context.Context, r *stream) (foreignKeys, error) {
 	keys := foreignKeys{children: map[table.Name][]table.Name{}}
 	if err := n.confirm(ctx, r.feed); err != nil {
@@ -77,8 +77,8 @@ func (r *eventReader) effectOfDrop(q query) (effect query, changes bool, err err
 	t := r.txn
 	undecided := t.logGTID.GNO != 0 && !t.skip && t.replacement == ""
 	dropsTables := q.ddl.Is(ddl.Drop, ddl.Table) && !q.ddl.Temporary && !q.ddl.Unknown
-	// If a filter is set, the dropped tables cannot be determined, because the cluster may lack the
-	// referencing table.
+	// If the import has a filter, it is impossible to tell which tables the source dropped. The
+	// table whose foreign key prevented a drop may be excluded, and so be missing in the cluster.
 	if queryevent.ErrorCode(q.event) != errReferenced || !dropsTables || !undecided || !r.filter.Empty() {
 		return q, true, nil
 	}

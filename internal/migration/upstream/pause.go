@@ -75,8 +75,8 @@ func isDefinition(s sqltext.Tokens) bool { return ddl.Parse(s).Verb != ddl.NotDD
 // A row event fails with these MySQL errors if the cluster's rows differ from the source's.
 const errRowNotFound, errDuplicateKey = 1032, 1062
 
-// pauseAfter describes a pause that is caused by an applier error: the transaction entered the log,
-// but the servers failed to apply it.
+// pauseAfter returns the description of a pause of the import, for a transaction that entered the
+// cluster's log but that the members' servers failed to apply.
 func pauseAfter(first journal.Missing, original gtid.GTID, failure applyFailure) api.FollowPause {
 	p := pauseAt(firstStatement(first.Events), fmt.Sprintf("error %d: %s", failure.errno, causeOf(failure.message)))
 	p.GTID, p.RowsDiffer = original.String(), p.Statement == "" && (failure.errno == errRowNotFound || failure.errno == errDuplicateKey)
@@ -97,8 +97,9 @@ func firstStatement(events []byte) query {
 	return query{}
 }
 
-// pause stops replication until the operator decides what to do with the failed transaction. If the
-// callback is not nil, it adds further settings to the change that records the pause.
+// pause stops replication until the operator decides what to do with the failed transaction. The
+// pause is recorded by a change of the replicated settings. The callback, if not nil, can add other
+// settings to the same change.
 func (n *node) pause(ctx context.Context, p api.FollowPause, with func(*entry.Change) error) error {
 	if p.Since = time.Now().UTC(); p.Committed.IsZero() {
 		p.Committed = p.Since
@@ -135,7 +136,8 @@ func (f *Replicator) ResumeFollow(ctx context.Context, req api.FollowResume) (ap
 	return f.FollowStatus(ctx)
 }
 
-// hasApplied reports whether a transaction of the source is in effect on this node's server.
+// hasApplied reports whether this node's server has applied a transaction of the source. A
+// transaction that was voided, and so applied as an empty one, does not count.
 func (n *node) hasApplied(ctx context.Context, g gtid.GTID) bool {
 	have, err := n.o.Server.Executed(ctx)
 	g, _ = historyOf(n.o.Journal).next(g)

@@ -19,8 +19,9 @@ func (p protected) has(schema, name string) bool {
 	return found || ok && len(names) == 0
 }
 
-// protectedAtStart lists the objects that the initial copy did not create. If there was no initial
-// copy, all data is considered to come from the source.
+// protectedAtStart lists the objects in the cluster that replication from the source must not
+// change, because the initial copy did not create them. If there was no initial copy, all data is
+// considered to come from the source, and nothing is protected.
 func (n *node) protectedAtStart(ctx context.Context) (protected, error) {
 	own, end, err := n.o.Server.Session(ctx)
 	if err != nil {
@@ -53,8 +54,9 @@ func (p protected) shortened() protected {
 	}
 }
 
-// protect rejects the current transaction if the transaction changes a protected object, or drops a
-// database that contains a protected object.
+// protect keeps replication from changing objects that the cluster had before the import. It
+// rejects the current transaction if the named object is such an object, or is a database that
+// contains one.
 func (r *eventReader) protect(q query, schema, name string) {
 	if r.filter.IgnoreCase {
 		schema, name = strings.ToLower(schema), strings.ToLower(name)

@@ -31,17 +31,18 @@ import (
 // other table has no known cause, and is only reported.
 
 const (
-	// maxComputed and maxStale limit the lists in State. When State.Computed is full, its oldest name
-	// is dropped. When State.Stale is full, no table is added.
+	// maxComputed and maxStale limit the number of tables in State.Computed and State.Stale. When
+	// State.Computed is full, its oldest table is dropped. When State.Stale is full, no table is
+	// added.
 	maxComputed, maxStale = 50, 20
-	// maxRecopies limits how often a table is copied without DDL in between. A table that keeps
-	// diverging is reported.
+	// maxRecopies limits how often a table whose rows keep differing is copied from the source
+	// again. At the limit, the difference is reported instead. DDL on the table resets the count.
 	maxRecopies = 3
 )
 
-// errRecopying refuses a cut-over until the tables in State.Stale have been copied again. It has
-// the name api.NotCompared, because the command automatically repeats a request that is refused
-// under that name.
+// errRecopying refuses a cut-over while tables with differing rows (State.Stale) are being copied
+// again. It uses the error name api.NotCompared, because the phxsql command automatically repeats a
+// request that fails with that name.
 var errRecopying = api.Refused(api.NotCompared, "tables whose values the cluster has computed differently are being copied again", "repeat the command")
 
 // recopies counts the attempts to copy each table. It is safe for concurrent use.
@@ -55,7 +56,8 @@ type recopyAttempts struct {
 	last  time.Time
 }
 
-// attemptsOf returns the number of attempts since the table was last altered.
+// attemptsOf returns how often a table has been copied from the source again since it was last
+// altered.
 func (c *cutover) attemptsOf(name table.Name) int {
 	r := &c.comparison.recopies
 	r.mu.Lock()
@@ -76,7 +78,8 @@ func (c *cutover) countAttempts(name table.Name, n int) {
 	r.tables[name] = a
 }
 
-// gaveUp reports whether copying a table again would not make it equal.
+// gaveUp reports whether a table whose rows differ from the source's will not be copied again,
+// because its attempts are used up.
 func (c *cutover) gaveUp(name table.Name) bool { return c.attemptsOf(name) >= maxRecopies }
 
 // dueForRecopy returns the tables in State.Stale that have not reached the limit of maxRecopies
@@ -98,8 +101,9 @@ func sameName(a table.Name) func(table.Name) bool {
 func (c *cutover) track(ctx context.Context, st State, r *stream) {
 	r.events.stale, r.wrote = st.Stale, c.altered.recordRows
 	r.altered = func(d ddl.Statement, tables []ddl.Name) error {
-		// If the source is a cluster, its binary log includes the session variables that DDL
-		// depends on, so State.Computed is not needed.
+		// If the source is a PhxSQL cluster, its binary log includes the session variables that DDL
+		// depends on. The members then compute the same values as the source, so the table need not
+		// be noted in State.Computed.
 		if c.altered.record(tables); r.events.trusted {
 			return nil
 		}
@@ -107,7 +111,9 @@ func (c *cutover) track(ctx context.Context, st State, r *stream) {
 	}
 }
 
-// recordComputed updates State.Computed before a DDL statement enters the log.
+// recordComputed notes in State.Computed the table for which an ALTER TABLE makes the cluster
+// compute column values. If the statement renames a listed table, the new name is noted too. It is
+// called before the statement enters the log.
 func (n *node) recordComputed(ctx context.Context, d ddl.Statement) error {
 	nameOf := func(n ddl.Name) table.Name { return table.Name{Schema: n.Schema, Name: n.Name} }
 	edit := func(st *State) bool {
@@ -132,9 +138,10 @@ func (n *node) recordComputed(ctx context.Context, d ddl.Statement) error {
 	return n.update(ctx, edit)
 }
 
-// markStale adds tables to State.Stale, so that they are copied again. It adds a given table only
-// if the cluster has computed some of that table's values itself, because that can explain a
-// difference. It reports whether it has added any table.
+// markStale schedules tables for another copy from the source, by adding them to State.Stale. It
+// considers only tables with values that the cluster has computed itself, such as generated
+// columns, because such values can explain why rows differ. It reports whether it has added any
+// table.
 func (n *node) markStale(ctx context.Context, tables []table.Name) (marked bool, err error) {
 	if len(tables) == 0 {
 		return false, nil
@@ -167,8 +174,8 @@ func (n *node) markStale(ctx context.Context, tables []table.Name) (marked bool,
 	return marked && err == nil, err
 }
 
-// markDiffering calls markStale for the tables that have differing rows. It skips tables that have
-// reached the limit of maxRecopies attempts.
+// markDiffering schedules the tables with differing rows for another copy from the source; see
+// markStale. It skips tables that have reached the limit of maxRecopies attempts.
 func (c *cutover) markDiffering(ctx context.Context, differences []importer.Difference) (marked bool, err error) {
 	var tables []table.Name
 	for _, d := range differences {
@@ -197,9 +204,12 @@ func tablesNamed(name string) (candidates []table.Name) {
 	return candidates
 }
 
-// recopy copies stale tables again; see State.Stale. If it removes any table from State.Stale, it
-// returns only after the stream has ended. Returning earlier would open the barrier, and the
-// transaction that is waiting there was read without that table's row events.
+// recopy copies the given tables from the source again, because their rows differ; see State.Stale.
+// Replication is held back during the copy.
+//
+// If a table is repaired, recopy removes it from State.Stale, which ends the binary log stream.
+// recopy returns only after that end. Otherwise, replication would resume with a transaction that
+// the stream has already read, and from which it has omitted the table's row events.
 func (c *comparer) recopy(ctx context.Context, tables []table.Name) error {
 	defer c.r.barrier.set(false, binlogPos{})
 	v, end, err := c.alignSnapshots(ctx)
@@ -247,7 +257,9 @@ func (c *comparer) applyChange(ctx context.Context, change importer.Change) erro
 	return err
 }
 
-// recopyTable copies one table, and reports whether its row events can be applied again.
+// recopyTable copies one table from the source again. It reports whether replication of the table's
+// row events can resume. That is the case if the copy equals the source's table, or if the table
+// has a primary key by which row events can find their rows.
 func (c *comparer) recopyTable(ctx context.Context, r importer.Recopier, name table.Name) (current bool, err error) {
 	res, err := r.Copy(ctx, name)
 	switch {

@@ -52,10 +52,10 @@ func (r *eventReader) tableMap(h binlog.Header, head []byte) error {
 	return nil
 }
 
-// rows processes a row event. A statement's last row event carries the end-of-statement flag, but
-// that event is omitted if the filter excludes its table. This method cannot know in advance which
-// event is the last to be kept. If the statement changes any excluded table, it therefore sets the
-// flag on every event that it keeps.
+// rows processes a row event, and omits it if the filter excludes its table. The last row event of
+// a statement must carry the end-of-statement flag, but that event may be one that is omitted. This
+// method cannot know in advance which event will be the last one kept. If the statement changes any
+// excluded table, it therefore sets the flag on every event that it keeps.
 func (r *eventReader) rows(h binlog.Header, head []byte) error {
 	prefix := make([]byte, rowsPrefix)
 	if n, err := r.size(h); err != nil || n < rowsPrefix {

@@ -34,8 +34,8 @@ func Descriptions() map[string]func(value string) string {
 // systemAuthor is the author of settings changes that no operator requested.
 const systemAuthor = "phxsql"
 
-// addPause adds a pause to a change of the settings. It truncates the pause's statement if the change
-// would be too large.
+// addPause records in a change of the replicated settings that the import is paused. If the change
+// would be too large, it truncates the text of the statement that caused the pause.
 func addPause(c *entry.Change, p api.FollowPause) error {
 	for {
 		if err := pausedKey.Set(c, p); err != nil {
@@ -48,8 +48,8 @@ func addPause(c *entry.Change, p api.FollowPause) error {
 	}
 }
 
-// store calls build to fill in a change of the settings, and commits that change. It fails if the
-// import has ended.
+// store changes the replicated settings, but only while an import is active; otherwise it fails.
+// The function build fills in the change.
 func store(ctx context.Context, change journal.ChangeFunc, build func(*entry.Change) error) error {
 	_, err := change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if !stateKey.IsSet(now) {

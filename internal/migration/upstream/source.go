@@ -150,8 +150,9 @@ func (s *source) replicates(ctx context.Context) (running bool, err error) {
 	}), nil
 }
 
-// checkIdle returns an error if a write has been running on the source for several seconds. The
-// quiesce method would wait for that write, and would block all other writers meanwhile.
+// checkIdle returns an error if a write has been running on the source for several seconds. Making
+// the source read-only would have to wait for that write, and would block all other writers
+// meanwhile.
 func (s *source) checkIdle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -178,7 +179,7 @@ func (s *source) mayQuiesce(ctx context.Context) error {
 	return err
 }
 
-// release makes the source writable again after a call of quiesce.
+// release makes the source writable again after a cut-over has made it read-only; see quiesce.
 func (s *source) release(ctx context.Context, st State) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), queryTimeout)
 	defer cancel()

@@ -31,10 +31,10 @@ type State struct {
 	// GTIDs is the GTID set that the data contained when replication began; empty if the source has
 	// no GTIDs.
 	GTIDs string `json:"gtids,omitempty"`
-	// File and Position are the binary log position at which replication began. They are used only
-	// if the source has no GTIDs. For such a source, the field UUID holds its server_uuid. The
-	// cluster assigns GTIDs to the source's transactions, and the field Numbers holds the UUID of
-	// these GTIDs.
+	// File, Position, UUID and Numbers are used only if the source has no GTIDs. File and Position
+	// are the binary log position at which replication began. UUID is the source's server_uuid. The
+	// cluster assigns GTIDs to the source's transactions, and Numbers is the UUID part of these
+	// GTIDs.
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
 	UUID     string `json:"uuid,omitempty"`
@@ -49,9 +49,9 @@ type State struct {
 	// Filter selects what is replicated.
 	Filter    filter.Filter `json:"filter,omitzero"`
 	Protected protected     `json:"protected,omitempty"`
-	// From is the log position at which the transactions of this import begin. The field Own is the
-	// UUID in the GTIDs of statements that the import itself issues. The first leader of the import
-	// sets both fields.
+	// From is the log position at which the transactions of this import begin. The import also
+	// issues statements of its own, and the field Own holds the UUID of their GTIDs. The first
+	// leader of the import sets both fields.
 	From paxos.Instance `json:"from,omitempty"`
 	Own  string         `json:"own,omitempty"`
 	// Overridden counts the transactions that the operator has skipped or replaced.
@@ -132,15 +132,16 @@ func (st State) Addrs() []string { return append([]string{st.Addr()}, st.Others.
 // the GTIDs.
 func (st State) byPosition() bool { return st.GTIDs == "" }
 
-// sameSource reports whether two states belong to the same import, and have the same stale tables
-// and the same number of transactions that the operator skipped or replaced.
+// sameSource reports whether work that began under one state is still valid under the other. Both
+// states must belong to the same import. In between, the list of tables to copy again must not have
+// changed, and the operator must not have skipped or replaced a transaction.
 func (st State) sameSource(o State) bool {
 	return st.Addr() == o.Addr() && st.Numbers == o.Numbers && st.GTIDs == o.GTIDs && st.File == o.File && st.Position == o.Position &&
 		st.Overridden == o.Overridden && st.Recopies == o.Recopies
 }
 
-// mark returns the latest checkpoint of this import, or the import's start position if no
-// checkpoint has been recorded.
+// mark returns the latest checkpoint (see the type Mark) of this import. If none has been recorded,
+// it returns the position at which the import began.
 func (st State) mark(s *journal.Settings) Mark {
 	if m := markKey.Get(s); m.Numbers == st.Numbers && m.File != "" {
 		return m
@@ -148,7 +149,9 @@ func (st State) mark(s *journal.Settings) Mark {
 	return Mark{Numbers: st.Numbers, File: st.File, Position: st.Position}
 }
 
-// unread describes the part of the source's binary log that the cluster may lack.
+// unread describes, for the operator, the part of the source's binary log that the cluster may
+// lack. It is the part after the checkpoint m, except for the transactions that the given GTID set
+// shows the cluster to have.
 func (m Mark) unread(executed *gtid.Set) string {
 	text := fmt.Sprintf("the source's binary log after %s:%d", m.File, m.Position)
 	if u, err := gtid.ParseUUID(m.Numbers); err == nil {
@@ -159,8 +162,7 @@ func (m Mark) unread(executed *gtid.Set) string {
 	return text
 }
 
-// numbered counts the consecutive GTIDs with the given UUID in a set, from number 1 up to the first
-// gap.
+// numbered returns the largest n for which a set has all GTIDs from uuid:1 to uuid:n.
 func numbered(executed *gtid.Set, uuid gtid.UUID) int64 {
 	for s, list := range executed.Sources() {
 		if s.UUID == uuid && s.Tag == "" && len(list) > 0 && list[0].First == 1 {

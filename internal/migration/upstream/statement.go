@@ -72,8 +72,8 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 	return err
 }
 
-// storesRows reports whether rows must be compared again after a DDL statement. This is the case if
-// the statement can compute stored values. It is also the case if the statement can move rows to a
+// storesRows reports whether a DDL statement makes an earlier comparison of its table's rows
+// obsolete. That is the case if the statement can compute stored values, or can move rows to a
 // table name that has not been compared yet.
 func (q query) storesRows() bool {
 	return q.ddl.Unknown || q.ddl.Kind == ddl.Table && slices.Contains([]ddl.Verb{ddl.Create, ddl.Alter, ddl.Rename}, q.ddl.Verb)
@@ -148,7 +148,8 @@ func (r *eventReader) selection(q query) selection {
 
 var droppable = []ddl.Kind{ddl.Table, ddl.View, ddl.Procedure, ddl.Function, ddl.Trigger, ddl.Event, ddl.Database}
 
-// definition returns a DDL statement in the form that members can apply, or nil if they omit it.
+// definition rewrites a DDL statement of the source into an event that members can apply. It
+// returns nil if the statement must not be replicated.
 func (r *eventReader) definition(q query) []byte {
 	t := r.txn
 	if t.replacement != "" {

@@ -66,10 +66,10 @@ func (f *Replicator) Status() *api.FollowStatus {
 	return &s
 }
 
-// withPause updates a status with p, the pause that is recorded in the log. If the import is not
-// paused, p is nil. The update is needed because a status that another member has announced can be
-// older than the log. Such a status also never includes the pause, whose details are too large for
-// announcements.
+// withPause adds to a status the pause that the cluster's log records; p is nil if the import is
+// not paused. A status that another member has announced needs this for two reasons. It can be
+// older than the log, and it never includes the pause, whose details are too large for an
+// announcement.
 func withPause(s api.FollowStatus, p *api.FollowPause) api.FollowStatus {
 	if s.Paused = p; p != nil {
 		s.Connected, s.Lag, s.Problem = false, pausedLag(p), pausedProblem(p)
@@ -165,8 +165,9 @@ func (p *progress) setError(err error) {
 	p.status.Connected, p.status.Problem = false, &api.Problem{Name: "not_followed", Reason: err.Error(), Hint: next}
 }
 
-// pollSource records the source's executed GTID set. If the source is lost, that set shows which
-// transactions the cluster lacks. It returns the end of the source's binary log.
+// pollSource returns the end of the source's binary log, and records the source's executed GTID
+// set. If the source later becomes unreachable, that set shows which transactions the cluster
+// lacks.
 func (p *progress) pollSource(ctx context.Context, src *source) (binlogEnd, error) {
 	e, err := src.end(ctx)
 	if err != nil {

@@ -7,8 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// A pause reaches a member through the log, possibly before the leader's next announcement.
-func TestPauseOverridesAnnouncedStatus(t *testing.T) {
+// A member learns of a pause from the log, possibly before the leader announces its new status. The
+// member must report the pause even though the announced status is older.
+func TestPauseInLogIsReportedDespiteOlderAnnouncedStatus(t *testing.T) {
 	announced := api.FollowStatus{Leading: true, Connected: true}
 	for age, minLag := range map[time.Duration]time.Duration{time.Minute: time.Minute, -time.Hour: time.Millisecond} {
 		at := time.Now().Add(-age)
@@ -22,8 +23,9 @@ func TestPauseOverridesAnnouncedStatus(t *testing.T) {
 	}
 }
 
-// If binary log files are purged, the source still accepts each new connection, and only then
-// reports the error. Such a connection must not reset the replication lag.
+// If the required binary log files are purged, the source still accepts each new connection, and
+// reports the error only afterward. The reported replication lag must keep growing despite these
+// connections.
 func TestLagKeepsGrowingAfterPermanentError(t *testing.T) {
 	var p progress
 	r := &stream{feed: &feed{}}

@@ -200,7 +200,8 @@ func (r *stream) begin(h binlog.Header, head []byte) error {
 	return nil
 }
 
-// committed adds the current transaction to the feed, after its last event has been read.
+// committed is called after the last event of a source transaction has been read. It queues the
+// transaction to be proposed to the replicated log.
 func (r *stream) committed() error {
 	t, g := r.events.txn, r.currentGTID()
 	if !r.assignedUUID.IsZero() {
@@ -241,16 +242,17 @@ func (r *stream) committed() error {
 	return nil
 }
 
-// reached returns the position up to which all transactions have been added to the feed.
+// reached returns the position in the source's binary log up to which all transactions have been
+// queued for the cluster's log.
 func (r *stream) reached() (file string, position uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.done.file, r.done.position
 }
 
-// checkpoint returns the latest position in the source's binary log up to which the cluster's log
-// has all transactions, or the zero value. The second result is the position, in the cluster's log,
-// of the newest chosen transaction that this stream has proposed.
+// checkpoint returns the position in the source's binary log up to which the cluster's log has all
+// transactions, or the zero value. The second result is a position in the cluster's log: that of
+// the newest committed entry that this stream has proposed.
 func (r *stream) checkpoint() (binlogPos, paxos.Instance) {
 	r.mu.Lock()
 	done, added := r.done, r.doneAdded
@@ -262,7 +264,8 @@ func (r *stream) checkpoint() (binlogPos, paxos.Instance) {
 	return end, at
 }
 
-// reachedAnchor returns the anchor of the position that the reached method returns.
+// reachedAnchor returns the point in the source's binary log up to which all transactions have been
+// queued for the cluster's log. It is the result of r.reached in the form of an anchor.
 func (r *stream) reachedAnchor() anchor {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -292,8 +295,8 @@ func (r *stream) idleSince(t time.Time) bool {
 	return r.idle && r.lastReceived.After(t)
 }
 
-// age returns how old the latest transaction was on arrival, and whether the source has been idle
-// since then.
+// age returns the replication lag, which is how old the latest transaction was when it arrived. It
+// also reports whether the source has been idle since then.
 func (r *stream) age() (lag time.Duration, idle bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -211,7 +211,7 @@ func TestAnonymousTransactionsAreAssignedGTIDs(t *testing.T) {
 
 // The checkpoint advances to the source's new binary log file, even if that file has no transaction
 // yet. The checkpoint never advances past a transaction that the cluster's log has not accepted.
-func TestCheckpointFollowsRotation(t *testing.T) {
+func TestCheckpointAdvancesToNextBinlogFile(t *testing.T) {
 	o := newFakeBinlog(true)
 	o.gtid(binlog.AnonymousGTID, 0)
 	o.rows("shop", 10)
@@ -290,7 +290,8 @@ func TestImportPausesOnDMLInStatementFormat(t *testing.T) {
 	}
 }
 
-// The source can log LAST_INSERT_ID() before any statement; see transaction.lastInsertID.
+// The source can log a value of LAST_INSERT_ID() even for a statement that does not use it. The
+// import must pause only if the statement may actually read that value.
 func TestImportPausesOnlyIfStatementMayReadLastInsertID(t *testing.T) {
 	for statement, pauses := range map[string]bool{
 		"CREATE TABLE shop.t (id INT)":                                       false,

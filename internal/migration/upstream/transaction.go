@@ -57,16 +57,18 @@ type transaction struct {
 	omitted   [2]string        // a statement that was omitted, and why
 	refused   *api.FollowPause // why members cannot apply the transaction; nil if they can
 
-	// The field lastInsertID is true if an event that sets LAST_INSERT_ID() for the next statement
-	// was omitted. It is separate from the field context, because the source can log this event for
-	// a statement that does not use the value. That happens if another session reads
-	// performance_schema.variables_by_thread while the statement runs.
+	// The field lastInsertID is true if the source has logged a value of LAST_INSERT_ID() for the
+	// next statement. That event is not replicated. Unlike the events that the field context
+	// tracks, it does not prove that the statement uses the value. The source also logs it if
+	// another session reads performance_schema.variables_by_thread while the statement runs.
 	lastInsertID bool
 
 	body spool
 }
 
-// refuse keeps the transaction out of the log. Only the first reason is kept.
+// refuse marks the transaction as one that members cannot apply, because of the statement q. The
+// transaction then stays out of the cluster's log, and the import pauses. If refuse is called
+// again, the first reason is kept.
 func (t *transaction) refuse(q query, reason string) {
 	if t.refused == nil {
 		t.refused = pauseAt(q, reason)
@@ -143,9 +145,10 @@ func (r *eventReader) examine(h binlog.Header, head []byte) error {
 	return r.copyEvent(io.Discard, h, head, 0)
 }
 
-// finish completes the transaction, and returns the events that precede its body. If nothing is
-// left for the members to apply, the transaction becomes an empty transaction with the same GTID.
-// If the argument is true, members apply the transaction only after all earlier transactions.
+// finish completes a transaction that has been read from the source, and returns the events that
+// must precede its body in the log. If nothing is left for the members to apply, the transaction
+// becomes an empty transaction with the same GTID. If the argument is true, members must not apply
+// it in parallel with earlier transactions.
 func (t *transaction) finish(isolated bool) ([]byte, error) {
 	empty := t.skip || !t.changes && t.soleEvent == nil
 	if empty || t.soleEvent != nil {

@@ -13,23 +13,26 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
-// A session with sql_log_bin = 0 can change rows after they have been compared. The leader therefore
-// reads the source's activity before each comparison, and again when writes have stopped. It then
-// compares the tables that may have unlogged changes, or refuses the cut-over if they are too large.
+// A session with sql_log_bin = 0 can change rows on the source after they have been compared, and
+// replication does not see such a change. The leader therefore reads the source's write statistics
+// (importer.Activity) before each comparison, and again when the cut-over has stopped writes. It
+// then compares the tables that may have such changes once more. If these tables are too large, it
+// refuses the cut-over.
 
 const (
 	// unloggedWrites names the error with which a cut-over is refused if the source may have
 	// unlogged changes. The operator can override the refusal by passing this name to --accept.
 	unloggedWrites = "unlogged_writes"
-	// As a precaution, tables with logged changes are compared again even if there is no sign of
-	// unlogged changes. The smallest tables are chosen first, up to these limits on the total
-	// number of tables, rows and bytes.
+	// As a precaution, the cut-over compares some tables again even if nothing suggests that they
+	// were changed without binary logging. It chooses among the tables that have logged changes,
+	// smallest first. These constants limit the total number of tables, rows and bytes.
 	spareTables, spareRows, spareBytes = 20, 10_000, 8 << 20
 	// clockSlack covers the resolution of the source's timestamps, and the time to read them.
 	clockSlack = 2 * time.Second
 )
 
-// baseline is the source's activity just before a comparison.
+// baseline holds the source's write statistics from just before a comparison of rows. Later
+// statistics are checked against it to detect changes that bypassed the binary log.
 type baseline struct {
 	importer.Activity
 	at time.Time
@@ -113,8 +116,9 @@ func (c *cutover) suspectUnlogged(ctx context.Context, st State, accept []string
 			"or cut over anyway: 'phxsql import finish --accept "+unloggedWrites+"'")
 }
 
-// checkUnlogged runs suspectUnlogged before writes stop, and returns notices about what the cut-over
-// will not verify.
+// checkUnlogged looks for changes that bypassed the source's binary log, while the source still
+// accepts writes; see suspectUnlogged. It returns notices about the tables for which the cut-over
+// cannot rule out such changes.
 func (c *cutover) checkUnlogged(ctx context.Context, st State, accept []string) ([]api.Problem, error) {
 	const verify = "if a session may have written to them with sql_log_bin = 0, compare them with the source yourself"
 	switch {

@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-func TestSuspectSelectsTablesThatMayHaveUnloggedChanges(t *testing.T) {
+func TestTablesThatMayHaveUnloggedChangesAreFound(t *testing.T) {
 	small, large := table.Name{Schema: "d", Name: "small"}, table.Name{Schema: "d", Name: "large"}
 	reading := func(now int64) importer.Activity {
 		return importer.Activity{Started: 10, Now: now, Observed: true, Tables: map[table.Name]importer.TableActivity{

@@ -48,8 +48,9 @@ type Options struct {
 	Server consistency.Database
 	// Audit returns the interval and rate of row comparisons.
 	Audit func() config.Audit
-	// Leads returns the epoch in which this node proposes transactions. It returns false if the
-	// node is not the leader, or is accepting client writes as the master.
+	// Leads returns the epoch (term) in which this node is the leader and may propose the source's
+	// transactions. It returns false if the node is not the leader, or if it is the master and
+	// accepts client writes.
 	Leads func() (uint64, bool)
 	// Transfer transfers leadership to another member.
 	Transfer func(to paxos.NodeID) error
@@ -327,8 +328,10 @@ func (f *Replicator) request(ctx context.Context, r *stream, creds login, at dum
 	return nil
 }
 
-// watch waits for a stream to end, and runs periodic tasks meanwhile. Rows are compared in the
-// background until endComparing is called.
+// watch supervises a binary log stream until the stream ends or the state of the import changes.
+// Meanwhile it periodically records the progress and polls the source. When a cut-over is
+// requested, watch calls endComparing to stop the background comparison of rows, and then performs
+// the cut-over.
 func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source, done <-chan error, endComparing func()) error {
 	asked, marked, answered := time.Now(), time.Now(), time.Now()
 	var unmarked pendingMark
@@ -375,26 +378,26 @@ func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source
 	}
 }
 
-// pendingMark is a checkpoint (Mark) that is not recorded in the log yet. Transactions before a
-// recorded checkpoint are never read from the source again, so they must never be voided. The
-// checkpoint is therefore recorded only after this node's server has applied all these
-// transactions.
+// pendingMark is a checkpoint (Mark) that is not recorded in the log yet, because this node's
+// server has not applied all transactions before it. Until then, one of them could still fail, be
+// voided, and have to be read from the source again. That is impossible for a transaction before a
+// recorded checkpoint.
 type pendingMark struct {
 	Mark
 	log *gtid.Set // nil if no mark is pending
 }
 
-// markInOlderFile reports whether the latest recorded checkpoint (Mark) is in an older binary log
-// file than the stream's position. A new checkpoint is then urgent, because the source may purge a
-// file as soon as it has been read.
+// markInOlderFile reports whether the stream has moved on to a newer binary log file since the last
+// checkpoint (Mark) was recorded. A new checkpoint is then urgent. A new leader would resume in the
+// older file, and the source may purge that file as soon as it has been read.
 func (f *Replicator) markInOlderFile(st State, r *stream) bool {
 	now, _ := f.o.Journal.Settings()
 	end, _ := r.checkpoint()
 	return st.byPosition() && end.file != "" && end.file != st.mark(now).File
 }
 
-// mark records a checkpoint that shows how far replication has progressed, for a source that has no
-// GTIDs.
+// mark records a checkpoint (Mark) in the replicated settings, from which a new leader can resume
+// reading. This is needed only for a source that has no GTIDs.
 func (f *Replicator) mark(ctx context.Context, r *stream, m *pendingMark) error {
 	end, at := r.checkpoint()
 	if r.assignedUUID.IsZero() || end.file == "" || end.position > 1<<32-1 {

@@ -7,9 +7,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// writer is the only path by which this package proposes transactions. It keeps the chunks of a
-// large transaction adjacent in the log. It can also stop all proposals, so that failed
-// transactions are voided while no value is in flight. It is safe for concurrent use.
+// writer proposes the source's transactions to the replicated log; no other code in this package
+// does so. A large transaction is proposed in chunks, and writer keeps these chunks adjacent in the
+// log. It can also stop all proposals, so that failed transactions are voided (canceled in the log)
+// while no proposal is in flight. It is safe for concurrent use.
 type writer struct {
 	to Proposer
 
@@ -18,16 +19,18 @@ type writer struct {
 	inFlight   sync.WaitGroup
 }
 
-// newFeed returns a feed that works until the next call of interrupt.
+// newFeed returns a feed, through which one binary log stream proposes its transactions. The next
+// call of w.interrupt invalidates the feed.
 func (w *writer) newFeed(epoch uint64, node paxos.NodeID, fail context.CancelCauseFunc) *feed {
 	w.order.Lock()
 	defer w.order.Unlock()
 	return &feed{to: w, generation: w.generation, epoch: epoch, node: uint64(node), fail: fail}
 }
 
-// exclusively calls f while it holds the lock that the propose method requires. The first argument
-// is the generation in which the caller's feed was created. If interrupt has been called since
-// then, exclusively returns errStateChanged and does not call f.
+// exclusively calls f while no other goroutine can propose to the log; f may call the propose
+// method. The first argument is the value of w.generation when the caller's feed was created. If
+// interrupt has invalidated the feed since then, exclusively returns errStateChanged and does not
+// call f.
 func (w *writer) exclusively(generation uint64, f func() error) error {
 	w.order.Lock()
 	defer w.order.Unlock()
@@ -50,8 +53,9 @@ func (w *writer) propose(data []byte, done func(paxos.Instance, error)) error {
 	return err
 }
 
-// interrupt ends all feeds, waits until the outcome of every proposed value is known, and then
-// calls f. No new feed begins before f returns.
+// interrupt calls f while no proposal to the replicated log is in flight. It first makes all
+// existing feeds reject further transactions, and waits for the outcome of every earlier proposal.
+// No new feed can be created before f returns.
 func (w *writer) interrupt(f func() error) error {
 	w.order.Lock()
 	defer w.order.Unlock()

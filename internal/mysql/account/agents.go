@@ -23,10 +23,10 @@ type Agents struct {
 	files      Files
 
 	twoPasswords atomic.Bool // true while the server accepts both the old and the new passwords; see Rotate
-	// copies is non-nil while the account CopyUser can log in to clone this server. During that
-	// time, batched apply is suspended, and this field holds the function that ends the suspension.
-	// The suspension protects members that run an earlier PhxSQL release. These members cannot
-	// recover the full GTID set from a clone that contains a batch.
+	// copies is non-nil while other nodes may clone this server through the account CopyUser.
+	// During that time, the server applies transactions one by one instead of in batches, and this
+	// field holds the function that enables batching again. The reason is that a member with an
+	// earlier PhxSQL release cannot recover the full GTID set from a clone that contains a batch.
 	copies atomic.Pointer[func()]
 
 	mu     sync.Mutex
@@ -77,12 +77,14 @@ func (a *Agents) Password() string {
 // passwords until ForgetOld is called, and the new passwords are saved for the next start before
 // they are used. Rotate can be interrupted at any point and retried.
 //
-// Nothing is written to the binary log. On a replica, super_read_only is cleared briefly, while
-// read_only stays set. If a client manages to write during that time, its commit waits for a
-// semi-sync acknowledgement that never arrives. The waiting commit prevents super_read_only from
-// being set again. The server is therefore killed, and its next start rolls the write back. The
-// caller must ensure that the relay's tail (the semi-sync replica) is not attached, and that the
-// server keeps its role during the call.
+// Nothing is written to the binary log. On a replica, Rotate must clear super_read_only briefly,
+// while read_only stays set. A client that manages to write during that time can never commit,
+// because no semi-sync acknowledgement arrives. Its waiting commit prevents super_read_only from
+// being set again. The server is then killed, and its next start rolls the write back.
+//
+// This protection has two conditions, which the caller must ensure. The node must not be attached
+// to the server as its semi-sync replica (the relay's tail), and the server must keep its role
+// during the call.
 func (a *Agents) Rotate(ctx context.Context, secret string) error {
 	if len(secret) != SecretSize || !isHex(secret) {
 		return fmt.Errorf("rotate passwords: the new password is malformed")
@@ -123,8 +125,9 @@ func (a *Agents) ForgetOld(ctx context.Context) error {
 // CopiesAllowed reports whether CopyUser can log in.
 func (a *Agents) CopiesAllowed() bool { return a.copies.Load() != nil }
 
-// EndCopies records that the account CopyUser is locked. Call EndCopies whenever mysqld starts,
-// because every start locks that account.
+// EndCopies records that other nodes can no longer clone this server, and so allows batched apply
+// again. Call EndCopies whenever mysqld starts, because every start locks the account that is used
+// for cloning (CopyUser).
 func (a *Agents) EndCopies() {
 	if resume := a.copies.Swap(nil); resume != nil {
 		(*resume)()

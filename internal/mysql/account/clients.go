@@ -45,11 +45,12 @@ type Clients struct {
 func NewClients(server *sqladmin.Admin) *Clients { return &Clients{server.Client, server.Replica} }
 
 // Create creates a client account with GRANT OPTION and every privilege that does not endanger the
-// cluster. The statements are written to the binary log, so call it only on the master, while the
-// relay's tail (the semi-sync replica) is attached. The account's host is '%', because the server
-// sees all clients on its Unix socket. The account stays locked until it has all its privileges. If
-// an interrupted call left an incomplete account behind, Create completes it. If Create returns
-// ErrUserExists, nothing was changed.
+// cluster. The account's host is '%', because the server sees all clients on its Unix socket. The
+// account stays locked until it has all its privileges. If an interrupted call left an incomplete
+// account behind, Create completes it. If Create returns ErrUserExists, nothing was changed.
+//
+// The statements are written to the binary log. Call Create only on the master, while the node is
+// attached to its server as the semi-sync replica (the relay's tail).
 func (a *Clients) Create(ctx context.Context, name, password string) error {
 	if err := CheckUserName(name); err != nil {
 		return err

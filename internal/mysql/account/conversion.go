@@ -25,7 +25,8 @@ import (
 //
 // A new cluster is converted before it gets its first account.
 
-// The values of rewrite.ConversionAttribute. The attribute is absent before the conversion.
+// These are the stages of turning partial_revokes off. The current stage is stored in the account
+// attribute rewrite.ConversionAttribute, which is absent before the conversion.
 const (
 	stageSwitched = "switched" // partial_revokes is off, but obsolete grants may remain
 	stageDone     = "done"
@@ -35,8 +36,10 @@ const (
 const stageQuery = "IFNULL((SELECT user_attributes->>'$.metadata." + rewrite.ConversionAttribute +
 	"' FROM mysql.user WHERE user = '" + rewrite.ConversionUser + "' AND host = 'localhost'), '')"
 
-// startMode is the statement of the init file that sets partial_revokes. The server would refuse to
-// turn the variable off while a partial revoke exists.
+// startMode is the statement that sets partial_revokes when the server starts; it is part of the
+// init file. It turns the variable on until the conversion (see Clients.Convert) has turned it off.
+// It also turns it on while any partial revoke exists, because the server would refuse to turn it
+// off.
 const startMode = "SET GLOBAL partial_revokes = IF(" + stageQuery + " = ''" +
 	" OR EXISTS (SELECT 1 FROM mysql.user WHERE JSON_LENGTH(user_attributes, '$.Restrictions')), 'ON', 'OFF')"
 
@@ -71,8 +74,8 @@ func (a *Clients) Convert(ctx context.Context, upgraded bool) (Conversion, error
 		return Conversion{}, fmt.Errorf("convert grants: %w", err)
 	}
 	defer conn.Close()
-	// Read the grants without a lock first. A cluster can stay unconverted indefinitely, and a lock
-	// would then block account statements at every attempt.
+	// Read the grants without a lock first, to see whether the conversion is possible. It can stay
+	// impossible indefinitely, and a lock would then block account statements at every attempt.
 	g, err := readGrantTables(ctx, conn)
 	if err != nil || g.stage == stageDone {
 		return Conversion{Done: err == nil}, err
@@ -113,9 +116,9 @@ func convertLocked(ctx context.Context, conn *sql.Conn) (Conversion, error) {
 			return Conversion{}, err
 		}
 	}
-	// Ignore cancellation, so that both statements run. If only the first one ran, the followers
-	// would turn partial_revokes off while the master kept it on. The statements end at the latest
-	// when the server stops.
+	// Ignore cancellation, so that both statements run. The first is replicated, and makes the
+	// followers turn partial_revokes off. The second does the same on this server, which would
+	// otherwise keep the variable on. The statements end at the latest when the server stops.
 	if err := execAll(context.WithoutCancel(ctx), conn, []string{recordStage(stageSwitched), "SET GLOBAL partial_revokes = OFF"}); err != nil {
 		return Conversion{}, err
 	}
@@ -138,10 +141,11 @@ func execAll(ctx context.Context, conn *sql.Conn, statements []string) error {
 	return nil
 }
 
-// EndPartialRevokes waits until a replica has executed the given GTID set, and then turns
-// partial_revokes off. Call it before the replica receives a statement for which
-// rewrite.RecordsConversion is true. If the replica has partial revokes that its master lacked, the
-// variable stays on: EndPartialRevokes logs an error, and replication continues.
+// EndPartialRevokes turns partial_revokes off on a replica, at the same point in the log as its
+// master did. It first waits until the replica has executed the given GTID set. Call it before the
+// replica receives the statement that marks this point; see rewrite.RecordsConversion. If the
+// replica has partial revokes that its master lacked, the variable stays on: EndPartialRevokes logs
+// an error, and replication continues.
 func (a *Clients) EndPartialRevokes(ctx context.Context, executed string) error {
 	if err := a.replica.AwaitExecuted(ctx, executed); err != nil {
 		return err
@@ -155,9 +159,9 @@ func (a *Clients) EndPartialRevokes(ctx context.Context, executed string) error 
 	return err
 }
 
-// restrict revokes an account's write privileges on the mysql schema. It does nothing once the
-// cluster has turned partial_revokes off; see Convert. Before that, the revoke is needed because a
-// member may run an earlier release, which has no other protection for that schema.
+// restrict revokes an account's write privileges on the mysql schema, with a partial revoke. This
+// protects the schema on members that run an earlier release, which has no other protection for it.
+// Once the cluster has turned partial_revokes off (see Convert), restrict does nothing.
 func (a *Clients) restrict(ctx context.Context, user, host string) error {
 	var on bool
 	if err := a.server.QueryRow(ctx, "read partial_revokes", "SELECT @@partial_revokes", &on); err != nil || !on {

@@ -12,8 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// candidatesQuery lists the objects of clients whose definitions may change the mysql schema. Events
-// are the only objects that clients can have in that schema.
+// candidatesQuery lists the clients' views and stored programs that might change the mysql schema,
+// judging by the words in their definitions. It includes the events in the mysql schema itself,
+// which are the only objects that clients can have there.
 const candidatesQuery = `SELECT kind, db, name FROM (
 	SELECT 'EVENT' kind, event_schema db, event_name name, CONCAT(event_schema, ' ', event_definition) body FROM information_schema.events
 	UNION ALL SELECT 'TRIGGER', trigger_schema, trigger_name, action_statement FROM information_schema.triggers WHERE trigger_schema <> 'sys'
@@ -23,8 +24,9 @@ const candidatesQuery = `SELECT kind, db, name FROM (
 		WHERE table_schema NOT IN ('mysql', 'sys') AND is_updatable = 'YES'
 	) o WHERE LOWER(body) LIKE '%mysql%' OR LOWER(body) LIKE '%install%' ORDER BY 1, 2, 3`
 
-// systemWriters describes the views and stored programs that can change the mysql schema. With
-// partial_revokes, the server denies such a change. Without it, the change causes a failover.
+// systemWriters describes the views and stored programs that can change the mysql schema. While
+// partial_revokes is on, the server denies such a change. After the variable has been turned off,
+// the change would cause a failover.
 func systemWriters(ctx context.Context, conn *sql.Conn) (found []string, err error) {
 	candidates, err := table.Strings(ctx, conn, candidatesQuery)
 	if err != nil {

@@ -33,8 +33,9 @@ func expansionKey(pattern, schema string) string {
 	return fmt.Sprintf("k%x", sum[:8])
 }
 
-// noted returns the entries of patternAttribute whose keys begin with the letter kind. The result is
-// indexed by the schema or pattern that is encoded in the key.
+// noted returns one kind of entries from the account attribute in which earlier releases describe
+// expanded wildcard grants; see patternAttribute. The argument is the first letter of the entries'
+// keys. The result maps each schema or pattern to its privileges.
 func (e *grantee) noted(kind string) map[string]privileges {
 	all := map[string]privileges{}
 	for key, value := range e.notes {
@@ -47,8 +48,8 @@ func (e *grantee) noted(kind string) map[string]privileges {
 	return all
 }
 
-// note returns the statement that changes keys of patternAttribute, if there are any. The value 0
-// removes a key.
+// note returns the statement that sets the given keys in the account's patternAttribute. The value
+// 0 removes a key. If no key is given, there is no statement.
 func (e *grantee) note(changes map[string]privileges) []string {
 	var pairs []string
 	for _, key := range slices.Sorted(maps.Keys(changes)) {
@@ -84,8 +85,9 @@ func (e *grantee) set(schema string, want privileges) (statements []string) {
 	return statements
 }
 
-// isPattern reports whether earlier releases treat the name in a grant as a pattern. An underscore
-// alone does not make it one.
+// isPattern reports whether earlier releases treat the schema name in a grant as a wildcard
+// pattern. They do so if the name contains a percent sign or a backslash, and no schema has that
+// exact name. An underscore alone is not enough.
 func (g *grantTables) isPattern(name string) bool {
 	_, exists := slices.BinarySearch(g.schemas, name)
 	return !exists && strings.ContainsAny(name, `%\`)
@@ -111,10 +113,10 @@ func isSystemSchema(name string) bool {
 	return name == "mysql" || name == "sys" || name == "performance_schema"
 }
 
-// completeRevokes returns the statements that extend a client's REVOKE to the grants that were
-// derived from the revoked grant. There are two kinds of derived grants: the per-schema grants into
-// which an earlier release expanded a pattern, and the copies with escaped schema names that an
-// interrupted conversion left behind.
+// completeRevokes finds grants that a client has revoked, and returns the statements that also
+// revoke the copies that PhxSQL has made of them. There are two kinds of copies. Earlier releases
+// copy a wildcard grant to each matching schema. An interrupted conversion (see Clients.Convert)
+// leaves copies in which the schema name is escaped.
 func (g *grantTables) completeRevokes() (statements []string) {
 	for _, e := range g.grantees {
 		recorded, own, changes := e.noted("p"), e.noted("o"), map[string]privileges{}
@@ -142,11 +144,11 @@ func (g *grantTables) completeRevokes() (statements []string) {
 	return statements
 }
 
-// liftRestrictions returns the statements that remove the partial revokes with which earlier
-// releases protect the mysql schema. Each statement repeats an account's global grant, which
-// removes the partial revoke and has no other effect. If the parameter everywhere is true, the
-// statements also cover accounts that have no partial revoke on this server, because they may have
-// one on another member.
+// liftRestrictions returns the statements that remove the partial revokes on the mysql schema,
+// which earlier releases create to protect that schema. To remove a partial revoke, a statement
+// grants the account's global privileges again; this has no other effect. If the argument is true,
+// the statements also cover accounts that have no partial revoke on this server, because they may
+// have one on another member.
 func (g *grantTables) liftRestrictions(everywhere bool) (statements []string) {
 	for _, e := range g.grantees {
 		held := slices.DeleteFunc(e.global.names(), func(p string) bool { return !slices.Contains(rewrite.SystemWrites, p) })
@@ -186,9 +188,10 @@ func (g *grantTables) obstacles() (found []string) {
 	return found
 }
 
-// wouldGain reports whether a grant on a pattern would give the grantee new privileges on a matching
-// schema. That happens if the privileges were revoked on that schema, or if it is a system schema,
-// because patterns were never expanded for system schemas.
+// wouldGain reports whether the grantee would get new privileges on a schema once the server
+// applies the grantee's wildcard grant that matches the schema. That happens if the privileges were
+// revoked on that one schema. It also happens for a system schema, because earlier releases never
+// extended wildcard grants to system schemas.
 func (e *grantee) wouldGain(pattern, schema string) bool {
 	switch held := e.grants[schema]; {
 	case e.grants[pattern]&^held&^e.global == 0:
@@ -199,19 +202,20 @@ func (e *grantee) wouldGain(pattern, schema string) bool {
 	return isSystemSchema(schema) || e.notes[expansionKey(pattern, schema)] != nil
 }
 
-// isExpansion reports whether the grant on a schema is merely a copy of the grants on the matching
-// patterns. All of those patterns must have the same privileges, because the server may choose any
-// one of them.
+// isExpansion reports whether a grant on a schema is redundant, because it merely repeats the
+// grantee's wildcard grants that match the schema. All of those grants must have the same
+// privileges, because the server may choose any one of them.
 func (g *grantTables) isExpansion(e *grantee, schema string) bool {
 	patterns, _ := g.matching(e.grants, schema)
 	return len(patterns) > 0 && !isSystemSchema(schema) && e.notes[noteKey("o", schema)] == nil &&
 		!slices.ContainsFunc(patterns, func(p string) bool { return e.grants[p] != e.grants[schema] })
 }
 
-// prepare returns the statements to run just before partial_revokes is turned off. They change no
-// account's access while the variable is on. They mark the grants that cleanUp revokes later. They
-// also copy each grant whose schema name would be read as a pattern, and escape the name in the
-// copy.
+// prepare returns the statements to run just before partial_revokes is turned off. While the
+// variable is on, they change no account's access. They do two things. First, they mark the grants
+// that will become obsolete, so that cleanUp can revoke them later. Second, they preserve each
+// grant on a schema whose name contains a wildcard character, by adding a copy with the name
+// escaped. Without partial_revokes, the server would read such a name as a pattern.
 func (g *grantTables) prepare() (statements []string) {
 	// While roles are active, a grant that names a schema exactly overrides the pattern grants of
 	// the account and of its other roles.
@@ -243,7 +247,8 @@ func (g *grantTables) prepare() (statements []string) {
 }
 
 // cleanUp returns the statements to run just after partial_revokes is turned off. They revoke the
-// grants that the prepare method has marked, and remove patternAttribute from the accounts.
+// grants that have become obsolete, which the prepare method has marked. They also remove the
+// account attribute that describes expanded wildcard grants (patternAttribute).
 func (g *grantTables) cleanUp() (statements []string) {
 	for _, e := range g.grantees {
 		for _, schema := range slices.Sorted(maps.Keys(e.noted("r"))) {

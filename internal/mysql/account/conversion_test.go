@@ -13,8 +13,9 @@ import (
 
 var convertedSchemas = []string{"joe1", "joe2", "joe_3", "my_app", "myxapp", "other"}
 
-// expanded returns the statements with which earlier releases grant SELECT on a pattern that
-// matches the given schemas.
+// expanded returns statements that reproduce how earlier releases grant SELECT on a wildcard
+// pattern: they also grant it on each matching schema, and note this in the account's attribute.
+// The last arguments are the matching schemas.
 func expanded(user, pattern string, schemas ...string) []string {
 	statements := []string{"GRANT SELECT ON `" + pattern + "`.* TO " + user}
 	notes := map[string]privileges{noteKey("p", pattern): 1}

@@ -15,8 +15,9 @@ import (
 // privileges is a set with one bit for each entry of schemaPrivileges.
 type privileges uint32
 
-// schemaPrivileges are the columns of mysql.db, with the names of their privileges. The order is
-// fixed, because patternAttribute stores values of the type privileges.
+// schemaPrivileges are the privilege columns of mysql.db, with the names of their privileges. The
+// order must not change: it assigns the bits of the type privileges, whose values are stored in
+// account attributes (see patternAttribute).
 var schemaPrivileges = []struct{ column, name string }{
 	{"select_priv", "SELECT"}, {"insert_priv", "INSERT"}, {"update_priv", "UPDATE"}, {"delete_priv", "DELETE"},
 	{"create_priv", "CREATE"}, {"drop_priv", "DROP"}, {"references_priv", "REFERENCES"}, {"index_priv", "INDEX"},
@@ -68,8 +69,8 @@ type restriction struct {
 	Privileges []string
 }
 
-// ofCluster reports whether the partial revoke is one with which earlier releases protect the mysql
-// schema.
+// ofCluster reports whether an earlier PhxSQL release may have created this partial revoke. Those
+// releases protect the mysql schema by revoking the write privileges on it.
 func (r restriction) ofCluster() bool {
 	return r.Database == "mysql" && !slices.ContainsFunc(r.Privileges, func(p string) bool { return !slices.Contains(rewrite.SystemWrites, p) })
 }

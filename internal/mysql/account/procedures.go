@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
 
-// obsoleteProcedures are the stored procedures with which earlier releases execute GRANT and REVOKE.
-// They are dropped, so a call from the proxy of such a release fails.
+// obsoleteProcedures are the stored procedures with which earlier releases execute GRANT and
+// REVOKE. This release drops them. If the proxy of an earlier release calls one, the call fails.
 var obsoleteProcedures = []string{"phxsql_grant", "phxsql_keep_grants", "phxsql_record_patterns", "phxsql_revoke_all", "phxsql_revoke_dynamic"}
 
 // procedures returns the statements that create PhxSQL's stored procedures. Package rewrite

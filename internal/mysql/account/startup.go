@@ -49,11 +49,14 @@ func agentAccounts(secret string) []string {
 	}
 }
 
-// rootAsDefiner returns statements that lock the root account of a new data directory, and reduce its
-// privileges to what clients may have. Views and routines in a dump can then name root@localhost as
-// their definer. The statements take effect only once; afterward root is an ordinary account. A new
-// data directory corresponds to the beginning of the log, so root gets the partial revokes that it
-// has on every member at that position; see Clients.Convert.
+// rootAsDefiner returns statements that lock the root account of a new data directory, and reduce
+// its privileges to what clients may have. Views and routines in a dump can then name
+// root@localhost as their definer. The statements take effect only once; afterward root is an
+// ordinary account.
+//
+// The statements also give root partial revokes. A new data directory must match the beginning of
+// the replicated log, and at that position root has these revokes on every member; see
+// Clients.Convert.
 func rootAsDefiner() []string {
 	const root = "'root'@'localhost'"
 	lines := []string{"SET @phxsql_root = (SELECT COUNT(*) FROM mysql.global_grants WHERE user = 'root' AND host = 'localhost' AND priv = 'SYSTEM_USER')"}

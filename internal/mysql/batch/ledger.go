@@ -21,11 +21,11 @@ const (
 	// maxIdle limits how long the applier stays without work while Ledger.Pause holds back a
 	// backlog.
 	maxIdle = 500 * time.Millisecond
-	// minHeld and maxSplit determine which batches are held back while Ledger.Pause is in effect. A
-	// batch of fewer than minHeld transactions is never held back. Larger batches occur only on a
-	// follower with a backlog. At the start of a pause, these larger batches are sent as separate
-	// transactions. After maxSplit such transactions, further large batches are held back. Applying
-	// maxSplit transactions separately takes about as long as a pause.
+	// minHeld and maxSplit determine what happens to a batch while Ledger.Pause has disabled
+	// batching: either its transactions are sent one by one, or it waits until the pause ends. A
+	// batch of fewer than minHeld transactions never waits. Larger batches occur only on a follower
+	// with a backlog. They are sent one by one up to a total of maxSplit transactions, which keeps
+	// the applier busy for about as long as a pause lasts. Further large batches wait.
 	minHeld, maxSplit = 64, 1024
 )
 
@@ -59,8 +59,9 @@ type pending struct {
 // reused only after the server has stored that row's GTIDs in gtid_executed. After a crash, the
 // complete GTID set can therefore be recovered from Table.
 type Ledger struct {
-	// The Executed method holds this lock in read mode while it queries gtid_executed and adds the
-	// GTIDs of batches to the result. Ledger.stored is cleared only while no such query is running.
+	// The Executed method queries the server's gtid_executed, and then adds the GTIDs of the
+	// batches in this ledger. It holds this lock in read mode during both steps, so that
+	// Ledger.stored is not cleared in between.
 	reading sync.RWMutex
 
 	mu      sync.Mutex
@@ -110,8 +111,9 @@ func (l *Ledger) remove(which func(pending) bool) {
 	l.changed.Send()
 }
 
-// complete adds the missing GTIDs of batches to a GTID set. If the set contains the label (last
-// GTID) of a batch, the batch's other GTIDs are added. The caller holds mu.
+// complete adds the GTIDs of batched transactions to a GTID set. The server knows a batch only by
+// its label, which is the GTID of its last transaction. If the set contains a label, complete
+// therefore adds the other GTIDs of that batch. The caller holds mu.
 func (l *Ledger) complete(set *gtid.Set) {
 	for _, list := range [][]pending{l.stored, l.pending} {
 		for _, p := range list {
@@ -238,10 +240,10 @@ func (l *Ledger) Suspend() (resume func()) {
 	return l.increment(&l.suspended)
 }
 
-// Pause disables batching like Suspend, but the caller must resume within a fraction of a second.
-// Unlike Suspend, Pause holds back a backlog of transactions until the caller resumes. If the
-// backlog were sent as separate transactions, it could occupy the applier for many seconds. If
-// overlapping pauses last longer than maxIdle, the backlog is sent as separate transactions anyway.
+// Pause disables batching for a fraction of a second, until the caller resumes it. Unlike Suspend,
+// it makes a backlog of transactions wait instead of sending them one by one, which could occupy
+// the applier for many seconds. If overlapping pauses last longer than maxIdle, the backlog is sent
+// one by one anyway.
 func (l *Ledger) Pause() (resume func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -264,9 +266,10 @@ func (l *Ledger) increment(counter *int) (undo func()) {
 	})
 }
 
-// Fail records that the applier has stopped with an error. Batching is disabled until the applier
-// has executed the transactions of the pending batches, so that the next error identifies the
-// failing transaction.
+// Fail records that the replica's applier has stopped with an error. An error in a batch does not
+// show which of its transactions has failed. Batching is therefore disabled until the applier has
+// executed the transactions of all pending batches, so that the next error identifies the
+// transaction.
 func (l *Ledger) Fail() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -278,7 +281,8 @@ func (l *Ledger) Fail() {
 	}
 }
 
-// Failed reports whether batching is still disabled after a call of the Fail method.
+// Failed reports whether batching is still disabled because the applier has stopped with an error;
+// see Fail.
 func (l *Ledger) Failed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -311,8 +315,9 @@ func (l *Ledger) Hurry() (done func()) {
 
 func (l *Ledger) urgent() bool { return l.waiters > 0 || time.Now().Before(l.urgentUntil) }
 
-// Urgent returns a channel that is closed at the next call of Hurry. It returns nil if the caller
-// should send its transactions to the replica now, instead of waiting for more transactions.
+// Urgent tells a caller that accumulates transactions for a batch when to stop waiting for more. It
+// returns nil if the caller should send its transactions to the replica now. Otherwise it returns a
+// channel that is closed when someone begins to wait for the replica; see Hurry.
 func (l *Ledger) Urgent() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -10,9 +10,10 @@ const (
 	// time.
 	maxTransactions = 256
 	maxBytes        = 512 << 10
-	// minTransactions is the smallest batch size at which the savings exceed the cost of updating
-	// gtid_executed. While a caller is waiting for the replica, gtid_executed is updated after
-	// every batch. That costs more, so the higher minimum minUrgent applies.
+	// minTransactions is the smallest batch that saves more than it costs; the cost is that the
+	// batch's GTIDs must be added to gtid_executed later. While a caller is waiting for the
+	// replica, gtid_executed is updated after every batch. That costs more, so the higher minimum
+	// minUrgent applies.
 	minTransactions = 4
 	minUrgent       = 16
 )
@@ -112,8 +113,9 @@ func duration(txns []transaction, units []unit, a Applier) int {
 			cost += t.rowEvents*perEvent + len(t.statements)/bytesPerCost
 			after = max(after, t.order.After)
 		}
-		// Count the earlier units that must commit before this unit starts. These are the units
-		// that contain a sequence number up to the value of the variable "after".
+		// Count the earlier batches and single transactions that must commit before this one
+		// starts. They are those whose first sequence number is at most the one that this one
+		// depends on.
 		needed, _ := slices.BinarySearchFunc(units[:i], after+1, func(u unit, sequence int64) int {
 			return int(txns[u.from].order.Sequence - sequence)
 		})

@@ -86,8 +86,8 @@ func cutEvent(events []byte, kind binlog.Type) (event binlog.Event, rest []byte,
 
 // Output receives the transactions of a window.
 type Output interface {
-	// Reserve returns the row of Table for a batch. If it reports false, the batch's transactions are
-	// written separately.
+	// Reserve allocates the row of Table in which a batch records its GTIDs. If it reports false,
+	// the transactions are written one by one instead of as a batch.
 	Reserve(label gtid.GTID, all *gtid.Set) (slot int, ok bool, err error)
 	// Write receives a transaction whose GTID event has its final logical timestamps. Both slices
 	// are valid only during the call.

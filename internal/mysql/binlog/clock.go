@@ -26,14 +26,15 @@ type Clock struct {
 	event   []byte // the last result of Write
 	barrier int64  // the replica's sequence number of the last serially applied transaction
 	merged  int64  // how many sequence numbers were eliminated by merging transactions into batches
-	// recent holds the transactions that were most recently passed to Write. Older transactions
-	// need not be remembered, because the Workers limit already enforces any dependency on them.
+	// recent holds the transactions that were most recently passed to Write, so that dependencies
+	// on them can be renumbered. Older transactions need not be remembered: because of the Workers
+	// limit, a new transaction waits for them anyway.
 	recent  [64]written
 	written int
 }
 
-// written describes a transaction as the replica receives it, which may be a batch of several
-// original transactions.
+// written records the sequence number under which a transaction, or a batch of several
+// transactions, was sent to the replica.
 type written struct {
 	first  int64 // stream sequence number of the first original transaction in the batch
 	number int64 // the sequence number that the replica sees
@@ -70,8 +71,9 @@ func (c *Clock) next(events []byte, alone bool) (gtid, rest []byte) {
 	return c.Write(event, alone, c.Read(event)), rest
 }
 
-// Read takes the GTID event of the next transaction, and returns that transaction's position in the
-// stream. The result must later be passed to Write.
+// Read takes the GTID event of the next transaction, and returns the transaction's sequence number
+// and dependency in a numbering that continues across binary log files. The result must later be
+// passed to Write.
 func (c *Clock) Read(event []byte) Order {
 	t, err := ParseGTID(event)
 	if err != nil || t.SequenceNumber <= 0 {
@@ -85,11 +87,13 @@ func (c *Clock) Read(event []byte) Order {
 	return Order{After: max(t.LastCommitted+c.offset, c.first-1, 0), Sequence: c.last}
 }
 
-// Write returns a renumbered copy of a GTID event. The copy has the same size as the original, and
-// is valid until the next call. The last argument lists the consecutive transactions that are
-// merged into the event's transaction. Merging would leave a gap in the sequence numbers, and at a
-// gap a replica waits for all its workers. Later transactions are therefore renumbered to close the
-// gap.
+// Write returns a copy of a GTID event with a new last_committed and sequence_number. The copy has
+// the same size as the original, and is valid until the next call.
+//
+// If the event begins a batch, the last argument lists the consecutive transactions that are merged
+// into the batch. A batch has only one sequence number, which would leave a gap in the numbers, and
+// at a gap a replica waits for all its workers. Later transactions are therefore renumbered to
+// close the gap.
 func (c *Clock) Write(event []byte, alone bool, contained ...Order) []byte {
 	c.event = append(c.event[:0], event...)
 	first, last := contained[0].Sequence, contained[len(contained)-1].Sequence
@@ -114,11 +118,14 @@ func (c *Clock) Write(event []byte, alone bool, contained ...Order) []byte {
 	return c.event
 }
 
-// numberOf translates a dependency from a stream sequence number to the number that the replica
-// sees. The last two arguments describe the batch being written: the stream sequence number of its
-// first transaction, and the number that the replica sees for the batch. If the dependency is on a
-// transaction in the same batch, it can hide a dependency on any earlier transaction. In that case,
-// the batch must wait for all earlier transactions.
+// numberOf renumbers the last_committed value of a transaction or batch that is being written.
+// Renumbering is needed because the transactions of a batch reach the replica as one transaction,
+// with one sequence number. The first argument is the value to renumber. The second is the sequence
+// number of the batch's first transaction, in the same numbering. The third is the new sequence
+// number of the batch.
+//
+// If the value refers to a transaction in the same batch, it says nothing about which transactions
+// before the batch are needed. The batch must then wait for all of them.
 func (c *Clock) numberOf(sequence, first, number int64) int64 {
 	if c.merged == 0 {
 		return sequence

@@ -134,9 +134,9 @@ func (o Object) disabledEvent() string {
 }
 
 // CreateAll calls the create function for each object. Views can depend on each other, so CreateAll
-// retries the rejected objects until a whole pass creates nothing. The first result holds the
-// errors of the objects that are still rejected. The last argument decides whether an error is
-// fatal. At a fatal error, CreateAll stops and returns that error as its second result.
+// keeps retrying the rejected objects for as long as at least one of them succeeds. The first
+// result holds the errors of the objects that are still rejected. The last argument decides whether
+// an error is fatal. At a fatal error, CreateAll stops and returns that error as its second result.
 func CreateAll[T any](objects []T, create func(T) error, fatal func(error) bool) (rejected []error, err error) {
 	for {
 		var remaining []T

@@ -99,8 +99,9 @@ func awaitData(c *net.TCPConn) (yes bool) {
 	return yes && err == nil
 }
 
-// endWait prevents any later replacement of the socket, and returns the existing replacement, if
-// any.
+// endWait stops waiting for the server's TCP socket to be replaced with a Unix socket, and prevents
+// a later replacement. If the socket has already been replaced, it returns this program's end of
+// the Unix socket.
 func (v *clientConn) endWait() *os.File {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -97,7 +97,8 @@ func TestGetpeernameReturnsClientAddress(t *testing.T) {
 	}
 }
 
-// The check of the server's descriptors races with the launcher's exec.
+// This program tests its access to the server's file descriptors while the launcher process may
+// still be executing the server. That test must succeed at any moment of the start.
 func TestClientAddressesWorkAfterEveryServerStart(t *testing.T) {
 	a, err := New()
 	if err != nil {

@@ -89,8 +89,9 @@ type Verifier struct {
 // maxResults limits the results that a Verifier remembers. At the limit, it forgets all of them.
 const maxResults = 4096
 
-// MayAttempt reports whether a login to a caching_sha2_password account may be attempted with a
-// password. If a hash has an unknown format, it allows the attempt unless a failure could lock the
+// MayAttempt reports whether a password should be tried on a caching_sha2_password account. It
+// returns true if the password matches one of the account's hashes. A hash in an unknown format
+// cannot be verified. In that case, MayAttempt returns true unless a failed login could lock the
 // account.
 func (v *Verifier) MayAttempt(a Account, password string) bool {
 	return slices.ContainsFunc(a.Hashes, func(hash []byte) bool {

@@ -93,7 +93,8 @@ func ParseDigestText(text string, cut bool) (Pattern, error) {
 	if !cut && size+maxTokenSize <= digestSize {
 		return Parse(text)
 	}
-	// Remove the last tokens, which can be incomplete, back to a name or a keyword.
+	// The end of the text can be incomplete. Drop the last token, and then all tokens back to the
+	// previous name or keyword.
 	tokens := sqltext.Tokenize(text, sqltext.Mode{})
 	for i := len(tokens) - 2; i >= 0; i-- {
 		if tokens[i].IsName() && !tokens[i].Is("_charset") {
