@@ -52,9 +52,9 @@ type Server interface {
 	Crashed() time.Duration
 	StartReplica(ctx context.Context) error
 	StopReplica(ctx context.Context) error
-	// OwnPrepared makes the server take over the XA transactions that replication has prepared. To
-	// do so, it sometimes restarts a read-only server. That restart does not trigger the exit
-	// callback passed to Start, unless the restart fails.
+	// OwnPrepared makes the XA transactions that replication has prepared available to the server's
+	// own clients. This sometimes requires restarting the server, which is still read-only. That
+	// restart does not trigger the exit callback passed to Start, unless the restart fails.
 	OwnPrepared(ctx context.Context) error
 	MakeWritable(ctx context.Context) error
 	MakeReadOnly(ctx context.Context) error
@@ -112,8 +112,8 @@ type Gate interface {
 	// Open admits clients for as long as this node leads in the given term.
 	Open(term paxos.Ballot)
 	Close(reason string)
-	// Pause is like Close, but keeps the sessions. It must be followed either by Open in the same
-	// epoch, or by Close.
+	// Pause stops serving clients, like Close, but keeps their sessions connected. It must be
+	// followed either by Open in the same epoch, or by Close.
 	Pause(reason string)
 	// Drain lets each client finish its open transaction, and delays new transactions. The callback
 	// done is called when no transaction is open.
@@ -140,7 +140,8 @@ type Findings interface {
 	// Differences returns why the data is known to differ from the master's, or "". The argument is
 	// true if another member is serving as the master.
 	Differences(master bool) string
-	// Authoritative is called when this node has become the master despite differences.
+	// Authoritative is called when this node has become the master although its rows were known to
+	// differ. Its rows are the reference from then on.
 	Authoritative()
 }
 
@@ -168,9 +169,9 @@ type Options struct {
 	Objection func(to paxos.NodeID) decide.Problem
 	// AwaitApplied blocks until a member has applied the log through the given position.
 	AwaitApplied func(ctx context.Context, to paxos.NodeID, through paxos.Instance) error
-	// Heard returns a log position that covers everything chosen before the node started, or false
-	// if that position is not known yet. Errant transactions can be detected only after the journal
-	// has reached that position.
+	// Heard returns a log position at or after everything that was committed before this node
+	// started. It returns false if that position is not known yet. Until the log has been read that
+	// far, a legitimate transaction of the server could be mistaken for an errant one.
 	Heard func() (paxos.Instance, bool)
 	// DiskFull reports whether the log is waiting for disk space. May be nil.
 	DiskFull func() bool
@@ -184,7 +185,8 @@ type Options struct {
 	// Rank returns a member's position in the operator's preference for the master; 0 is the most
 	// preferred. Nil means no preference.
 	Rank func(paxos.NodeID) int
-	// Held reports whether an operator has pinned another member as the master. May be nil.
+	// Held reports whether this node must not take over, because an operator has paused failover
+	// and another member is the master. May be nil.
 	Held func() bool
 	// ReadOnly reports whether the cluster must refuse writes. It must refuse them in read-only
 	// mode (according to the log as read so far), and when it lacks disk space. May be nil.

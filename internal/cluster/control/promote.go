@@ -122,8 +122,8 @@ func (l *loop) endPromotion(err error) {
 
 func (p *requests) promote(to *promotion) { p.promotion = to }
 
-// accept records a forced promotion. If a data difference has triggered a rebuild, the rebuild is
-// canceled.
+// accept records that an operator has accepted this node's data by forcing its promotion. If the
+// data was due to be rebuilt because it differs from the master's, that rebuild is canceled.
 func (d *data) accept() {
 	if d.accepted = true; d.differs {
 		d.unrepairable, d.gap = d.difference(), ""

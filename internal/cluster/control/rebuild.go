@@ -62,16 +62,18 @@ func (l *loop) placeLog(ctx context.Context) error {
 			l.data.need("the server needs transactions that all members have purged from the log")
 			return
 		}
-		// The consensus state was reset, so the candidacy must be set again.
+		// The consensus layer was reset, and has forgotten whether this node may stand for
+		// election. Clear the recorded value, so that it is set again.
 		l.lead.setCandidacy(decide.Candidacy{})
 		l.o.Consensus.SetCandidacy(false, 0)
 	})
 	return nil
 }
 
-// checkNewDataCaughtUp detects when new data is ready to be compared with another member's data.
-// The server must be running with low lag and without errant transactions. The server must also
-// have applied everything that was in the log at the first check.
+// checkNewDataCaughtUp detects when a server with new data, such as a clone, is ready for a row
+// comparison with another member. The server must be replicating with low lag, and have no errant
+// transactions. It must also have applied everything that was in the log when this function first
+// checked.
 func (l *loop) checkNewDataCaughtUp(read paxos.Instance) {
 	d, s := &l.data, &l.server
 	if !d.unverified || d.followed || s.view.Errant != "" || d.view.Need != decide.NeedNothing || s.view.Replica != decide.ReplicaRunning {

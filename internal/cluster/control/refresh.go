@@ -22,7 +22,8 @@ type members struct {
 	peers   []decide.Peer
 }
 
-// refresh reads the membership. The parameter leaderless is true if no leader is known.
+// refresh reads this node's role from the current membership, and determines whether the node has
+// been removed. The parameter leaderless is true if no leader is known.
 func (m *members) refresh(o *Options, leaderless bool) {
 	all := o.Consensus.Members()
 	own, ok := all.Find(m.self)
@@ -119,9 +120,10 @@ func (l *loop) refreshEpoch() {
 	}
 }
 
-// waitApplied notifies the loop when the server has applied everything before this node's epoch. It
-// waits only for the transactions that are in the log now. Later entries do not matter: values from
-// earlier masters are void after this epoch, and the loop always detects a newer epoch.
+// waitApplied starts a background wait until the server has applied all transactions of earlier
+// masters, and then notifies the control loop. It waits only for the transactions that are in the
+// log now. Later entries do not matter: those from earlier masters are ignored once this node's
+// epoch has begun, and the loop detects a newer epoch separately.
 func (l *loop) waitApplied() {
 	run, term, epoch, need := l.server.run, l.lead.term, l.lead.epoch.Own, l.o.Journal.Executed()
 	if l.server.view.State != decide.EngineRunning || l.lead.epoch.State != decide.EpochChosen || l.server.view.Applied {

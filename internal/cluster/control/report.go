@@ -22,8 +22,9 @@ type Reporter struct {
 	Commit func(f func(gtid.GTID))
 	// SetMaster records that this node has become, or has ceased to be, the master of an epoch.
 	SetMaster func(epoch uint64, open bool)
-	// Judge determines which transactions of an earlier server process were committed. The
-	// parameter engine is the server's GTID set, or nil if the set is unknown.
+	// Judge determines which in-doubt transactions of a crashed or killed mysqld were committed in
+	// the replicated log. The parameter engine is the server's current GTID set, or nil if it is
+	// unknown.
 	Judge func(newest uint64, through paxos.Instance, log, engine *gtid.Set)
 }
 
@@ -52,7 +53,8 @@ func (r *reports) setMaster(epoch uint64, open bool) {
 	}
 }
 
-// switchoverStarted records the start of a switchover, unless this node's shutdown is the reason.
+// switchoverStarted adds the start of a switchover to the event log. It adds nothing if the
+// switchover is part of this node's shutdown.
 func (r *reports) switchoverStarted(epoch uint64, target paxos.NodeID) {
 	if !r.leaving {
 		r.record(events.Event{Kind: events.SwitchoverRequested, Epoch: epoch, Peer: target})
@@ -64,9 +66,10 @@ func (r *reports) switchoverStarted(epoch uint64, target paxos.NodeID) {
 func (r *reports) setPreviousMaster(master paxos.NodeID) { r.before = master }
 func (r *reports) leave(yes bool)                        { r.leaving = yes }
 
-// elected determines why this node has become the leader, and starts the promotion's timeline from
-// what is known about the previous leader. The boolean argument is true if the previous leader
-// transferred leadership. In that case, the cluster did not wait for a lease to expire.
+// elected records why this node has become the leader, and starts measuring the duration of the
+// failover. The parameter given is true if the previous leader transferred leadership. Otherwise
+// the measurement starts one lease period earlier, because the cluster had to wait for that
+// leader's lease to expire.
 func (r *reports) elected(given bool, d *leadership, now time.Time) {
 	began := now
 	switch {
@@ -90,9 +93,9 @@ func (r *reports) elected(given bool, d *leadership, now time.Time) {
 	r.time.mark(markElected, now)
 }
 
-// opened records that this node has begun to admit clients as the master. It also registers a
-// callback that records the first commit. The reported outage starts when a master last accepted
-// writes, which may be several elections ago.
+// opened adds an event for this node having begun to accept clients as the master, and arranges for
+// its first commit to be recorded too. The event includes the duration of the outage. That duration
+// starts when any master last accepted writes, which may be several elections ago.
 func (r *reports) opened(epoch uint64, last Service, now time.Time) {
 	took, phases := r.time.finish(now, epoch)
 	r.setMaster(epoch, true)
@@ -187,8 +190,8 @@ func (r *reports) unable(h *healthState, epoch uint64) {
 	r.unfit = names
 }
 
-// judge calls Reporter.Judge, which determines which transactions of an earlier server process were
-// committed. The parameter engine is the server's GTID set, or nil if it is unknown.
+// judge calls Reporter.Judge, to determine which in-doubt transactions of a crashed or killed
+// mysqld were committed. The parameter engine is the server's GTID set, or nil if it is unknown.
 func (r *reports) judge(j Journal, engine *gtid.Set) {
 	if r.to.Judge == nil {
 		return

@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// rowsDiffer records that this node's rows differ from the master's and cannot be repaired. If the
-// node's data is new and still unverified, the call is ignored as stale. Any difference in new data
-// is reported by the verification instead.
+// rowsDiffer records the finding of a consistency check that this node's rows differ from the
+// master's and cannot be repaired. If the data is new and unverified, the finding concerns the
+// replaced data, and is ignored. New data is checked by its own verification.
 func (l *loop) rowsDiffer(reason string) {
 	switch {
 	case l.clients.gate == decide.GateOpen:
@@ -22,9 +22,10 @@ func (l *loop) rowsDiffer(reason string) {
 	}
 }
 
-// skipped implements Control.Skipped. It ignores the report in two cases. If the server has been
-// made writable, the report is stale, because the server has applied the whole log. If an operator
-// has accepted the data loss, the report no longer matters.
+// skipped handles a report that mysqld has skipped a transaction of the log, by marking the node
+// for a rebuild; see Control.Skipped. The report is ignored in two cases. If the server has since
+// been made writable, it has applied the whole log, so the report is stale. If an operator has
+// accepted the data loss, the report no longer matters.
 func (l *loop) skipped(reason string) {
 	if l.server.view.Dirty || l.data.accepted || l.data.gap != "" {
 		return

@@ -55,7 +55,8 @@ type server struct {
 	diskFullRun  int            // the process generation when the disk was last seen full
 }
 
-// prepare records the state changes that take effect as soon as a slow action starts.
+// prepare updates the recorded state of mysqld when a background action of the given kind, such as
+// starting the server, begins.
 func (s *server) prepare(k decide.Kind) {
 	switch k {
 	case decide.KindInitEngine:
@@ -97,8 +98,8 @@ func (s *server) succeeded(k decide.Kind, now time.Time) {
 	}
 }
 
-// failed handles the failure of a slow action by reverting the changes of server.prepare. A failed
-// start is handled as a crash.
+// failed corrects the recorded state of mysqld after a long-running action has failed, by reverting
+// what server.prepare has set. A failed start is handled as a crash instead.
 func (s *server) failed(k decide.Kind) {
 	switch k {
 	case decide.KindInitEngine:
@@ -151,10 +152,14 @@ func (s *server) replaced() {
 	s.applied, s.seen = appliedTracker{}, Observation{}
 }
 
-// harmless lists exit reasons that do not indicate damaged data. The server was killed, its start
-// timed out or was refused, its disk is full, or an option that is fixed at initialization has
-// changed. After such an option change, replacing the data would do harm: a new data directory
-// would accept the changed option, and its data would differ from the other members' data.
+// harmless lists the reasons for an exit of mysqld that do not indicate damaged data:
+//
+//   - The server was killed.
+//   - Its start timed out or was refused.
+//   - Its disk is full.
+//   - An option that is fixed at initialization has changed. Replacing the data would do harm here:
+//     a new data directory would accept the changed option, and would then differ from the other
+//     members' data.
 var harmless = []string{
 	"signal: killed", "signal: terminated", "does not answer", "context canceled", "deadline exceeded", "replaced by another series",
 	"no space left on device", "disk is full", "disk full",
@@ -180,8 +185,9 @@ func (s *server) dataDamaged() bool {
 	return s.faults >= maxDataFaults && s.view.State == decide.EngineCrashed
 }
 
-// refresh resets old crash counts, and detects a server that has not resumed after its disk was
-// full.
+// refresh updates the parts of the server's state that depend on elapsed time. It resets the crash
+// count after a period without crashes. It also detects a server that stays stalled although its
+// full disk has free space again.
 func (s *server) refresh(diskFull, silent bool, now time.Time) {
 	s.view.Stranded = s.stuckAfterDiskFull(diskFull, silent, now)
 	if s.view.Behind == 0 || s.view.Replica != decide.ReplicaRunning || s.backlogSince.IsZero() {
@@ -208,9 +214,9 @@ func (s *server) stuckAfterDiskFull(diskFull, silent bool, now time.Time) bool {
 	return lacks && now.Sub(s.diskFullAt) > resumeTimeout && now.Sub(s.movedAt) > resumeTimeout
 }
 
-// beginPoll reports whether to poll the server now, and if so marks the poll as in flight. It
-// returns false if no poll is due, or if a poll is already in flight. The parameter through is the
-// end of the log.
+// beginPoll reports whether it is time to query mysqld for its status, and if so records that a
+// query is in progress. Only one such query runs at a time. The parameter through is the end of the
+// log: a server that has applied all of it is queried less often.
 func (s *server) beginPoll(now time.Time, through paxos.Instance) bool {
 	pause := observeEvery
 	if s.counted == through && s.view.Behind == 0 && s.view.Replica != decide.ReplicaBroken {
@@ -229,9 +235,10 @@ func (s *server) endPoll(run int) bool {
 	return run == s.run && s.view.State == decide.EngineRunning
 }
 
-// recordProgress records the server's GTID set, and the end of the log as sampled at the same time
-// or later. The boolean argument enables the check for errant transactions. That check requires an
-// up-to-date log.
+// recordProgress computes the server's backlog from its GTID set in o and from the log's GTID set
+// in end. The log must have been sampled no earlier than the server. If errant is true,
+// recordProgress also looks for errant transactions, which requires this node's log to be up to
+// date.
 func (s *server) recordProgress(o Observation, end logSample, errant bool) {
 	if s.seen.Executed == nil || !s.seen.Executed.Equal(o.Executed) {
 		s.movedAt = end.at
@@ -250,9 +257,9 @@ func (s *server) cannotApply() bool {
 	return s.view.Replica == decide.ReplicaBroken && s.applyFails && s.replicaFail >= maxApplyFailures
 }
 
-// reconcile updates the server's role from an observation. The observation must have been made
-// while no slow action was running. The result is true if replication stops repeatedly with an
-// error that only new data can resolve.
+// reconcile corrects the recorded state of mysqld (read-only or writable, replicating or not) to
+// match the polled state o. The poll must not overlap an action that changes this state. The result
+// is true if replication stops repeatedly with an error that only replacing the data can resolve.
 func (s *server) reconcile(o Observation, now time.Time, log *slog.Logger) (differs bool) {
 	e := &s.view
 	if e.Writable && o.ReadOnly {

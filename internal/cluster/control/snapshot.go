@@ -54,8 +54,8 @@ type announcedState struct {
 	leader paxos.NodeID
 	epoch  uint64
 	state  api.State
-	// applied is the server's applied log position, or zero while the server has a backlog. The
-	// value therefore changes when the server catches up, which triggers an announcement.
+	// applied is the log position that the server has applied, or zero while it has a backlog. The
+	// value changes when the server catches up, so that the other members are told at once.
 	applied paxos.Instance
 }
 

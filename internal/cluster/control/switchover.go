@@ -97,8 +97,9 @@ func (p *requests) end() *switchover {
 	return s
 }
 
-// hasApplied reports whether a member has applied all of this node's log, given its announced
-// position.
+// hasApplied reports whether a member has applied the log through the position at which this node
+// stopped writes. The evidence is either the member's announced position, applied, or its direct
+// confirmation during a switchover.
 func (p *requests) hasApplied(id paxos.NodeID, applied paxos.Instance, alive bool) bool {
 	return alive && p.quietAt != 0 && applied >= p.quietAt || p.switchover != nil && p.switchover.appliedBy == id
 }
@@ -126,7 +127,8 @@ func (p *requests) stopped(busy decide.Kind, server decide.EngineState) bool {
 	return server == decide.EngineAbsent || server == decide.EngineStopped || server == decide.EngineCrashed
 }
 
-// timeout returns how long a slow action may take, capped by the deadline of a pending request.
+// timeout returns the time limit for a long-running action of the given kind. The limit is
+// shortened if a pending shutdown or switchover has an earlier deadline.
 func (p *requests) timeout(k decide.Kind, now time.Time) time.Duration {
 	limit := actionTimeouts[k]
 	switch {
@@ -180,9 +182,9 @@ func (l *loop) endSwitchover(p decide.Problem) {
 	sw.answer <- api.Refused(p.Name, p.Reason, p.Hint)
 }
 
-// writesDrained is called when writes have stopped, and records the position at which the log ends.
-// It asks the target of a switchover to respond once the target has applied the log through that
-// position.
+// writesDrained is called when the master has stopped writing. It records where the log ends.
+// During a switchover, it also asks the future master to confirm when it has applied the log
+// through that position.
 func (l *loop) writesDrained() {
 	at := l.o.Consensus.Chosen()
 	l.requests.quiet(at)

@@ -77,8 +77,9 @@ type (
 	StopReplica struct{}
 	// ProposeEpoch proposes the log entry that begins this term's epoch.
 	ProposeEpoch struct{ Number uint64 }
-	// AttachTail connects the tail to the server as its semi-sync replica. The GTID set that the
-	// tail sends to the server contains exactly the chosen transactions.
+	// AttachTail connects the node's binary log reader (the tail) to the server as its semi-sync
+	// replica. The reader identifies itself with a GTID set of exactly the transactions that are
+	// committed in the replicated log.
 	AttachTail struct{ Epoch uint64 }
 	// DetachTail stops the tail (the server's semi-sync replica), or cleans up after a tail that
 	// has failed.

@@ -9,16 +9,16 @@ import (
 
 // Timeouts and thresholds of the decisions.
 const (
-	// LeaseGrace is how long a leader may be without a lease before its server is killed. The gate
-	// stays closed during this grace period. The only purpose of the period is to avoid a server
-	// restart if the lease is renewed under the same ballot.
+	// LeaseGrace is how long a leader may be without a lease before its server is killed. No
+	// clients are served in the meantime. The delay only avoids a needless restart of the server if
+	// the same leader regains its lease without a new election.
 	LeaseGrace = time.Second
 	// MaxFailures is how many consecutive times a step of a promotion may fail before leadership is
 	// transferred to another member.
 	MaxFailures = 3
-	// CatchUpTimeout is how long a leader waits for its server to apply the transactions that
-	// precede its epoch, before it looks for a member with a smaller backlog. It is longer than a
-	// leadership transfer takes.
+	// CatchUpTimeout is how long a new leader waits for its server to apply the transactions of
+	// earlier masters. After that time, it looks for a member with a smaller backlog to take over.
+	// The timeout is longer than a leadership transfer takes.
 	CatchUpTimeout = time.Second
 	// MinBacklogAdvantage is the threshold for transferring leadership to a member with a smaller
 	// backlog. That member's backlog must be smaller than the leader's by at least this many
@@ -46,9 +46,10 @@ type plan struct {
 	opening bool // the gate is opened by this plan
 }
 
-// Decide returns the actions that this node should take now, in order. Closing the gate and killing
-// the server come first, then at most one slow action, and opening the ports comes last. Actions
-// that are already done or in progress are omitted.
+// Decide returns the actions that this node should take now, in order. Actions that stop serving
+// clients or kill the server come first. At most one long-running action follows (see Kind.Slow).
+// Actions that open the client ports come last. Actions that are already done or in progress are
+// omitted.
 func Decide(v View) []Action {
 	v.normalize()
 	p := plan{v: &v, closing: v.Gate == GateClosed}
@@ -84,8 +85,8 @@ func (p *plan) closeGate(reason string) {
 	}
 }
 
-// kill closes the gate and then kills the server. Killing cancels the slow action in progress, and
-// no further slow action is planned for the dying server.
+// kill plans to stop serving clients and then to kill the server. The kill cancels the long-running
+// action in progress, and no other is planned for the dying server.
 func (p *plan) kill(reason string) {
 	p.closeGate(reason)
 	p.slow = true
@@ -93,8 +94,8 @@ func (p *plan) kill(reason string) {
 	p.v.Engine.State = EngineStopping
 }
 
-// guard enforces safety: when required, it closes the gate and kills a dirty server (a server that
-// may hold in-doubt transactions). It runs first and depends on no other step.
+// guard plans the actions that safety requires: it stops serving clients (closes the gate), and
+// kills a server that may hold in-doubt transactions. It runs first and depends on no other step.
 func (p *plan) guard() {
 	v := p.v
 	if reason := v.closeReason(); reason != "" {
@@ -108,8 +109,8 @@ func (p *plan) guard() {
 	}
 }
 
-// normalize conservatively marks a writable or fenced server as dirty, meaning that it may hold
-// in-doubt transactions.
+// normalize sets Dirty, meaning that the server may hold in-doubt transactions, if the server is
+// writable or is serving as a read-only master (Fenced).
 func (v *View) normalize() {
 	v.Engine.Dirty = v.Engine.Dirty || v.Engine.Writable || v.Engine.Fenced
 }
@@ -337,7 +338,8 @@ func (p *plan) stop() {
 	}
 }
 
-// reads keeps the read-only port open while the server's data matches a prefix of the log.
+// reads opens or closes the read-only port. The port is open only while the server runs and its
+// data is known to be the result of applying the log up to some position.
 func (p *plan) reads() {
 	v := p.v
 	reason := ""

@@ -12,8 +12,9 @@ import (
 // granted a lease that it no longer remembers. Transferring leadership during that time would stop
 // writes.
 
-// electableIn returns the time until the target can be elected, which requires both the target and
-// a majority of the voters to take part in elections.
+// electableIn returns how long it will be until the target of a switchover can be elected. A member
+// that has restarted stays out of elections for a while (Peer.Barred). That period must be over for
+// the target and for a majority of the voters.
 func (v *View) electableIn(target Peer) time.Duration {
 	voters, waits := 1, []time.Duration{0} // the leader itself
 	for _, p := range v.Peers {

@@ -17,8 +17,8 @@ func (v *View) Ineligible() string {
 	case r.Differs != "":
 		return r.Differs
 	case r.Unproved && v.Outside == OutsideNone && v.verifiedMayReturn():
-		// Unverified data is no obstacle while the cluster replicates from an external server, because the leader
-		// does not become the master during that time.
+		// While the cluster replicates from an external server, a member with unverified data may
+		// lead, because the leader does not become the master during that time.
 		return "its data is new and has not been verified against a master, and a member with verified data may return"
 	}
 	return ""

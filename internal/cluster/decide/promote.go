@@ -55,8 +55,8 @@ func (p *plan) followExternal() {
 	p.follow()
 }
 
-// promote plans the next step of a promotion. The server must already have applied everything
-// before the epoch.
+// promote plans the next step in making this node the master. The server must already have applied
+// all transactions of earlier masters.
 func (p *plan) promote() {
 	v := p.v
 	switch {
@@ -127,8 +127,9 @@ func (p *plan) stepDownTo(to paxos.NodeID, reason string) bool {
 	return true
 }
 
-// yieldIfBetter is like stepDown, for a leader that is still able to serve. It transfers leadership
-// only to a member that is not deprioritized and has little lag.
+// yieldIfBetter transfers leadership away from a leader that could still serve; see stepDown.
+// Because there is no urgency, it does so only if the successor is not deprioritized and has little
+// lag.
 func (p *plan) yieldIfBetter(reason string) bool {
 	to, ok := p.v.peer(p.v.best())
 	if !ok || to.Wary || !to.nearlyCaughtUp() {
@@ -149,7 +150,8 @@ func (p *plan) switchover() {
 		if refusal.Name != "" {
 			p.do(EndSwitchover{Problem: refusal})
 		} else if t, _ := v.peer(target); v.electableIn(t) == 0 {
-			// Accept the request only once the target can be elected, so that clients are not blocked during the wait.
+			// Accepting a switchover starts to block clients, so do it only once the target can be
+			// elected.
 			p.do(AcceptSwitchover{Target: target})
 		}
 		return
@@ -235,9 +237,9 @@ func (v *View) switchOutcome() (bool, Problem) {
 	return false, Problem{}
 }
 
-// release plans the master's steps of a planned switchover: let the target catch up, drain the
-// sessions, close the gate, make the server read-only (which waits for all commits), wait for the
-// target, and transfer leadership.
+// release plans the master's next step in a switchover. The steps are: let the target catch up, let
+// open transactions finish, stop serving clients, make the server read-only (which waits for all
+// commits), wait until the target has applied the log, and transfer leadership.
 func (p *plan) release() {
 	v, s := p.v, p.v.Switch
 	if over, _ := v.switchOutcome(); over {

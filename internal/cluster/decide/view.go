@@ -20,7 +20,8 @@ type View struct {
 	// Rank is this node's position in the operator's preference for the master; 0 is the most
 	// preferred.
 	Rank int
-	// Held is set while an operator temporarily pins another member as the master.
+	// Held is set if this node must not take over, because an operator has paused failover and
+	// another member is the master.
 	Held bool
 
 	// Outside is the state of replication from an external server, according to the log.
@@ -34,18 +35,20 @@ type View struct {
 	Engine Engine
 	Tail   Tail
 	Gate   Gate
-	// Drained is set when the gate is draining and no transaction is open.
+	// Drained is set when new client transactions are being delayed (see Drain) and none is still
+	// open.
 	Drained bool
 	// Reads is set while the read-only port is open.
 	Reads bool
-	// Candidacy and Route are the values last set, so that actions are emitted only for changes.
+	// Candidacy and Route are the values that earlier actions have set. Decide compares them with
+	// the wanted values, and emits an action only if they differ.
 	Candidacy Candidacy
 	Route     Route
 
 	// Busy is the slow action in progress, or empty if there is none.
 	Busy Kind
-	// Failed is the last slow action that failed and has not succeeded since. Accepting or
-	// finishing a switchover clears it.
+	// Failed is the last long-running action (see Kind.Slow) that failed and has not succeeded
+	// since. Accepting or finishing a switchover clears it.
 	Failed Failure
 
 	Restore Rebuild
@@ -139,17 +142,19 @@ type Engine struct {
 
 	Replica      ReplicaState
 	ReplicaError string
-	// Retrying means that replication has stopped at a transaction from an external server, and
-	// that the same transaction could fail on every member. The failure does not count against this
-	// member. The cluster needs a leader to declare the transaction void.
+	// Retrying means that replication has stopped at a transaction imported from an external
+	// server. That transaction could fail on every member, so this member is not treated as faulty.
+	// The cluster still needs a leader, which can mark the transaction in the log as one to be
+	// skipped.
 	Retrying bool
 	// ReplicaWait is the remaining backoff before broken replication is restarted.
 	ReplicaWait time.Duration
 
 	Writable bool // super_read_only is known to be off
-	// Fenced is set if the server is ready to serve as a read-only master, with super_read_only on.
-	// MySQL logs some statements, such as FLUSH, even on a read-only server. These statements wait
-	// until they are chosen. A fenced server counts as Dirty.
+	// Fenced is set if the server is ready to serve as the master in read-only mode, with
+	// super_read_only on. MySQL writes some statements, such as FLUSH, to the binary log even then.
+	// Those statements wait for a quorum like any commit, so a fenced server may hold in-doubt
+	// transactions and counts as Dirty.
 	Fenced bool
 	Events bool // scheduled events are on, or may be
 	// Dirty is set if the server may hold in-doubt transactions. The flag is set when the server is
@@ -157,13 +162,14 @@ type Engine struct {
 	// are chosen.
 	Dirty bool
 
-	// Applied is set if the server has applied everything before this term's epoch. It is
-	// meaningful only in state EpochChosen.
+	// Applied is set if the server has applied all transactions of earlier masters, that is, the
+	// log up to the entry that begins this node's epoch. It is meaningful only in state
+	// EpochChosen.
 	Applied bool
 	// Behind counts chosen transactions that the server has not executed.
 	Behind uint64
-	// Lagging is how long this leader has waited for the server to apply the transactions that
-	// precede its epoch.
+	// Lagging is how long this leader has waited for its server to apply the transactions of
+	// earlier masters.
 	Lagging time.Duration
 	// Still is how long the server has applied nothing although it has a backlog.
 	Still time.Duration
@@ -207,8 +213,8 @@ type Rebuild struct {
 	// Differs is why the server's data is known to differ from the master's data. It is empty if no
 	// difference is known.
 	Differs string
-	// Accepted is set if an operator has chosen this node as the next master despite Differs or
-	// Unproved.
+	// Accepted is set if an operator has chosen this node as the next master, although its data
+	// differs from the master's (Differs) or is unverified (Unproved).
 	Accepted bool
 }
 
@@ -219,9 +225,9 @@ func (r Rebuild) active() bool { return r.Need != NeedNothing || r.Ready }
 // to learn which other members also need a rebuild.
 const SettledAfter = 3 * time.Second
 
-// lastFollower reports whether this node must postpone a clone and keep its data. The node must do
-// so while it is the only follower that could take over from the master. If two such followers both
-// need a clone, the follower with the lower ID is rebuilt first.
+// lastFollower reports whether this node must postpone the clone that it needs, because it is the
+// only follower that could take over from the master. If two followers could take over and both
+// need a clone, the one with the lower ID is rebuilt first.
 func (v *View) lastFollower() bool {
 	e, r := v.Engine, v.Restore
 	could := v.Member && v.Role == paxos.Voter && !v.Lead.Self && e.State == EngineRunning && e.Replica == ReplicaRunning &&
@@ -234,9 +240,9 @@ func (v *View) lastFollower() bool {
 	})
 }
 
-// hasOnlyCopy reports whether this node is the leader and needs a clone, but no other member has
-// data to clone. In that situation, the node keeps using its own data, provided that the data
-// contains all chosen transactions.
+// hasOnlyCopy reports whether this node leads and needs a clone, although no other member has data
+// to clone. The node then keeps using its own data, provided that the data contains all
+// transactions in the log.
 func (v *View) hasOnlyCopy() bool {
 	return v.Lead.Self && v.Restore.Need == NeedCopy && !v.Restore.Ready && !v.HasHealthyPeer() && v.Ineligible() == ""
 }
@@ -310,9 +316,8 @@ type Peer struct {
 	// Near is set if the peer's lag in seconds is low, regardless of the number of transactions in
 	// its backlog. Under full load, even a short lag amounts to many transactions.
 	Near bool
-	// Current is set if the peer's backlog (the field Behind) includes all transactions that
-	// precede this node's epoch. Otherwise the peer's backlog is not comparable with this node's
-	// backlog.
+	// Current is set if the peer has read the log far enough that its backlog (Behind) counts all
+	// transactions of earlier masters. Only then can its backlog be compared with this node's.
 	Current bool
 	// Applied is set if the peer has applied everything in this node's log.
 	Applied bool
@@ -330,8 +335,9 @@ type Peer struct {
 type Switchover struct {
 	Target   paxos.NodeID // zero means the best follower
 	Accepted bool
-	// Approaching is set while the target applies most of its backlog and clients continue to
-	// write. Far is set if the target did not catch up in time.
+	// Approaching is set in the first phase of the switchover, in which the target applies most of
+	// its backlog while clients continue to write. Far is set if the target did not catch up in
+	// time.
 	Approaching, Far bool
 	// Left is the time until the request times out. DrainLeft is the time until open transactions
 	// are aborted.
@@ -346,12 +352,14 @@ type Problem struct {
 	Hint   string
 	// Severe is set if the problem makes the node unable to lead.
 	Severe bool
-	// Wary deprioritizes a node: it leads only if no other member can. If Yield is also set, a
-	// leader transfers leadership to a member that is not deprioritized.
+	// Wary is set if the problem lowers the node's priority, so that it leads only if no other
+	// member can. If Yield is also set and the node is the leader, it transfers leadership to a
+	// member with normal priority.
 	Wary, Yield bool
 }
 
-// current reports whether this node leads and its own epoch is the newest one.
+// current reports whether this node is the leader, and the epoch that it proposed is the newest
+// epoch in the log.
 func (v *View) current() bool {
 	return v.Lead.Self && v.Epoch.State == EpochChosen && !v.superseded()
 }
@@ -409,10 +417,14 @@ func (v *View) yields() (Problem, bool) {
 	return Problem{}, false
 }
 
-// best returns the follower that should take over, or zero. The follower must be alive and able to
-// lead. Healthy followers that can be elected immediately are considered first. Among the
-// candidates, the order of preference is: not deprioritized, the operator's rank if the lag is low,
-// smallest backlog, lowest ID.
+// best returns the follower that should take over, or zero. It must be alive and able to lead.
+// Healthy followers that can be elected immediately are considered first. Candidates are compared
+// by these criteria, in order:
+//
+//   - a member that is not deprioritized for its health or its data;
+//   - the operator's preference, for members with little lag;
+//   - the smallest backlog;
+//   - the lowest ID.
 func (v *View) best() paxos.NodeID {
 	if ready := v.bestOf(func(p Peer) bool { return p.Barred == 0 && !p.Wary && p.nearlyCaughtUp() }); ready != 0 {
 		return ready

@@ -27,9 +27,10 @@ import (
 )
 
 const (
-	// fileName is the file that stores the GTIDs of harmless errant transactions until they are in
-	// the replicated log. Only the server's binary log shows that a transaction is harmless. The
-	// file is needed because a GTID can remain in gtid_executed after that binary log is gone.
+	// fileName is the file that stores the GTIDs of harmless errant transactions until the
+	// replicated log has those GTIDs. Whether a transaction is harmless can be read only from the
+	// server's binary log. That binary log may be deleted while the GTID remains in gtid_executed,
+	// so the finding must be saved.
 	fileName = "errant.gtid"
 	// call is the RPC that asks the master to write empty transactions.
 	call = "errant" // takes a request, and returns nothing
@@ -54,9 +55,9 @@ type Options struct {
 	Server func() gtid.UUID
 	// Master reports whether the local server is the cluster's master.
 	Master func() bool
-	// Markers returns additional GTIDs that count as harmless, although they do not appear in the
-	// server's binary log. The changes made under these GTIDs belong to another transaction, which
-	// is in the replicated log. See package alter.
+	// Markers returns further GTIDs that count as harmless errant transactions, although the
+	// server's binary log does not show them. Their changes are not errant, because they belong to
+	// another transaction that is in the replicated log; see package alter.
 	Markers func() *gtid.Set
 	Logger  *slog.Logger
 }
@@ -176,7 +177,8 @@ func (e *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// onRequest writes an empty transaction for each GTID in another member's request.
+// onRequest runs on the master when another member reports harmless errant transactions. It commits
+// an empty transaction for each of their GTIDs, so that all servers get those GTIDs.
 func (e *Keeper) onRequest(ctx context.Context, _ paxos.NodeID, req request) (peers.Nothing, error) {
 	if !e.o.Master() {
 		return peers.Nothing{}, errors.New("this node is not the master")
@@ -197,7 +199,8 @@ func (e *Keeper) onRequest(ctx context.Context, _ paxos.NodeID, req request) (pe
 	return peers.Nothing{}, e.o.Binlog.ExecuteEmpty(ctx, set)
 }
 
-// Without removes the harmless errant transactions from the given GTID set of the server, in place.
+// Without modifies held, a GTID set of the local server, by removing the harmless errant
+// transactions. These are missing from the log but have changed no data.
 func (e *Keeper) Without(ctx context.Context, held *gtid.Set) {
 	if !e.o.Journal.Contains(held) {
 		held.Subtract(e.Harmless(ctx, held.Minus(e.o.Journal.Executed())))

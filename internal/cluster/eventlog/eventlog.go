@@ -152,8 +152,8 @@ func (l *Log) Record(e events.Event) {
 	l.wake.Send()
 }
 
-// Saved returns the highest log position through which all events in the log have been written to
-// the events file.
+// Saved returns the position in the replicated log through which all cluster events have been
+// copied to the local events file.
 func (l *Log) Saved() paxos.Instance {
 	through := l.o.Journal.Through() // read the position before the queue, so that no event up to it can be missed
 	l.mu.Lock()
@@ -248,10 +248,10 @@ func (l *Log) store(list []events.Event) {
 	}
 }
 
-// Readable reports whether every member can read notices, the log entries that carry events. It
-// returns true if all members have announced support for notices. It also returns true if the log
-// already contains a notice, because a member with an older release could not have read past that
-// notice.
+// Readable reports whether events may be written to the replicated log. They are written as entries
+// of the type "notice", which older releases cannot read. The result is true if all members have
+// announced support for that type. It is also true if the log already contains a notice, because a
+// member with an older release could not have read past it.
 func (l *Log) Readable() bool {
 	l.mu.Lock()
 	known := l.book.LastInstance() != 0

@@ -47,10 +47,12 @@ func (s *Salvage) Keep(file string) error {
 	return err
 }
 
-// Judge determines which transactions in the saved binary logs were committed. A master's
-// transaction is committed only if it appears in the replicated log before the next epoch begins.
-// All outcomes are therefore final once the next epoch is known. Judge must run before this server
-// becomes the master again, because a master would reuse the GTIDs of the rolled-back transactions.
+// Judge determines which transactions in the saved binary logs of a former master were committed.
+// Such a transaction is committed only if it entered the replicated log before the next master's
+// epoch began. Judge therefore does nothing until that epoch is known.
+//
+// It must run before this server becomes the master again, because the server would then reuse the
+// GTIDs of the rolled-back transactions.
 func (s *Salvage) Judge(newest uint64, through paxos.Instance, log, engine *gtid.Set) {
 	if !s.waiting.Load() || newest <= s.events.lastEpoch() {
 		return

@@ -60,7 +60,8 @@ func (p *pace) begin() (end func()) {
 	}
 }
 
-// over returns a channel that is closed when the limit ends, or nil if there is no limit.
+// over returns a channel that is closed when the temporary rate limit is lifted, or nil if no such
+// limit is in effect.
 func (p *pace) over() <-chan struct{} {
 	if c := p.end.Load(); c != nil {
 		return *c

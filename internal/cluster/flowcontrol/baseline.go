@@ -17,7 +17,8 @@ const (
 // whether commits are being slowed down. Zero means unknown.
 type Baseline time.Duration
 
-// Learn adds a measurement that was taken without the background work.
+// Learn updates the baseline with a commit latency that was measured while no background work, such
+// as a clone, was running.
 func (b *Baseline) Learn(commit time.Duration) {
 	if *b == 0 {
 		*b = Baseline(commit)

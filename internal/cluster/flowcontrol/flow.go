@@ -27,9 +27,9 @@ import (
 
 const (
 	flowEvery = 200 * time.Millisecond // the interval at which the followers' progress is evaluated
-	// maxDelay is the longest delay of one log value. Because of this limit, throttling slows
-	// commits down but never stops them: the commits that accumulate during a delay all enter the
-	// log in the next value.
+	// maxDelay is the longest time for which one log entry is delayed. Throttling therefore slows
+	// commits down but never stops them: all commits that accumulate during a delay are written
+	// together in the next entry.
 	maxDelay = 200 * time.Millisecond
 	// flowBurst is the burst allowance. After a pause, the master may write without delay as much
 	// data as the rate limit allows in this duration.
@@ -61,9 +61,10 @@ const (
 	// capacityTTL is how long a follower's measured maximum apply rate stays valid after the
 	// follower is no longer saturated.
 	capacityTTL = 10 * time.Second
-	// flowMarks is the number of samples (marks) of the log's end that are taken per period. A
-	// period is as long as the lag limit. flowPast is the number of periods for which the samples
-	// are kept. A follower's measured lag cannot exceed the length of that history.
+	// Lag is computed from periodic samples of the log's position and size (marks). The constant
+	// flowMarks is the number of samples within a period as long as the lag limit. The constant
+	// flowPast is the number of such periods for which samples are kept. A follower's measured lag
+	// cannot exceed that time span.
 	flowMarks, flowPast = 32, 12
 )
 
@@ -87,8 +88,8 @@ type follower struct {
 	near bool // the follower has caught up at least once; throttling ignores the follower until then
 }
 
-// capacityKnown reports whether the measured apply rate is the follower's maximum, and not only a
-// lower bound.
+// capacityKnown reports whether the follower has recently applied as fast as it can. Only then is
+// its measured apply rate its maximum. Otherwise that rate is a lower bound.
 func (m *follower) capacityKnown() bool { return !m.busy.IsZero() && m.at.Sub(m.busy) < capacityTTL }
 
 // flow limits the master's write rate. It is safe for concurrent use.
@@ -175,9 +176,9 @@ func (f *flow) update(now time.Time, limit time.Duration, list []progress) {
 	f.rate.Store(rate)
 }
 
-// allowedRate returns the write rate at which the follower's lag converges to targetLagRatio of the
-// lag limit, or 0 for no limit. The last argument is the lowest allowed ratio of the write rate to
-// the follower's apply rate.
+// allowedRate returns the rate at which the master may write, so that this follower's lag settles
+// at targetLagRatio times the lag limit. It returns 0 if writes need no throttling. The parameter
+// slow sets a lower bound: the rate is at least slow times the follower's apply rate.
 func (m *follower) allowedRate(limit time.Duration, slow float64) int64 {
 	part := float64(m.lag) / float64(limit)
 	if part < unthrottledLagRatio || !m.capacityKnown() {
@@ -186,8 +187,8 @@ func (m *follower) allowedRate(limit time.Duration, slow float64) int64 {
 	return max(minRate, int64(m.rate*min(maxRateFactor, max(slow, targetLagRatio/part))))
 }
 
-// addMark samples the end of the log if a sample is due, and drops expired samples. The caller
-// holds mu.
+// addMark records the log's current position and size with the time, if such a sample (a mark) is
+// due. It also drops expired samples. The caller holds mu.
 func (f *flow) addMark(now time.Time, limit time.Duration) {
 	last := len(f.marks) - 1
 	m := mark{now, f.newest.through, f.newest.bytes}
@@ -272,7 +273,9 @@ func (f *flow) updateFollower(m *follower, s progress, limit time.Duration) {
 	case backlog > 0: // the capacity is unknown, so assume that the follower applies as fast as the master wrote
 		m.lag = max(0, s.at.Sub(f.timeAt(s.applied)))
 	}
-	// Early in a term, a follower counts as caught up once it has applied anything from this term.
+	// A follower counts as caught up once it has reached the oldest sample of the log that is still
+	// kept, provided that its lag is within the limit. Early in this master's term, before any
+	// sample has expired, the lag is not considered.
 	m.near = m.near || s.applied >= f.marks[0].through && (!f.dropped || m.lag <= limit)
 }
 
@@ -303,8 +306,8 @@ func (f *flow) timeAt(i paxos.Instance) time.Time {
 	return a.at.Add(time.Duration(min(1, float64(i-a.through)/float64(b.through-a.through)) * float64(b.at.Sub(a.at))))
 }
 
-// bytesBy returns the cumulative size of the log at the given time. The caller holds mu, and there
-// must be at least one mark.
+// bytesBy estimates how many bytes had been written to the log by the given time, by interpolating
+// between samples. The caller holds mu, and f.marks must not be empty.
 func (f *flow) bytesBy(at time.Time) float64 {
 	k, _ := slices.BinarySearchFunc(f.marks, at, func(m mark, at time.Time) int { return m.at.Compare(at) })
 	a, b := f.around(k)
@@ -314,7 +317,8 @@ func (f *flow) bytesBy(at time.Time) float64 {
 	return interpolate(a, b, at.Sub(a.at).Seconds()/b.at.Sub(a.at).Seconds())
 }
 
-// around returns the marks at indexes k-1 and k, clamped to the valid range.
+// around returns the two samples of the log's size at indexes k-1 and k. An index that is out of
+// range selects the first or last sample.
 func (f *flow) around(k int) (a, b mark) {
 	last := len(f.marks) - 1
 	return f.marks[min(max(k-1, 0), last)], f.marks[min(k, last)]

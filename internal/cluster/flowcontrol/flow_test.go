@@ -48,7 +48,8 @@ const flowStep = 5 * time.Millisecond
 // run advances the simulation. Followers announce their progress once a second.
 func (r *flowRun) run(d time.Duration) {
 	for end := r.now.Add(d); r.now.Before(end); r.now = r.now.Add(flowStep) {
-		// Waiting clients write nothing more, so at most one value of unmet demand carries over.
+		// Clients that are being throttled do not queue further writes. Carry at most one
+		// transaction over from the previous step.
 		r.due = min(r.due, float64(r.value)) + r.demand*flowStep.Seconds()
 		for r.due >= float64(r.value) && !r.free.After(r.now) {
 			r.due -= float64(r.value)
@@ -226,9 +227,9 @@ func TestThrottlingIgnoresVerySlowClonedMember(t *testing.T) {
 	}
 }
 
-// The write rate stays at or above half of the best follower's capacity. This holds even if a
-// member with new data keeps slowing down, and even if stale announcements make the follower appear
-// saturated.
+// Throttling for a member with new data never lowers the write rate below half of what the best
+// follower can apply. This holds even if that member keeps slowing down. It also holds if outdated
+// announcements make the best follower appear to be at its limit.
 func TestThrottlingForClonedMemberKeepsMinimumWriteRate(t *testing.T) {
 	testenv.NotShort(t)
 	for _, late := range []time.Duration{0, 1200 * time.Millisecond} {
@@ -379,7 +380,8 @@ func TestFlowControlTracksMasterCandidates(t *testing.T) {
 	}
 }
 
-// A member that has new data or is waiting for its role is tracked, whatever its role.
+// Flow control tracks a member that has new data or is still joining, whether it is a voter or a
+// learner.
 func TestFlowControlTracksClonedAndJoiningMembers(t *testing.T) {
 	now := time.Unix(1000, 0)
 	list := []paxos.Member{{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter},
@@ -414,8 +416,9 @@ func (p *proposals) Propose(_ []byte, done func(paxos.Instance, error)) error {
 	return nil
 }
 
-// Shut waits for the values that are in flight, but not for the new values that it blocks.
-// Otherwise a consistency check could never pause commits under sustained load.
+// Pausing commits (Shut) waits for the transactions that are already entering the log, but not for
+// the new ones that it blocks. Otherwise a consistency check could never pause commits under
+// sustained load.
 func TestPausingCommitsWaitsForPendingProposals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := make(slowLog, 3)
@@ -443,7 +446,8 @@ func TestPausingCommitsWaitsForPendingProposals(t *testing.T) {
 	})
 }
 
-// slowLog queues the completion callbacks of its values for the test to call.
+// slowLog is a fake log that completes no proposal by itself. It passes each proposal's completion
+// callback to the test.
 type slowLog chan func(paxos.Instance, error)
 
 func (l slowLog) Propose(_ []byte, done func(paxos.Instance, error)) error {

@@ -30,15 +30,16 @@ type Options struct {
 	Peers *peers.Table // the followers' announcements
 	// Members returns the current members of the cluster.
 	Members func() []paxos.Member
-	// Serves reports whether this node is the master and clients may write. While the master steps
-	// down, its remaining values are not delayed.
+	// Serves reports whether this node is the master and clients may write. It is false while the
+	// master steps down, so that the last transactions are not throttled.
 	Serves func() bool
 	// MaxLag returns the current lag limit for the best follower; 0 means no limit.
 	MaxLag func() time.Duration
 	Logger *slog.Logger
 }
 
-// Intake admits the master's values to the log. It is safe for concurrent use.
+// Intake passes the master's transactions to the replicated log, and delays them when writes are
+// throttled or paused. It is safe for concurrent use.
 type Intake struct {
 	o       Options
 	end     context.Context // values are no longer delayed once this context is canceled

@@ -17,9 +17,10 @@ type progress struct {
 	arriving bool      // the follower has new data, or is waiting for its final role
 }
 
-// progressOf returns the progress of two kinds of members: candidates for the next master, and
-// members with new data. A member whose data is still being verified counts as a candidate only if
-// there is no candidate with verified data.
+// progressOf returns the applied log positions of the members for which the master may throttle
+// writes. These are the voters that could become the next master, and members that are catching up
+// with new data. A voter whose data is still being verified counts as a possible master only if
+// there is no other.
 func progressOf(p *peers.Table, list []paxos.Member, self paxos.NodeID, now time.Time) []progress {
 	var out []progress
 	var proving []int // indexes into out

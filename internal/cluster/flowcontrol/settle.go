@@ -13,17 +13,18 @@ const (
 	settleFirstTimeout = 20 * time.Millisecond
 	// settlePoll is the interval at which the server is polled.
 	settlePoll = 2 * time.Millisecond
-	// settleReopen is how long the intake reopens between attempts, so that a commit group can
-	// complete.
+	// settleReopen is how long ShutSettled lets commits through between two attempts, so that a
+	// group commit can complete.
 	settleReopen = 10 * time.Millisecond
 )
 
-// ShutSettled blocks new values, like Shut, and waits until the server has committed every admitted
-// value. It polls the given callback, which reports whether those commits are complete.
+// ShutSettled pauses commits, and waits until the server has committed every transaction that has
+// already entered the log. It polls the function settled to find out when that is the case. If it
+// fails, commits are not left paused.
 //
-// A server commits a group of transactions only when all of them are acknowledged. An admitted
-// transaction can therefore be waiting for a blocked transaction of the same group. In that case,
-// the intake reopens briefly and is shut again. If ShutSettled fails, it leaves the intake open.
+// mysqld commits a group of transactions only when all of them are acknowledged. A transaction in
+// the log can therefore be waiting for a paused transaction of the same group. If the wait times
+// out, ShutSettled lets commits through briefly, and then pauses them again.
 func (in *Intake) ShutSettled(ctx context.Context, settled func(context.Context) (bool, error)) error {
 	for limit := settleFirstTimeout; ; limit *= 2 {
 		if err := in.Shut(ctx); err != nil {

@@ -11,8 +11,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A server commits a group of transactions only when all of them are acknowledged. If a consistency
-// check shuts the intake in the middle of a group, commits must not stall.
+// mysqld commits a group of transactions only when all of them are acknowledged. A consistency
+// check pauses new log entries. If the pause begins in the middle of a group, commits must not
+// stall.
 func TestPausingCommitsDoesNotSplitGroupCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := New(t.Context(), Options{Log: new(proposals)})

@@ -13,7 +13,8 @@ type valve struct {
 	empty    chan struct{} // closed when no value is in flight; nil unless shut is waiting
 }
 
-// enter waits until the valve is open, then counts a value as in flight.
+// enter blocks while proposals to the log are paused. It then counts the caller's proposal as in
+// flight.
 func (v *valve) enter() {
 	v.mu.Lock()
 	for v.closed != nil {

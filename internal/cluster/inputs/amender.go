@@ -73,8 +73,9 @@ func tableKey(b []byte, schema, name []byte) []byte {
 	return append(append(append(b[:0], schema...), 0), name...)
 }
 
-// amend adds the missing inputs to a transaction. The parameter events is the result of
-// binlog.Uncompressed for the logged events.
+// amend adds to a transaction what followers need to reproduce it but MySQL does not log, such as
+// session variables. The parameter logged holds the binary log events as written, and events holds
+// the same events after decompression.
 func (a *Amender) amend(ctx context.Context, logged, events []byte, whole bool) (relay.Amendment, error) {
 	first, ok := queryevent.First(events)
 	if !ok {
@@ -167,7 +168,8 @@ func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []by
 	return queryevent.WithTimeZone(begin, cmp.Or(a.session(ctx, queryevent.Connection(begin), rowVariables, tables)[timeZone], "SYSTEM"))
 }
 
-// traits holds the table properties that are missing from the binary log's table map event.
+// traits holds the properties of a table that the Amender needs, but that the binary log's table
+// map event does not contain.
 type traits struct {
 	zoned      bool // an expression depends on the time zone
 	fullText   bool
@@ -201,9 +203,9 @@ func (a *Amender) traitsOf(ctx context.Context, schema, name []byte) traits {
 	return t
 }
 
-// statement returns a statement's event with the session's variables added, or nil if the variables
-// cannot affect the statement. The boolean argument is true if row events follow the statement, as
-// in CREATE TABLE ... SELECT.
+// statement adds the session's variables to the binary log event of a statement, so that followers
+// execute the statement with the same values. It returns nil if the variables cannot affect the
+// statement. The parameter fills is true if row events follow, as in CREATE TABLE ... SELECT.
 func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]byte, error) {
 	q, _ := queryevent.Parse(event)
 	d := q.DDL()
@@ -277,7 +279,8 @@ func (a *Amender) checkDefinition(ctx context.Context, event binlog.Event, text 
 		})
 		switch {
 		case err != nil && a.m.tracks(queryevent.Connection(event)):
-			// The read error matters only for a tracked session. Other sessions have not set the variable.
+			// The session's value could not be read. That matters only if the proxy has seen the
+			// session change a pinned variable. All other sessions have the global value.
 			return fmt.Errorf("the definition depends on %s, whose value in the session is unknown: %w", p.Name, err)
 		case err == nil && differs:
 			return fmt.Errorf("%s must have its global value for a definition that depends on it", p.Name)

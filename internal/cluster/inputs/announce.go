@@ -16,14 +16,16 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// A table starts to depend on a pinned variable (see pinned) when its DDL commits. By then, other
-// commands may already have been admitted, and be waiting for the table's lock. The DDL is
-// therefore announced before it commits. New commands are checked against the announcement, and
-// running commands that have a non-global value of the variable are interrupted.
+// A pinned variable is a session variable that affects expressions but is not recorded in the
+// binary log. A table starts to depend on one when the DDL that adds such an expression commits. By
+// then, other commands may have passed the proxy's checks and be waiting for the table's lock. The
+// DDL is therefore recorded ("announced") before it commits. New commands are checked against that
+// record. Running commands are interrupted if their session's value of the variable differs from
+// the global value.
 
 const (
-	// announceTTL is how long the announcement of a DDL statement lasts if the statement never
-	// reaches the log.
+	// announceTTL is how long a DDL statement counts as about to commit (see announcement) if it
+	// never reaches the log.
 	announceTTL = 30 * time.Second
 	// interruptTimeout limits how long a DDL commit waits for interrupted commands to end.
 	interruptTimeout = 2 * time.Second
@@ -67,8 +69,8 @@ func (m *Master) track(ctx context.Context, c *proxy.GuardedCommand, s script) (
 	}
 }
 
-// tracks reports whether the given connection has a command that Master.track has listed as
-// running.
+// tracks reports whether the given connection is running a command in a session that has changed a
+// pinned variable; see Master.track.
 func (m *Master) tracks(connection uint32) bool {
 	cache := &m.dependents
 	cache.mu.Lock()
@@ -81,8 +83,9 @@ func (m *Master) tracks(connection uint32) bool {
 	return false
 }
 
-// allAnnounced returns the tables of all pending DDL announcements. It first removes the
-// announcements whose statements the server has executed.
+// allAnnounced returns, for each pinned variable, the tables that will depend on it once the DDL
+// statements in progress have committed. It first forgets the statements that the server has
+// already executed.
 func (m *Master) allAnnounced(ctx context.Context) (announced dependents, err error) {
 	c := &m.dependents
 	c.mu.Lock()
@@ -112,10 +115,10 @@ func (c *dependentsCache) announced(variable int) map[string]string {
 	return names
 }
 
-// announce records a DDL statement that defines an expression with a dependency on a pinned
-// variable. For any other statement, it does nothing and returns nil. The returned function
-// interrupts each running command that could open the table with a non-global value of that
-// variable.
+// announce is called before a DDL statement commits. If the statement makes a table depend on a
+// pinned variable (see pinned), announce records that fact, and returns a function. That function
+// interrupts each running command that could open the table with a non-global value of the
+// variable. For any other statement, announce returns nil.
 func (m *Master) announce(q queryevent.Query, g gtid.GTID) (interrupt func(context.Context)) {
 	if !mayDepend(q.Text) {
 		return nil
@@ -150,8 +153,10 @@ func (m *Master) announce(q queryevent.Query, g gtid.GTID) (interrupt func(conte
 	}
 }
 
-// conflicts reports whether a running command may open the table with a non-global value of a
-// pinned variable. It returns true if the session's values cannot be read.
+// conflicts reports whether a running command must be interrupted because of the pending DDL
+// statement a. That is the case if the command may open the altered table, and its session has a
+// non-global value of a pinned variable on which the table will depend. The result is also true if
+// the session's values cannot be read.
 func (m *Master) conflicts(ctx context.Context, r *running, name table.Name, a announcement) bool {
 	if !containsAny(r.text, strings.ToLower(name.Name)) {
 		return false

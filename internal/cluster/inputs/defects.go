@@ -19,11 +19,11 @@ import (
 
 // This file detects two defects of MySQL that make the master's tables differ from its binary log.
 //
-// Since MySQL 9.6, a foreign key action discards a deadlock error. InnoDB has rolled the
-// transaction back, but a statement with autocommit continues, and all its rows are written to the
-// binary log. The transaction then has fewer undo log records than its row events imply. If it has
-// no undo log records at all, an empty transaction is logged in its place. Otherwise the
-// transaction is refused.
+// Since MySQL 9.6, a deadlock during a foreign key action, such as ON DELETE CASCADE, is not
+// reported. InnoDB rolls the transaction back, but a statement with autocommit continues, and all
+// its rows are written to the binary log. Such a transaction can be recognized because it has fewer
+// undo log records than its row events imply. If it has none, all changes were rolled back, and an
+// empty transaction is logged in its place. Otherwise the transaction is refused.
 //
 // The other defect is described at rowevent.Writes.Unindexed. It can only be reported.
 
@@ -90,8 +90,9 @@ func mappedTables(events []byte) (tables []table.Name) {
 	return tables
 }
 
-// mayHaveDeadlocked reports whether this transaction may have deadlocked. A deadlock is possible
-// only if the server has had a lock conflict since the session's previous foreign key cascade.
+// mayHaveDeadlocked reports whether a transaction with a foreign key cascade may have run into a
+// deadlock. It compares the server's count of lock conflicts with the count at the previous call
+// for the same session. If the count is unchanged, there was no deadlock.
 func (a *Amender) mayHaveDeadlocked(ctx context.Context, begin []byte) bool {
 	server, connection := a.m.o.Server, queryevent.Connection(begin)
 	count, err := sqladmin.Inspect(ctx, server, server.LockConflicts)
@@ -106,9 +107,9 @@ func (a *Amender) mayHaveDeadlocked(ctx context.Context, begin []byte) bool {
 	return count != previous
 }
 
-// updatesFullText reports whether the events update rows and use a table with a FULLTEXT index. If
-// the events are only the beginning of a transaction, it assumes that the rest of the transaction
-// contains updates.
+// updatesFullText reports whether a transaction both updates rows and changes a table with a
+// FULLTEXT index. If whole is false, the events are only the beginning of the transaction, and the
+// rest is assumed to contain updates.
 func (a *Amender) updatesFullText(ctx context.Context, events []byte, whole bool) bool {
 	fullText, updates := false, false
 	for event := range binlog.LeadingEvents(events) {

@@ -17,8 +17,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// maxNotes limits the statement texts that are remembered for a session. At the limit, the oldest
-// text is forgotten.
+// maxNotes limits how many statement texts are remembered per session, as possible content of a
+// later EXECUTE. At the limit, the oldest text is forgotten.
 const maxNotes = 16
 
 // plainVerbs lists the first keywords of statements that cannot execute DDL.
@@ -152,8 +152,10 @@ func (m *Master) calledWithDDL(ctx context.Context, s script) ([]sqladmin.Object
 	return slices.DeleteFunc(slices.Clone(procedures), func(p sqladmin.ObjectText) bool { return !slices.Contains(s.calls, strings.ToLower(p.Name)) }), err
 }
 
-// startWatch starts to monitor a command that may assign AUTO_INCREMENT values; see watch. It
-// returns once it has requested a lock on each affected table that already exists.
+// startWatch starts to monitor a command whose ALTER TABLE may assign AUTO_INCREMENT values to
+// existing rows. The monitor (see watch) locks the tables that the command may alter, so that the
+// ALTER TABLE cannot commit undetected. startWatch returns once it has requested the locks on the
+// tables that already exist.
 func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s script, hidden []hiddenText) (done func(), err error) {
 	w := &watch{m: m, connection: c.Connection, holds: map[table.Name]*sqladmin.TableHold{}, created: make(chan newTable), prepared: map[string]bool{}}
 	if err := m.findTables(ctx, w, s, hidden); err != nil {
@@ -173,8 +175,9 @@ func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s scri
 	if !m.o.Server.Enabled() {
 		return func() {}, nil
 	}
-	// Prevent a parallel table rebuild by allowing only one read thread. ALGORITHM=COPY is not an
-	// option here, because the proxy cannot add it to a statement that EXECUTE or CALL runs.
+	// The command may run ALTER TABLE indirectly, through EXECUTE or CALL. Prevent a parallel table
+	// rebuild by allowing only one read thread. ALGORITHM=COPY would prevent it too, but the proxy
+	// cannot add that clause to a statement that is run indirectly.
 	if len(hidden) > 0 {
 		if _, err := c.Query("SET SESSION " + sqladmin.ReadThreads + " = 1"); err != nil {
 			return nil, err
@@ -202,9 +205,10 @@ func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s scri
 	}, nil
 }
 
-// findTables determines the tables that the watch must lock. These are the tables whose names
-// appear in the command. If the command could also alter other tables, findTables adds the tables
-// that have no key.
+// findTables lists in w.wanted the tables that must be locked while a command that may assign
+// AUTO_INCREMENT values runs. These are the tables that the command names. If the command could
+// also alter other tables, for example through a stored procedure, findTables adds the tables
+// without a key in the schemas involved.
 func (m *Master) findTables(ctx context.Context, w *watch, s script, hidden []hiddenText) error {
 	current, _, err := m.o.Server.Activity(ctx, w.connection)
 	if err != nil {
@@ -277,7 +281,7 @@ func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w 
 	return refusal(fmt.Sprintf("followers cannot number the rows of %v as the master does: %s", t, obstacle))
 }
 
-// ansi is the SQL mode in which commands are tokenized. In this mode, double-quoted text is an
-// identifier. This package nevertheless treats double-quoted text like a string literal when it
-// searches for embedded statements.
+// ansi is the SQL mode in which commands are tokenized. It makes double-quoted text an identifier.
+// The session may use another mode, so the search for embedded statements also looks inside
+// double-quoted text.
 var ansi = sqltext.Mode{ANSIQuotes: true}

@@ -16,8 +16,8 @@ import (
 // Options holds the dependencies of a Master.
 type Options struct {
 	Server *sqladmin.Inspector
-	// Suspect requests a consistency check of tables in which followers may have computed different
-	// values than the master.
+	// Suspect requests a consistency check of the given tables. It is called when followers may
+	// have computed different values in them than the master.
 	Suspect func(tables []table.Name)
 	// Refuse sends an error to the client of a connection whose commit is refused.
 	Refuse func(connection uint32, e *wire.Error)
@@ -44,8 +44,8 @@ type Master struct {
 	changes    uint64                 // number of times that the cached procedures have been invalidated
 }
 
-// target describes the real table behind a scratch table. It also identifies the command that is
-// altering the real table.
+// target describes a table that an ALTER TABLE is changing. The node logs that table's row order
+// and AUTO_INCREMENT counter by writing to a scratch table in its place; see scratch.go.
 type target struct {
 	table   table.Name
 	watch   *watch

@@ -44,9 +44,10 @@ func mentionsPinned[T string | []byte](text T) bool {
 	return containsAny(text, pinned[0].Name, pinned[1].Name, pinned[2].Name)
 }
 
-// dependents lists the database objects that depend on pinned variables, in one map per variable.
-// An object depends on a variable if using the object opens a table whose expressions depend on
-// that variable. Each map goes from the object's name (see qualifiedKey) to the name of that table.
+// dependents lists the database objects, such as tables and views, that depend on pinned variables
+// (see pinned). It has one map for each variable. An object depends on a variable if using it opens
+// a table with an expression that the variable affects. The map's key is the object's name (see
+// qualifiedKey), and the value is that table's name.
 type dependents [len(pinned)]map[string]string
 
 func (d *dependents) any() bool {
@@ -72,8 +73,8 @@ type dependentsCache struct {
 // pinned variable.
 func mayDepend(text string) bool { return containsAny(text, "/", "aes_", "name", "%") }
 
-// Observe is called for each statement in the log, before any server commits the statement. It does
-// not block.
+// Observe keeps track of which tables depend on pinned variables (see pinned). It is called for
+// each statement in the log, before any server commits the statement. It does not block.
 func (m *Master) Observe(s journal.Statement) {
 	if interrupt := m.announce(s.Query, s.GTID); interrupt != nil {
 		go interrupt(context.Background())
@@ -107,7 +108,9 @@ func (m *Master) readDependents(ctx context.Context) (*dependents, error) {
 	return r.dependents, r.err
 }
 
-// refreshDependents fills the cache, unless that has been done meanwhile.
+// refreshDependents reads which database objects depend on pinned variables (see pinned), and
+// caches the result unless DDL has made it outdated. If another goroutine has already filled the
+// cache, it returns the cached result.
 func (m *Master) refreshDependents(ctx context.Context) (*dependents, error) {
 	c := &m.dependents
 	c.mu.Lock()
@@ -227,9 +230,9 @@ func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 	})
 }
 
-// checkPinned refuses a command that depends on a pinned variable with a non-global value. The
-// callback parameter takes the index of a variable. It returns a table of the command that depends
-// on that variable, or "".
+// checkPinned refuses a command that depends on a pinned variable (see pinned) whose session value
+// differs from the global value. It calls uses with the index of each variable. That function
+// returns a table that the command opens and that depends on the variable, or "".
 func (m *Master) checkPinned(ctx context.Context, c *proxy.GuardedCommand, s script, uses func(variable int) string) error {
 	for i, p := range pinned {
 		table := "the table that it defines"

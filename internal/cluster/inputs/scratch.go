@@ -13,17 +13,19 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
-// The row order and AUTO_INCREMENT counter of a table are logged by writing to a scratch table,
-// which exists only on the master. The tail redirects the resulting events to the real table. The
-// real table cannot be written directly: ALTER TABLE has locked it, and writes would fire its
+// Followers may need a table's row order and AUTO_INCREMENT counter to repeat an ALTER TABLE. The
+// node logs both by writing to a scratch table, which exists only on the master. The binary log
+// reader (relay.Tail) then rewrites the resulting events so that they refer to the real table. The
+// node cannot write to the real table itself: ALTER TABLE has locked it, and writes would fire its
 // triggers.
 
 func isScratch(schema, name string) bool {
 	return schema == sqladmin.ScratchSchema && strings.HasPrefix(name, sqladmin.ScratchPrefix)
 }
 
-// logInputs logs a table's AUTO_INCREMENT counter, its row order, or both. The node must have
-// locked the table. Logging the row order releases the lock.
+// logInputs writes a table's AUTO_INCREMENT counter, its row order, or both to the log, so that
+// followers can repeat an ALTER TABLE with the same result. The parameter hold is the node's lock
+// on the table. Logging the row order releases that lock.
 func (m *Master) logInputs(ctx context.Context, t target, hold *sqladmin.TableHold, layout sqladmin.Layout, order, counter bool) error {
 	if err := m.o.Server.DropScratchTables(ctx, m.scratchPrefix); err != nil {
 		return fmt.Errorf("drop old scratch tables: %w", err)
@@ -72,8 +74,9 @@ func (m *Master) redirectRows(scratch rowevent.MapHead, events []byte) (relay.Am
 	if err != nil {
 		return relay.Amendment{}, err
 	}
-	// Record now that the table's row order and counter have been logged. The ALTER can commit as
-	// soon as this transaction has committed, even before LogRows returns.
+	// Record before the commit that the table's row order and AUTO_INCREMENT counter have been
+	// logged. The waiting ALTER TABLE can commit as soon as this transaction has committed, which
+	// may be before Scratch.LogRows returns.
 	t.watch.setPrepared(t.table, true)
 	r, growth := rowevent.NewReinsertion(scratch, t.table.Schema, t.table.Name)
 	events, err = r.Rewrite(events)

@@ -69,9 +69,9 @@ func (a *Amender) closeScanner() {
 	}
 }
 
-// event checks the next event of the transaction. It ignores an event whose server ID is not the
-// local server's. Such an event cannot come from a client, because only the node can make the
-// server apply it.
+// event checks one binary log event of a transaction for changes to the system schema. It skips
+// events that carry another server's ID. Clients cannot produce such events, because only the node
+// can make the server apply them.
 func (c *systemCheck) event(ctx context.Context, event binlog.Event) error {
 	kind := event.Type()
 	if kind != binlog.TableMap && kind != binlog.Query || event.Header().ServerID != c.m.o.Server.ServerID() {
@@ -113,7 +113,8 @@ func (c *systemCheck) admit(change systemschema.Change) error {
 	return c.refuse(change.Refusal())
 }
 
-// refuse reports an error to the transaction's client, and returns the error for the relay.
+// refuse sends e to the client whose commit is being refused. It returns a corresponding error,
+// with a hint, for the binary log reader (relay.Tail).
 func (c *systemCheck) refuse(e *wire.Error) error {
 	c.m.o.Refuse(c.connection, e)
 	return errors.New(strings.TrimPrefix(e.Message, "phxsql: ") + eventRemedy)
@@ -133,9 +134,9 @@ func (m *Master) writesScratch(connection uint32, name string) bool {
 	return slices.Contains(m.scratches[name].writers, connection)
 }
 
-// isSystemSchema reports whether a schema name, which equals "mysql" apart from letter case, refers
-// to the mysql schema. A name with uppercase letters refers to it only if lower_case_table_names is
-// set. The result is true if the server cannot be asked.
+// isSystemSchema decides whether a spelling of "mysql", such as "MySQL", names the mysql schema. A
+// spelling with uppercase letters does so only if lower_case_table_names is set. If the server
+// cannot be queried, the result is true.
 func (m *Master) isSystemSchema(ctx context.Context, written string) bool {
 	if written == systemschema.Name {
 		return true

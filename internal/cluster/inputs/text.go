@@ -85,8 +85,9 @@ func readScript(text string) script {
 	return s
 }
 
-// quotedDDL returns the string literals of a statement that contain DDL with an expression that
-// depends on a pinned variable.
+// quotedDDL finds DDL that a statement may run as dynamic SQL. It returns the string literals that
+// contain CREATE or ALTER with an expression that depends on a pinned variable (a session variable
+// that the binary log does not record).
 func quotedDDL(t sqltext.Tokens) (texts []string) {
 	for _, k := range t {
 		if isQuoted(k) && mayDepend(k.Text) && containsAny(k.Text, "create", "alter") && slices.Contains(affectedBy(k.Value())[:], true) {
@@ -165,8 +166,9 @@ func (s *script) readSet(t sqltext.Tokens) {
 	}
 }
 
-// assign records an assignment to a session variable. It ignores a later reset to the default,
-// because the statements before the reset run with the earlier value.
+// assign records that the command assigns a value to a session variable. If the same command later
+// resets the variable to DEFAULT, the earlier value stays recorded, because the statements in
+// between run with that value.
 func (s *script) assign(name, value string) {
 	if name == timeZone {
 		s.zone = value

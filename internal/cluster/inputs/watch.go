@@ -23,8 +23,8 @@ const (
 	// its own connection. If the command assigns AUTO_INCREMENT values in a table beyond this
 	// limit, the statement is refused when it commits.
 	maxHeld = 32
-	// holdTimeout is how long a DDL commit waits until the watch that monitors the command has
-	// locked the newly created table.
+	// holdTimeout limits how long the commit of a DDL statement is delayed so that the node can
+	// lock the table that it creates; see watch.commits.
 	holdTimeout = time.Second
 	// idleTimeout is how long a connection may be idle before the watch on its command ends. The
 	// timeout ends the watch even if the command's response was lost.
@@ -59,8 +59,8 @@ type newTable struct {
 
 func foldedName(t table.Name) string { return strings.ToLower(t.Quoted()) }
 
-// setPrepared records whether a table's row order and counter have been logged, and returns the
-// previous value.
+// setPrepared records whether the table's row order and AUTO_INCREMENT counter have been logged for
+// the running ALTER TABLE. It returns the previous value.
 func (w *watch) setPrepared(t table.Name, prepared bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -75,8 +75,10 @@ func (w *watch) isPrepared(t table.Name) bool {
 	return w.prepared[foldedName(t)]
 }
 
-// commits tells the watch that its command is about to commit DDL on a table, and reports whether
-// the table's row order and counter have been logged. The tail calls it. The receiver may be nil.
+// commits is called by the binary log reader (relay.Tail) when the monitored command is about to
+// commit DDL on table t. It waits, for at most holdTimeout, until the watch has locked any new
+// table. It reports whether the row order and AUTO_INCREMENT counter of t have been logged for
+// followers. The receiver may be nil.
 func (w *watch) commits(ctx context.Context, t table.Name) (prepared bool) {
 	if w == nil {
 		return false
@@ -151,8 +153,8 @@ func (w *watch) run(ctx context.Context) {
 	}
 }
 
-// follow locks the tables that DDL on t may have created or renamed, because later statements of
-// the command can alter them.
+// follow is called when the monitored command commits DDL on table t. It locks the tables that the
+// DDL may have created or renamed, because later statements of the same command can alter them.
 func (w *watch) follow(ctx context.Context, t table.Name) {
 	if h := w.holds[t]; h != nil && h.Failed() || h == nil && w.anyTable {
 		w.wanted = append(w.wanted, t)
@@ -166,9 +168,10 @@ func (w *watch) follow(ctx context.Context, t table.Name) {
 	}
 }
 
-// step checks one locked table. If an ALTER TABLE is waiting to assign AUTO_INCREMENT values in the
-// table, step logs the row order and counter. If any other statement is waiting for the lock, step
-// lets that statement proceed.
+// step checks who is waiting for the lock that the watch holds on table t. If it is an ALTER TABLE
+// that assigns AUTO_INCREMENT values, step first logs the table's row order and counter for the
+// followers. It then lets the waiting statement proceed. Any other waiting statement may proceed at
+// once.
 func (w *watch) step(ctx context.Context, t table.Name) error {
 	server, hold := w.m.o.Server, w.holds[t]
 	if !hold.Granted() { // wait for the lock; only a granted lock prevents DDL on the table from committing
@@ -201,8 +204,9 @@ func (w *watch) step(ctx context.Context, t table.Name) error {
 	return nil
 }
 
-// numberingOn reports whether a statement assigns AUTO_INCREMENT values in table t. The statement
-// comes from the process list, so its sql_mode is unknown.
+// numberingOn reports whether a statement is an ALTER TABLE that assigns AUTO_INCREMENT values to
+// the existing rows of table t. The statement comes from the process list, so it is parsed without
+// knowing its sql_mode.
 func numberingOn(t table.Name, statement string) (rewrite.Numbering, bool) {
 	n, ok := rewrite.NumberingOf(statement, sqltext.Mode{ANSIQuotes: true})
 	return n, ok && (strings.EqualFold(n.Table, t.Name) || !charset.IsASCII(t.Name))

@@ -53,8 +53,9 @@ func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand) (done fun
 		if !keyless {
 			continue
 		}
-		// Serialize only commands that consist of XA statements: other statements could wait for the locks of a
-		// transaction that is queued in serializeXA.
+		// Make a command wait its turn in serializeXA only if it consists of XA statements. Any
+		// other statement could block on the locks of a transaction that is waiting for the next
+		// turn, and the two would deadlock.
 		if alone && done == nil {
 			if release, err = m.serializeXA(ctx); err != nil {
 				return nil, err
@@ -73,9 +74,8 @@ func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand) (done fun
 	return nil, err
 }
 
-// serializeXA allows only one transaction at a time between the check in admitXA and the end of XA
-// PREPARE. Otherwise two conflicting transactions could both pass the check before one of them is
-// prepared.
+// serializeXA lets only one transaction at a time run admitXA's check and the following XA PREPARE.
+// Otherwise two conflicting transactions could both pass the check before either is prepared.
 func (m *Master) serializeXA(ctx context.Context) (release func(), err error) {
 	select {
 	case m.preparing <- struct{}{}:

@@ -8,11 +8,12 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// admitZone checks a command that may change the session's time zone. The log holds only one time
-// zone per transaction. The change is therefore refused if the transaction has already written to a
-// table that depends on the zone. If the transaction has written only to other tables, the change
-// is allowed. After an allowed change, any zone that MySQL has logged for the earlier writes is out
-// of date, so the connection is recorded in Master.rezoned.
+// admitZone checks a command that may change the session's time zone. The binary log records only
+// one time zone per transaction. The change is therefore refused if the transaction has already
+// written to a table whose expressions depend on the zone.
+//
+// Otherwise the change is allowed. MySQL may then have logged an outdated zone for the transaction,
+// so admitZone records the connection in Master.rezoned.
 func (m *Master) admitZone(ctx context.Context, c *proxy.GuardedCommand, s script) error {
 	if s.zone == "" || !m.o.Server.Enabled() {
 		return nil

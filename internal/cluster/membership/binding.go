@@ -65,12 +65,13 @@ func hostOf(addr string) string {
 	return host
 }
 
-// Bind ties a data directory to the address that the node advertises now. It fails if the directory
-// belongs to a member at another address.
+// Bind records in a data directory the address that the node advertises now, so that a copy of the
+// directory cannot be used elsewhere. It fails if the directory belongs to a member at another
+// address.
 //
-// A directory from an earlier release has no binding. Such a directory is checked against the
-// membership only if membership is automatic, because a manually configured membership may use
-// another name for the same machine.
+// A directory from an earlier release has no recorded address. If automatic is true, the member's
+// address in the membership is checked instead. That check is skipped for a manually configured
+// membership, which may use another name for the same machine.
 func Bind(dir string, ms paxos.Members, self paxos.NodeID, peer string, automatic bool) (Binding, error) {
 	b, err := ReadBinding(dir)
 	if err != nil || b.Peer == peer {

@@ -201,7 +201,8 @@ func (s *Service) askToJoin(ctx context.Context, m api.InitMember, members []api
 	return ans, s.o.AdmitEngine(ans.Engine)
 }
 
-// onJoin prepares a blank node by connecting it to its future peers.
+// onJoin runs on a node that is asked to become a member of a cluster. If the node belongs to no
+// cluster yet, it connects to its future peers.
 func (s *Service) onJoin(_ context.Context, _ paxos.NodeID, req joinRequest) (joinAnswer, error) {
 	n := s.o.Node.State()
 	ans := joinAnswer{

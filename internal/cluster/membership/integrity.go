@@ -44,9 +44,9 @@ func conflictWith(v host.View, id paxos.NodeID) error {
 	return nil
 }
 
-// Fenced returns an error if the members whose logs agree with this node's log are too few for a
-// quorum. A fenced node must stop running, because it holds the only remaining copy of its version
-// of the history.
+// Fenced returns an error if this node's log has diverged from so many members' logs that the
+// remaining members cannot form a quorum. The node must then stop, to preserve the only remaining
+// copy of its version of the log.
 func (r *Roster) Fenced() error {
 	v := r.o.Group.Leader()
 	votes := 0

@@ -94,8 +94,10 @@ func NewKeys(o KeysOptions) (*Keys, error) {
 	return k, nil
 }
 
-// current returns the trust state in effect. After a restart, it uses the settings cached in the
-// trust file until the settings read from the log are at least as new.
+// current returns the members' public keys and the list of compromised secrets. This information
+// comes from the cluster settings in the log. After a restart, the log is read again from an
+// earlier position, so the copy in the trust file applies until reading has caught up with that
+// copy.
 func (k *Keys) current() *trust {
 	s, _ := k.o.Settings()
 	k.mu.Lock()
@@ -122,8 +124,8 @@ func (k *Keys) Follow(ctx context.Context, changed func()) {
 	}
 }
 
-// store writes the trust file and reports whether its content changed. Authentication does not
-// block on the write.
+// store saves the members' keys and the compromised secrets in the trust file, and reports whether
+// they have changed. Authentication can proceed while the file is being written.
 func (k *Keys) store() bool {
 	k.storing.Lock()
 	defer k.storing.Unlock()
@@ -239,8 +241,9 @@ func (k *Keys) acceptedSecrets() []string {
 // Secrets returns the fingerprints of the secrets that this node uses; see api.MemberStatus.
 func (k *Keys) Secrets() []string { return fingerprintsOf(k.o.Secret).list() }
 
-// ProofFor returns the key with which this node proves its membership to the given member. The
-// label names the key's purpose. Both nodes can derive the key.
+// ProofFor returns a key that only members can derive, with which this node proves its membership
+// to member id. The key is derived from the cluster secret or, if a former member knows that
+// secret, from the two nodes' own keys. The label names the key's purpose.
 func (k *Keys) ProofFor(id paxos.NodeID, label string) []byte {
 	t := k.current()
 	if t.isCompromised(k.o.Secret.Fingerprint()) {
@@ -251,7 +254,9 @@ func (k *Keys) ProofFor(id paxos.NodeID, label string) []byte {
 	return k.o.Secret.Derive(label)
 }
 
-// ProofsOf returns the keys that are accepted from node id as proof of membership.
+// ProofsOf returns the keys with which node id may prove to this node that it is a member; see
+// ProofFor. They are derived from the cluster secrets or from the two nodes' own keys. A
+// compromised secret counts only for a member that has no registered key.
 func (k *Keys) ProofsOf(id paxos.NodeID, label string) [][]byte {
 	t := k.current()
 	key, known := t.keys[id]

@@ -13,8 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// After a restart the log is replayed from an earlier position. The cached trust state applies
-// during the replay, unless it belongs to a different log.
+// A restarted node reads its log again from an earlier position, possibly from before a member was
+// removed. Meanwhile, it must use the keys and compromised secrets that it has cached on disk. It
+// must ignore a cache that was written for a different log.
 func TestFormerMemberStaysRejectedAfterRestart(t *testing.T) {
 	dir := t.TempDir()
 	key, err := identity.MakeKey(dir)

@@ -30,8 +30,10 @@ func (r *Roster) latest(m paxos.Member) paxos.Member {
 	return m
 }
 
-// checkAddress rejects a node that runs on a moved member's old data directory. It also handles two
-// copies of a data directory that were moved to different addresses: the second copy is rejected.
+// checkAddress rejects a connection from an outdated copy of a member that an operator has moved to
+// another host. A copy is outdated if it has been moved fewer times than the membership says. If
+// two copies were moved equally often but to different addresses, only the one at the address in
+// the membership is accepted.
 func checkAddress(m paxos.Member, h transport.Hello) error {
 	if h.Peer != "" && (h.Moves < m.Moves || h.Moves == m.Moves && m.Moves > 0 && h.Peer != m.Addr) {
 		return fmt.Errorf("member %d has moved to %s, but this node is at %s: %w", m.ID, m.Addr, h.Peer, transport.ErrDuplicateNode)
@@ -53,9 +55,9 @@ func (r *Roster) NoteMove(h transport.Hello) {
 	}
 }
 
-// Suggest records a possible address of another member. Members that have moved together need these
-// suggestions, because the members do not know each other's new addresses. A suggested address is
-// used only until this node's own move is committed.
+// Suggest records a possible address of another member. When several members are moved at once,
+// none of them knows the others' new addresses, so they need these suggestions to connect. A
+// suggestion is used only until this node's own new address is committed to the log.
 func (r *Roster) Suggest(id paxos.NodeID, addr string) {
 	r.mu.Lock()
 	changed := r.suggested[id] != addr

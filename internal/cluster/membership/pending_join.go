@@ -62,7 +62,8 @@ func writeJoin(dir string, j Join) error {
 	return datadir.Save(filepath.Join(dir, joinFileName), j)
 }
 
-// PendingJoin holds the node's Join, if any, until it is complete. It is safe for concurrent use.
+// PendingJoin holds the node's request to join a cluster, if there is one, until the node has
+// joined. It is safe for concurrent use.
 type PendingJoin struct {
 	dir string
 

@@ -66,10 +66,12 @@ func (r *Roster) Hello() transport.Hello {
 	return transport.Hello{Cluster: r.Cluster(), Log: r.o.Log, Peer: r.o.Binding.Peer, Moves: r.o.Binding.Moves}
 }
 
-// Admit decides whether to accept a peer connection. A blank node is waiting for an invitation, so
-// it accepts any node that has the cluster secret. A member accepts invited nodes and other
-// members. A connecting member must still have the log with which it joined, but need not have
-// learned of its own membership yet.
+// Admit decides whether to accept a connection from another node.
+//
+// If this node belongs to no cluster yet, it is waiting for an invitation, so it accepts any node
+// that has the cluster secret. If this node is a member, it accepts other members and nodes that it
+// has invited. A connecting member must still have the log with which it joined, but it need not
+// know yet that it has become a member.
 func (r *Roster) Admit(h transport.Hello) error {
 	w, joins := r.o.PendingJoin.Get()
 	r.mu.Lock()

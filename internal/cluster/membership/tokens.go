@@ -147,8 +147,8 @@ type redemption struct {
 	Key   identity.PublicKey `json:"key,omitempty"`
 }
 
-// admit rejects a node that cannot join, so that its token is not wasted. The reason is disclosed
-// only to holders of a valid token.
+// admit checks that a node can join before its single-use token is consumed. Only a caller with a
+// valid token learns the reason for a rejection.
 func (t *TokenService) admit(ctx context.Context, token identity.Token, node *api.AddRequest) error {
 	if node == nil {
 		return nil
@@ -160,9 +160,9 @@ func (t *TokenService) admit(ctx context.Context, token identity.Token, node *ap
 	return t.o.Admit(ctx, *node)
 }
 
-// markRepeated rewrites the "token already used" error if the node that presents the token has
-// already been admitted. That node is merely repeating its request, so the usual warning that
-// someone else may have used the token does not apply.
+// markRepeated replaces the error "token already used" if the node that presents the join token has
+// already been admitted. The usual error warns that someone else may have used the token. That
+// warning would mislead here, because the node is only repeating its own request.
 func markRepeated(err error, s *journal.Settings, node paxos.NodeID, key identity.PublicKey) error {
 	if refusal, ok := errors.AsType[*api.Error](err); !ok || refusal.Name != "token_used" || !key.Valid() || trustOf(s).keys[node] != key {
 		return err

@@ -40,13 +40,15 @@ type compromisedSecrets struct {
 
 func nodeKeyName(id paxos.NodeID) string { return string(NodeKey.Key(fmt.Sprint(id))) }
 
-// isTrust reports whether a setting is part of the trust state.
+// isTrust reports whether a setting is one of those by which nodes are authenticated, such as a
+// member's key or the list of compromised secrets.
 func isTrust(name string) bool {
 	return name == string(CompromisedKey) || name == string(RetiredKey) || NodeKey.Matches(name)
 }
 
-// markCompromised marks the given secrets as compromised, by adding an update to the settings
-// change c. It adds no update if the secrets of all former members have already been recorded.
+// markCompromised adds an update to the settings change c, which records that former members know
+// the given cluster secrets. It adds nothing if all former members are already recorded, or if a
+// current member has no registered key yet.
 func (t *trust) markCompromised(now *journal.Settings, c *entry.Change, ms paxos.Members, former idSet, secrets []string) error {
 	r := CompromisedKey.Get(now)
 	changed := false
@@ -89,7 +91,9 @@ func trustOf(s *journal.Settings) *trust {
 	return t
 }
 
-// proves reports whether a proof authenticates a peer as node id.
+// proves reports whether a peer's credentials authenticate it as node id. If the node has a
+// registered key and the peer used a compromised cluster secret, the peer must also have used that
+// key.
 func (t *trust) proves(id paxos.NodeID, by identity.Proof) bool {
 	key, known := t.keys[id]
 	return !known || key.Proves(by) || !t.isCompromised(by.Secret)

@@ -51,13 +51,13 @@ type Announcement struct {
 	// Outage is set if the sender has known a master before, but now knows of no member that
 	// accepts writes. Older releases omit it.
 	Outage *Outage `json:"outage,omitempty"`
-	// Counted is the log position through which the sender has counted its backlog, or 0 if
-	// unknown.
+	// Counted is the log position up to which the sender's reported backlog includes transactions,
+	// or 0 if unknown.
 	Counted paxos.Instance `json:"counted,omitempty"`
 	// Near is set if the sender's replication lag is at most NearLag.
 	Near bool `json:"near,omitempty"`
-	// Arriving is set if the sender is replicating but is not yet a full member. The master
-	// throttles writes so that the sender can catch up.
+	// Arriving is set if the sender is replicating, but is still joining, verifying new data or
+	// being repaired. The master throttles writes so that the sender can catch up.
 	Arriving bool `json:"arriving,omitempty"`
 	// Cluster and Log are the identities of the sender's cluster and log.
 	Cluster string `json:"cluster"`
@@ -93,10 +93,12 @@ type Announcement struct {
 	// DrainNotices is set if the sender supports version 4 of the hop header, which precedes a
 	// session that one member forwards to another.
 	DrainNotices bool `json:"drain_notices,omitempty"`
-	// ReadHops is set if the sender's read-only port accepts a hop header, and obeys the settings
-	// of the section read_port.
+	// ReadHops is set if the sender's read-only port accepts sessions that other members forward
+	// (which begin with a hop header), and obeys the settings of the section read_port.
 	ReadHops bool `json:"read_hops,omitempty"`
-	// Links is set if the sender supports version 5 of the hop header, and confirms reads as the master.
+	// Links is set if the sender supports version 5 of the hop header, which precedes a session
+	// that one member forwards to another. As the master, such a member also confirms reads for the
+	// other members.
 	Links bool `json:"links,omitempty"`
 	// Rules is set if the sender applies the rules that limit statements.
 	Rules bool `json:"rules,omitempty"`
@@ -105,8 +107,8 @@ type Announcement struct {
 	// SystemTimeZone is the SYSTEM time zone of the sender's server. It differs from the cluster's setting
 	// until that server restarts.
 	SystemTimeZone string `json:"system_time_zone,omitempty"`
-	// ConvertsGrants is set if the sender protects the mysql schema without partial revokes, and
-	// turns partial_revokes off where the log says so.
+	// ConvertsGrants is set if the sender protects the mysql schema without using MySQL's partial
+	// revokes. Such a member also turns partial_revokes off at the log position that requests this.
 	ConvertsGrants bool `json:"converts_grants,omitempty"`
 	// Filters is set if the sender applies the include and exclude filters of an import.
 	Filters bool `json:"filters,omitempty"`
@@ -116,8 +118,8 @@ type Announcement struct {
 	// retention of backups. BackupMember is set if the setting backup.member names the sender.
 	RetentionPeriods bool `json:"retention_periods,omitempty"`
 	BackupMember     bool `json:"backup_member,omitempty"`
-	// Placement is set if the sender supports the virtual IP, the preferred zone and the return of
-	// the master role.
+	// Placement is set if the sender supports the virtual IP, the preferred zone, and automatic
+	// switchover back to a preferred member.
 	Placement bool `json:"placement,omitempty"`
 	// Connected are the nodes that the sender is connected to, with their IP addresses. Older
 	// releases omit it.

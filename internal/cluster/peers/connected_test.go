@@ -7,7 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 )
 
-// A killed master that has restarted and reconnected must not be shown with its last announcement.
+// A node's last announcement no longer counts once all connections to it have been lost. Otherwise
+// a master that was killed and has reconnected would still be shown as the master.
 func TestAnnouncementIsOutdatedAfterAllConnectionsAreLost(t *testing.T) {
 	announced := time.Now()
 	before, after := announced.Add(-time.Second), announced.Add(time.Second)

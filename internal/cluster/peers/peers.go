@@ -106,9 +106,9 @@ func lastedSince(s transport.PeerStatus, t time.Time) bool {
 	return s.Connected && !s.Since.After(t) || s.Accepted && !s.AcceptedSince.After(t)
 }
 
-// LostAt returns the latest time at which a node can have failed, given the time of its last
-// announcement before the failure. The result is the time at which the next announcement was due,
-// or the time at which the state of the connection changed.
+// LostAt estimates when a node failed, given the time of its last announcement. The node must have
+// failed before its next announcement was due, so that time is the result. If the connection
+// changed state sooner, the time of that change is the result instead.
 func (p *Peers) LostAt(id paxos.NodeID, announced time.Time) time.Time {
 	due := announced.Add(announceEvery)
 	if changed := p.link(id).Since; changed.After(announced) && changed.Before(due) {

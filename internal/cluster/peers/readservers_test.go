@@ -17,7 +17,7 @@ type fixedMembers []paxos.Member
 
 func (f fixedMembers) Leader() host.View { return host.View{Members: paxos.Members{List: f}} }
 
-func TestReadServers(t *testing.T) {
+func TestOnlyHealthyMembersAreListedAsReadServers(t *testing.T) {
 	// A scene is what node 1 knows about itself and about member 2.
 	type scene struct {
 		Announcement

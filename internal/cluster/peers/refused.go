@@ -44,8 +44,9 @@ var refusalHints = map[string]string{
 // refusedFor is how long a rejected connection is reported as a problem.
 const refusedFor = 30 * time.Second
 
-// Refused returns a problem for each recently rejected connection between this node and another, in
-// either direction. It omits this node's own outgoing connections to members; see Unreachable.
+// Refused returns a problem for each connection between this node and another that was rejected
+// recently, in either direction. It omits the connections that this node opened to members, because
+// Unreachable reports those.
 func (p *Peers) Refused() []api.Problem {
 	var ps []api.Problem
 	for _, r := range p.o.Transport.Status().Refused {

@@ -57,7 +57,7 @@ func TestProblemIsReportedIfPreferredZoneHasNoVoter(t *testing.T) {
 	}
 }
 
-func TestMasterRoleReturnsOnlyAfterClusterIsStable(t *testing.T) {
+func TestPreferredMemberBecomesMasterOnlyAfterClusterIsStable(t *testing.T) {
 	const period = time.Minute
 	steady := []member{{id: 1, rank: 2, series: "8.4"}, {id: 2, rank: 1, fit: true, series: "8.4"}, {id: 3, fit: true, boot: "a", series: "8.4"}, {id: 4}}
 	var q quietPeriod

@@ -131,9 +131,9 @@ func (p *Preference) Run(ctx context.Context) {
 	}
 }
 
-// checkPin reports whether the master role is pinned to this node, which must be the master. It
-// also deletes an obsolete pin from the settings. Otherwise that pin would take effect again when
-// the member that it names is next elected.
+// checkPin reports whether an operator has explicitly chosen this node as the master; see pinKey.
+// Call it only on the master. If the stored choice names another member, checkPin deletes it.
+// Otherwise that obsolete choice would take effect again when that member is next elected.
 func (p *Preference) checkPin(ctx context.Context) bool {
 	if s, _ := p.o.Journal.Settings(); !pinKey.IsSet(s) || pinned(s) == p.o.Self {
 		return pinKey.IsSet(s)

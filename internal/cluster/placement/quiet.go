@@ -42,7 +42,8 @@ func (q *quietPeriod) failed() {
 	q.interrupt()
 }
 
-// target returns the member to which the master role should return now, or zero.
+// target returns the preferred member to which the master should switch over now. It returns zero
+// if there is none, or if the cluster has not been stable for long enough.
 func (q *quietPeriod) target(epoch uint64, members []member, period time.Duration, now time.Time) paxos.NodeID {
 	if epoch != q.epoch {
 		*q = quietPeriod{epoch: epoch}

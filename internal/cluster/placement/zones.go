@@ -1,7 +1,7 @@
-// Package placement deals with where the members and the master are: it reports zones whose loss
-// would stop the cluster, and returns the master role to a preferred member or zone.
+// Package placement deals with where the members and the master are. It reports zones whose loss
+// would stop the cluster, and switches over to the operator's preferred member or zone.
 //
-// Zones have no effect on quorums. The master role moves only by an ordinary switchover.
+// Zones have no effect on quorums. The master changes only by an ordinary switchover.
 package placement
 
 import (

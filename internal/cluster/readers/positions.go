@@ -20,9 +20,9 @@ const activeFor = 10 * time.Second
 // observations and other members' announcements into it, in any order.
 type positions map[string]api.KeptReader
 
-// newer reports whether record a of a reader is newer than record b. It compares the connections'
-// sequence numbers first and the log positions second, because a client can go back to an older
-// position when it reconnects.
+// newer reports whether a is a more recent record of a binary log reader's position than b. A
+// record from a later connection is always newer, even with a lower log position, because a reader
+// can go back when it reconnects. Within one connection, the higher position is newer.
 func newer(a, b api.KeptReader) bool {
 	return cmp.Or(cmp.Compare(a.Connection, b.Connection), cmp.Compare(a.Through, b.Through), a.Seen.Compare(b.Seen)) > 0
 }
@@ -48,9 +48,10 @@ func (p positions) merge(list []api.KeptReader) {
 	}
 }
 
-// observe merges the positions of the readers connected to this member. Only a reader's newest
-// connection counts, because a dead connection may linger on another member. The last parameter
-// holds the sequence number that was assigned to each previously seen connection.
+// observe updates p with the positions of the binary log readers that are connected to this member.
+// Only a reader's newest connection counts, because a dead connection may linger on another member.
+// To tell which is newest, observe gives each new connection a higher sequence number. The map
+// connections remembers those numbers between calls.
 func (p positions) observe(self paxos.NodeID, now time.Time, live []binlogserver.Reader, connections map[connection]int64) {
 	for name, old := range p {
 		for _, r := range live {

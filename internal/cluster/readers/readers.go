@@ -156,8 +156,8 @@ func registered(s *journal.Settings) map[string]paxos.Instance {
 	return names
 }
 
-// firstAnywhere returns the oldest instance that any member still has, including members that are
-// down and may return.
+// firstAnywhere returns the oldest log position that any member still stores. Members that are down
+// count too, because they may come back.
 func (k *Kept) firstAnywhere(now time.Time) paxos.Instance {
 	first := k.o.First()
 	for _, m := range k.o.Members() {

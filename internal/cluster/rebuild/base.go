@@ -39,7 +39,7 @@ type baseEpoch struct {
 
 const baseFileName = "journal.json"
 
-// maxBaseFile limits the file size. It is enough for a GTID set of a million intervals.
+// maxBaseFile limits the size of journal.json. It is enough for a GTID set of a million intervals.
 const maxBaseFile = 64 << 20
 
 func toBaseFile(b journal.Base, log string) baseFile {
@@ -94,7 +94,8 @@ func (s BaseStore) Write(b journal.Base) error {
 	return datadir.Save(filepath.Join(s.Dir, baseFileName), toBaseFile(b, s.Log.Identity()))
 }
 
-// read returns the stored journal base, or the zero base if the log has never been trimmed.
+// read returns the saved state at the start of the trimmed log, such as the GTID set and the
+// settings. It returns the zero value if the log has never been trimmed.
 func (s BaseStore) read() (journal.Base, error) {
 	first, _ := s.Log.Bounds(s.Group)
 	path := filepath.Join(s.Dir, baseFileName)
@@ -126,9 +127,9 @@ func (s BaseStore) read() (journal.Base, error) {
 	return b, err
 }
 
-// Recover reads the journal's base before the Paxos group starts. If the base lies beyond the end
-// of the log, the installation of a snapshot was interrupted, and Recover completes the
-// installation.
+// Recover reads the saved state at the start of the log (journal.Base). Call it before the Paxos
+// group starts. If that state is newer than the end of the log, a crash has interrupted the
+// installation of a snapshot, and Recover completes the installation.
 func (s BaseStore) Recover() (journal.Base, error) {
 	b, err := s.read()
 	if err != nil || b.Next <= 1 {

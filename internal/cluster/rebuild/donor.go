@@ -94,9 +94,9 @@ const (
 	donorPollInterval = 500 * time.Millisecond
 )
 
-// failed records a clone that did not complete. The method refused records a clone that completed
-// but failed verification. The donor of a refused clone is avoided for a while, if another donor is
-// available.
+// failed counts one failure against a donor whose clone did not complete. The method refused is for
+// a clone that completed but failed verification. It counts maxDonorFailures at once, so that other
+// donors are preferred for a while.
 func (d *donors) failed(id paxos.NodeID, now time.Time)  { d.count(id, 1, now) }
 func (d *donors) refused(id paxos.NodeID, now time.Time) { d.count(id, maxDonorFailures, now) }
 

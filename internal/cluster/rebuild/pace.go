@@ -17,9 +17,9 @@ const (
 	// paceBurst is the burst allowance. After a pause, a clone may send at once as much data as the
 	// rate limit allows in this duration.
 	paceBurst = 50 * time.Millisecond
-	// These constants are divisors of copy.rate. Dividing by paceInitial gives the initial rate.
-	// Dividing by paceStep gives the rate increase while commits are fast. Dividing by paceMin
-	// gives the minimum rate, which ensures that every clone completes.
+	// These constants define a clone's transfer rate as fractions of the setting copy.rate. The
+	// rate starts at 1/paceInitial, and grows in steps of 1/paceStep while commits are fast. It
+	// never falls below 1/paceMin, so that every clone completes.
 	paceInitial, paceStep, paceMin = 4, 10, 16
 )
 
@@ -67,7 +67,9 @@ func (p *pacer) end() {
 	p.active--
 }
 
-// learn records the master's current commit latency. Zero means unknown.
+// learn takes a sample of the master's commit latency, where zero means unknown. While a transfer
+// is running, the sample adjusts the transfer rate. Otherwise it updates the baseline, the latency
+// that counts as normal.
 func (p *pacer) learn(commit time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

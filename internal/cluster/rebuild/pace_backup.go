@@ -7,9 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// BeginBackup registers a backup transfer, and returns two functions. The first blocks until the
-// given number of bytes may be read. The second ends the transfer. The backup shares copy.rate with
-// clones for other members, and slows down while commit latency is elevated.
+// BeginBackup rate-limits a backup. Call pace before reading the given number of bytes; it blocks
+// as long as necessary. Call done when the backup ends. The backup shares the limit copy.rate with
+// the clones that this node serves, and slows down while commit latency is elevated.
 func (s *Rebuilder) BeginBackup() (pace func(ctx context.Context, bytes int), done func()) {
 	s.pacer.begin()
 	return func(ctx context.Context, bytes int) {

@@ -54,8 +54,9 @@ type Node interface {
 	// Lacks tells the node that all other members have trimmed the entries that it needs next. The
 	// parameter oldest is the first position in their logs.
 	Lacks(oldest paxos.Instance)
-	// PreferCopy tells the node that cloning is faster than replaying the log. The report applies
-	// only to the given data generation.
+	// PreferCopy tells the node that cloning is faster than replaying the log. The parameter data
+	// identifies the generation of the data directory. The report is ignored if the directory has
+	// been replaced since.
 	PreferCopy(data int, reason string)
 	// Verified tells the node that its data matches the master's data, and how that was
 	// established. Refuse tells the node where its data differs. Unverifiable tells the node why

@@ -101,8 +101,10 @@ type replayProgress struct {
 	why       string
 }
 
-// note records a measurement: the bytes left to apply, and the byte offset applied so far. All
-// offsets must have the same origin. It reports whether it is time to reconsider cloning.
+// note records the progress of replaying the log. The parameter left is the number of bytes that
+// remain to be applied. The parameter passed is the byte offset reached, measured from the same
+// origin in every call. The result is true if it is time to check again whether cloning would be
+// faster.
 func (f *replayProgress) note(data int, left, passed int64, now time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -40,7 +40,8 @@ type verifier struct {
 	notBefore time.Time // earliest start of the next clone
 }
 
-// continues reports whether the verification of this data generation has started.
+// continues reports whether verification has already started for the current data directory, which
+// the generation number data identifies.
 func (p *verifier) continues(data int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -61,8 +62,8 @@ func (p *verifier) cursor() *consistency.Cursor {
 	return p.From
 }
 
-// note records the result of a verification round. It returns the progress so far, and whether that
-// progress should be saved now.
+// note adds the result of one step of the row comparison with the master to the total progress. It
+// returns that total, and whether it is time to save it to disk.
 func (p *verifier) note(ans consistency.ProveAnswer) (v verification, store bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -106,7 +107,8 @@ func (p *verifier) done() (rows uint64, skipped []string) {
 	return p.Rows, p.Skipped
 }
 
-// status returns c with the verification progress added, or c itself if no verification is running.
+// status adds the progress of the running verification to the rebuild progress c, and returns the
+// result. If no verification is running, it returns c unchanged.
 func (p *verifier) status(c *api.RebuildProgress) *api.RebuildProgress {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -45,7 +45,8 @@ func budgetFor(c config.Log, u usage) budget {
 		reserve := reserveOf(u.size)
 		available := u.log + u.free - reserve
 		b.limit = min(b.limit, max(available, 2*segment))
-		// A rebuild, a full backup and a trial restore each need space for a second copy of the data.
+		// Limit the retained history so that a second copy of the data still fits on the volume. A
+		// rebuild, a full backup and a test restore each need that space.
 		history = min(b.limit/2, available-reserve, u.size-2*u.data-u.data/10-reserve)
 		b.urgent = u.log > b.limit/4*3 && u.free < 4*reserve
 	}
@@ -70,8 +71,9 @@ func configuredLimit(c config.Log, volume int64) int64 {
 	return limit
 }
 
-// inValues estimates how many bytes of log values fit in the given disk space, allowing for record
-// overhead. The estimate ignores one segment, because the oldest segment may be mostly purged.
+// inValues converts an amount of disk space to the bytes of log payload that fit in it, using the
+// log's current ratio of payload to disk usage. One segment is left out of the disk usage, because
+// the oldest segment may hold mostly purged entries.
 func (u usage) inValues(disk int64) int64 {
 	if used := u.log - segment; used > u.values {
 		return int64(float64(disk) * float64(u.values) / float64(used))

@@ -95,8 +95,8 @@ type Options struct {
 	// up to log.limit.
 	Archived func() paxos.Instance
 	// Readers returns, for each registered binary log reader, the last log position that may be
-	// trimmed. The margin is the number of bytes to keep before the reader's own position. Later
-	// entries are retained, up to log.limit.
+	// trimmed without harming that reader. That position lies margin bytes before the reader's own
+	// position. Later entries are retained, up to log.limit.
 	Readers func(margin uint64) map[string]paxos.Instance
 	Logger  *slog.Logger
 }
@@ -116,8 +116,8 @@ func (r *Retention) Extent() (limit int64, since time.Time) {
 // Held returns the log position through which the local server's data is durable.
 func (r *Retention) Held() paxos.Instance { return paxos.Instance(r.durable.Load()) }
 
-// Forget resets the position that Held returns. It is called after the server's data has been
-// replaced.
+// Forget discards the record of how far the server's data is durable (see Held). It is called after
+// that data has been replaced.
 func (r *Retention) Forget() { r.durable.Store(0) }
 
 // holders lists the members and readers that prevent trimming.
@@ -174,7 +174,8 @@ func (r *Retention) measure() usage {
 	return u
 }
 
-// expired returns the last log position that log.keep_for allows to be trimmed.
+// expired returns the last log position that is old enough to be trimmed, according to the setting
+// log.keep_for.
 func (r *Retention) expired(b budget) paxos.Instance {
 	chosen, period := r.o.Group.Chosen(), r.o.Limits().Period()
 	if period == 0 {
@@ -295,10 +296,12 @@ func (r *Retention) trim(u usage, b budget) {
 	r.o.Logger.Info("log trimmed", telemetry.KeyInstance, uint64(base.Next), telemetry.KeyBytes, r.o.WAL.Size())
 }
 
-// alarmed reports whether to raise the alarm for a log that is near its limit. The alarm starts
-// when the log has expired entries that are all still needed, so that nothing can be trimmed. The
-// alarm ends when the log is well below its limit, or has no expired entries left. Small trims do
-// not clear the alarm.
+// alarmed reports whether to warn that the log is near its size limit and cannot be trimmed. The
+// parameter was is the previous result. The parameter more is true if the log has entries beyond
+// the retention settings, and now is true if some of them can be trimmed now.
+//
+// The warning starts when members or readers still need all of those entries. A small trim does not
+// end it. It ends when the log is well below its limit, or has no such entries left.
 func alarmed(was bool, size, limit int64, more, now bool) bool {
 	return more && size > limit/4*3 && (was || !now)
 }
@@ -344,9 +347,10 @@ func lowest(hs []memberPosition) paxos.Instance {
 	return slices.MinFunc(hs, func(x, y memberPosition) int { return cmpInstance(x.held, y.held) }).held
 }
 
-// forcedTrimPosition returns how far the log may be trimmed when it exceeds its limit. A majority
-// of all voting members must have the trimmed entries durably in their mysqld. Otherwise the
-// failure of one disk could lose acknowledged transactions.
+// forcedTrimPosition returns how far the log may be trimmed when it exceeds its size limit, even
+// though some members still need the entries. A majority of all voters must have the trimmed
+// transactions durably in their mysqld. Otherwise the failure of one disk could lose acknowledged
+// transactions.
 func forcedTrimPosition(hs []memberPosition) paxos.Instance {
 	var engines []paxos.Instance
 	bound := paxos.Instance(1<<63 - 1)

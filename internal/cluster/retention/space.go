@@ -9,10 +9,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// If the log holds the only safe copy of some entries, they are not purged even when the log
-// exceeds its limit; see forcedTrimPosition. Instead, the master refuses writes before the log
-// fills the volumes of the members that the quorum needs. It must act early, because a full volume
-// would also block the remedies: XA COMMIT, a membership change, and the purge itself.
+// Log entries are not purged while the log holds their only safe copy, even if it exceeds its size
+// limit; see forcedTrimPosition. The log could then fill the disks. The master refuses writes
+// before that happens on so many members that no quorum remains. It must act early, because the
+// remedies need disk space too: XA COMMIT, a membership change, and the purge itself.
 
 // fillsDisk is the name of the problem that a member reports to tell the master that it is running
 // out of disk space.
@@ -28,9 +28,10 @@ type space struct {
 	exhausted bool
 }
 
-// note records the outcome of an attempt to purge the log. The first boolean argument is true if
-// the log still contains expired entries. If a purge frees too little space, the volume still
-// counts as exhausted.
+// note updates, after an attempt to purge the log, whether the log has exhausted the disk space.
+// The parameter retained is true if the log still has entries that are due for removal, and purged
+// is true if the attempt removed any. Once the space is exhausted, a purge that frees too little
+// does not clear that state.
 func (s *space) note(now time.Time, u usage, limit int64, retained, purged bool) {
 	if purged || !retained {
 		s.moved = now

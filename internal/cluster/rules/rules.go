@@ -140,7 +140,8 @@ func (r *Rules) onCounts(ctx context.Context, _ paxos.NodeID, through paxos.Inst
 	return res, nil
 }
 
-// collect returns the reports of all members, once they have the settings through a log position.
+// collect gathers every member's counters for the rules. Each member first waits until it has
+// applied the settings through the given log position.
 func (r *Rules) collect(ctx context.Context, through paxos.Instance) (reports []report, incomplete []string) {
 	reports, incomplete = peers.AskAll[report](ctx, r.o.Peers, callCounts, through)
 	for _, one := range reports {

@@ -53,8 +53,9 @@ func (m Members) ExpectKill(ctx context.Context, k proxy.Kill) (all []proxy.Clie
 	return all
 }
 
-// HeldIDs implements proxy.Members. Members that run an earlier release report no IDs. Each of them
-// avoids the connection IDs of its own clients by itself.
+// HeldIDs collects the connection IDs that clients of the other members hold; see proxy.Members. A
+// member of an earlier release reports none. Such a member makes sure by itself that it does not
+// reuse the IDs of its own clients.
 func (m Members) HeldIDs(ctx context.Context, add func(member uint64, ids []uint32)) {
 	m.Peers.EachAlive(func(id paxos.NodeID) {
 		var ids []uint32

@@ -233,9 +233,9 @@ func isTrue(value string) bool {
 	return slices.Contains([]string{"ON", "1", "TRUE"}, strings.ToUpper(value))
 }
 
-// tryOption asks the running server whether it would accept the change of an option. The check is
-// needed because an option file accepts more than SET GLOBAL does. In particular, an option that
-// can be set only at startup would make the followers restart.
+// tryOption asks the running server whether SET GLOBAL would accept the new value of an option. The
+// value will be stored in an option file, which accepts more than SET GLOBAL does. Without this
+// check, setting a variable that can be changed only at startup would make the followers restart.
 func (sh *Shared) tryOption(ctx context.Context, key string, values map[string]string) error {
 	name, isOption := strings.CutPrefix(key, config.OptionKey(""))
 	if !isOption {

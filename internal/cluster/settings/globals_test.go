@@ -7,8 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 )
 
-// A setting must give a restarted server the value that SET GLOBAL gives a running one.
-func TestVariablesBecomeSettings(t *testing.T) {
+// SET GLOBAL is stored as a cluster setting. After a restart, that setting must give the variable
+// the same value that SET GLOBAL gave it on the running server.
+func TestSetGlobalIsConvertedToClusterSettings(t *testing.T) {
 	now := config.Default()
 	now.Engine.Options = map[string]string{"optimizer_switch": "mrr=off,mrr_cost_based=off"}
 	for _, c := range []struct{ name, value, key, want string }{

@@ -19,10 +19,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The mysqld options that affect results are the same on all members; see config.Common. The master
-// stores the effective values in the log: initially its own local values, and later the values that
-// all members agree on. Configuration files can therefore be changed one member at a time, and
-// nothing changes for clients until the last member has the new value.
+// The mysqld options that affect query results must be the same on all members; see config.Common.
+// The master therefore stores their values in the log. It first stores its own values, and changes
+// them only when all members are configured with the same new values. An operator can thus edit the
+// configuration files one member at a time, and clients see no change until the last one is done.
 
 // CommonKey is the key of the setting that holds the mysqld options shared by all members.
 const CommonKey journal.Key[config.Common] = "engine.common"
@@ -55,7 +55,8 @@ func (k optionKeeper) run(ctx context.Context) {
 		}
 		left, restart := k.applyOptions(ctx)
 		newest := k.inForce(k.o.Journal.Point())
-		// A server with a backlog may still need earlier values; see Shared.Differ.
+		// Restart for new startup options only once the server has no backlog. Older transactions
+		// may need the earlier options; see Shared.Differ.
 		outdated := k.loop.Last().View.Engine.Behind == 0 && !maps.Equal(newest, k.o.Server.Options.Running())
 		switch {
 		case !restart && !outdated:
@@ -70,8 +71,9 @@ func (k optionKeeper) run(ctx context.Context) {
 	}
 }
 
-// applyOptions changes the variables of the running server. It returns the options that are not in
-// effect, which Problems reports, and whether they require a restart.
+// applyOptions sets the configured mysqld options on the running server. It returns the options
+// that are still not in effect, and whether they need a restart of the server. It also saves that
+// list for Shared.Problems.
 func (sh *Shared) applyOptions(ctx context.Context) (left []string, restart bool) {
 	limited, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
@@ -90,8 +92,9 @@ func (k optionKeeper) follows() bool {
 	return s.State() == api.StateFollower && s.View.Busy == "" && !s.View.Lead.Self
 }
 
-// restartDelay returns how long this node waits before it restarts its server, so that the members
-// earlier in the member list restart first.
+// restartDelay returns how long this node waits before it restarts mysqld to apply changed options.
+// The delay grows with the node's place in the member list, so that members restart one after
+// another.
 func (k optionKeeper) restartDelay() time.Duration {
 	turn := slices.IndexFunc(k.o.Group.Leader().Members.List, func(m paxos.Member) bool { return m.ID == k.o.Self })
 	return restartStagger * time.Duration(max(turn, 0)+1)
@@ -153,8 +156,10 @@ func (k optionKeeper) announcedOptions() (all []config.Common, complete bool) {
 	return all, complete
 }
 
-// agreed returns the new common options, or nil if they do not change. If the cluster has no common
-// options yet, it returns the master's options, which are all[0].
+// agreed returns new values for the mysqld options that must be equal on all members, or nil if the
+// current values (now) stay. The list all holds each member's configured values, the master's
+// first. The values change only if all members are up and agree. If the cluster has no values yet,
+// the master's are used.
 func agreed(now config.Common, all []config.Common, complete bool) config.Common {
 	want := all[0]
 	if now == nil {

@@ -33,7 +33,8 @@ func MarkSuperseded(c *entry.Change, now *journal.Settings) error {
 	return supersededKey.Set(c, true)
 }
 
-// Supersede stores the change of MarkSuperseded in the log. It works only on the leader.
+// Supersede records in the log that another server has taken over from this cluster. It is the part
+// of MarkSuperseded that must run on the leader.
 func (sh *Shared) Supersede(ctx context.Context, by string) error {
 	_, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		c := entry.Change{By: by}
@@ -43,8 +44,9 @@ func (sh *Shared) Supersede(ctx context.Context, by string) error {
 	return err
 }
 
-// ReadOnly reports whether the cluster is in read-only mode. It reads the journal directly, so that
-// a new leader knows the mode as soon as the leader has read its epoch from the log.
+// ReadOnly reports whether the cluster is in read-only mode. It looks at the log directly instead
+// of the cached settings. A new leader therefore knows the mode as soon as it has read the log up
+// to its own epoch.
 func (sh *Shared) ReadOnly() bool {
 	s, _ := sh.o.Journal.Settings()
 	return ReadOnlyKey.IsSet(s)

@@ -63,8 +63,8 @@ type Options struct {
 	Witness bool            // this node has no server
 	// Check rejects values that this node's server cannot work with.
 	Check func(ctx context.Context, set map[string]string) error
-	// Describe holds formatting functions, by settings key. The settings history shows their output
-	// in place of the stored value.
+	// Describe maps the key of a setting to a function that formats its value. The history of
+	// settings shows the formatted text instead of the stored value.
 	Describe map[string]func(value string) string
 	Logger   *slog.Logger
 }
@@ -130,14 +130,16 @@ func (sh *Shared) Run(ctx context.Context, loop *control.Control, follow func(*c
 	}
 }
 
-// CatchUp configures the server with the settings in all log entries that this node knows to be chosen.
-// It must precede each start of the server, which reads some options only then. If the log cannot be
-// read within catchUpTimeout, the settings read so far apply, and Problems reports any difference later.
+// CatchUp waits until the chosen log entries have been read, and configures mysqld with the
+// settings in them. Call it before each start of mysqld, because mysqld reads some options only at
+// startup. After catchUpTimeout, CatchUp uses the settings that it has read so far, and Problems
+// later reports any that are not in effect.
 func (sh *Shared) CatchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	chosen := sh.o.Group.Chosen()
-	// Poll, because reading a damaged entry blocks the journal until another member has sent a copy.
+	// Wait until the log has been read through the last chosen entry. Poll instead of reading it
+	// here: at a damaged entry, a read blocks until another member has sent a copy.
 	_ = retry.Until(ctx, effectPoll, func() bool { return sh.o.Journal.Through() >= chosen })
 	sh.reload()
 	sh.pinForStart()

@@ -26,7 +26,8 @@ const RunningKey journal.Key[mysqld.Startup] = "engine.running"
 // RestartReason is the reason given for restarting a server to change its options.
 const RestartReason = "it must restart with different options"
 
-// Recorded returns the value of RunningKey, if it is valid at a position.
+// Recorded returns the startup options that the master has recorded for itself (see RunningKey) as
+// of a log position. It returns false if the master of that epoch has recorded none.
 func Recorded(at journal.Point) (mysqld.Startup, bool) {
 	if RunningKey.ChangedAt(at.Settings) <= at.Epoch {
 		return nil, false
@@ -57,8 +58,9 @@ func (sh *Shared) awaitsPromotion() bool {
 	return !maps.Equal(sh.inForce(at), sh.configured(at.Settings))
 }
 
-// keepRunning ensures that a change of settings does not affect the startup options of the current
-// epoch. If necessary, it extends the change to store the current options in RunningKey.
+// keepRunning handles a change of settings that would alter mysqld's startup options. The running
+// master cannot adopt them, and followers must keep the master's options. keepRunning therefore
+// extends the change so that it also stores the current options in RunningKey.
 func (sh *Shared) keepRunning(c *entry.Change) error {
 	if _, set := c.Set[string(RunningKey)]; set {
 		return nil
@@ -72,9 +74,10 @@ func (sh *Shared) keepRunning(c *entry.Change) error {
 	return RunningKey.Set(c, running)
 }
 
-// RecordRunning stores the startup options of this node's server in RunningKey, if the log implies
-// different options. It must be called before the first transaction of an epoch, because the
-// settings can change during a promotion.
+// RecordRunning tells the followers which startup options the new master's mysqld really runs with,
+// by storing them in RunningKey. It stores nothing if the settings in the log already specify those
+// options. They can differ because the settings can change during a promotion. Call it before the
+// master's first transaction.
 func (sh *Shared) RecordRunning(ctx context.Context) error {
 	running := sh.o.Server.Options.Running()
 	if maps.Equal(running, sh.inForce(sh.o.Journal.Point())) {
@@ -87,19 +90,22 @@ func (sh *Shared) RecordRunning(ctx context.Context) error {
 // replicaOptions is the state of Shared.Differ.
 type replicaOptions struct {
 	mu sync.Mutex
-	// The running server needs no restart for the transactions of this epoch with these settings.
+	// The fields epoch and settings cache the last result of Differ: transactions of this epoch
+	// under these settings need no restart of the server.
 	epoch    paxos.Instance
 	settings *journal.Settings
-	// since is the log position for whose options the running server was restarted, or 0. The
-	// server is never restarted again for the options of an earlier position. Each restart loses
-	// the prepared XA transactions, so such restarts would repeat forever.
+	// since is the log position whose startup options the server was last restarted with, or 0. The
+	// server is never restarted for the options of an earlier position. A restart loses the
+	// prepared XA transactions, so going back to earlier options would cause an endless cycle of
+	// restarts.
 	since     paxos.Instance
 	requested journal.Point // set by PrepareRestart, until the next start
 }
 
-// pinForStart selects the startup options for the server's next start. It uses the options that
-// PrepareRestart has requested, or else those of the current master. In a cluster with one member,
-// it uses the configured options, because that member is about to be promoted.
+// pinForStart selects the startup options for the next start of mysqld. If PrepareRestart has
+// requested options, it uses those. Otherwise it uses the current master's options, which a
+// follower needs in order to apply the log. The only member of a cluster uses its configured
+// options instead, because it is about to become the master.
 func (sh *Shared) pinForStart() {
 	r := &sh.replica
 	r.mu.Lock()
@@ -132,9 +138,10 @@ func (sh *Shared) Differ(_ context.Context, at journal.Point) (bool, error) {
 	return false, nil
 }
 
-// PrepareRestart prepares a restart of the server with the startup options of a log position. It
-// waits until the server has durably executed the given GTID set, which holds the transactions
-// before that position. The server can then be killed.
+// PrepareRestart prepares a restart of mysqld with the startup options that the transactions at a
+// log position need. The parameter executed is the GTID set of all earlier transactions.
+// PrepareRestart returns once the server has executed them and flushed them to disk. The server can
+// then be killed.
 func (sh *Shared) PrepareRestart(ctx context.Context, executed string, at journal.Point) error {
 	if executed != "" {
 		if err := sh.o.Server.Replica.AwaitExecuted(ctx, executed); err != nil {

@@ -24,10 +24,12 @@ type keyPart struct {
 }
 
 // required reports whether the index must be kept even if another index covers it. That applies to
-// the primary key, to InnoDB's FTS_DOC_ID_INDEX, and to an index that a foreign key references. A
-// foreign key can rely on the primary key columns that InnoDB appends to the referenced index, and
-// a longer index has those columns at other positions. An index in the child table is not required,
-// because the foreign key accepts any index there that begins with its columns.
+// the primary key, to InnoDB's FTS_DOC_ID_INDEX, and to an index that a foreign key references.
+//
+// A foreign key can depend on the primary key columns that InnoDB implicitly appends to the
+// referenced index. A longer index has those columns at other positions, so it is no replacement.
+// The index in the child table is not required, because any index that begins with the foreign
+// key's columns will do.
 func (x *index) required() bool {
 	return x.name == "PRIMARY" || x.referenced || strings.EqualFold(x.name, "FTS_DOC_ID_INDEX")
 }
@@ -38,7 +40,8 @@ func (x *index) multiValued() bool {
 	return slices.ContainsFunc(x.parts, func(p keyPart) bool { return strings.Contains(p.expression, " array)") })
 }
 
-// covers reports whether x serves every lookup of y, and enforces y's constraint.
+// covers reports whether index x can do the work of index y: it serves every lookup that y serves
+// and, if y is unique, enforces the same uniqueness.
 func (x *index) covers(y *index) bool {
 	last := len(y.parts) - 1
 	switch {

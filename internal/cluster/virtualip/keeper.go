@@ -177,8 +177,9 @@ func (k *Keeper) step(ctx context.Context) time.Time {
 	return now // renew at once, so that the others learn of the new holder
 }
 
-// configure switches to a new address, which is the zero value if none is configured. It first
-// gives up the current address, and logs the given reason.
+// configure switches to a newly configured virtual IP address. The zero value means that none is
+// configured. If this node holds the previous address, it first gives that address up and logs the
+// given reason.
 func (k *Keeper) configure(ctx context.Context, address netip.Addr, reason string) {
 	if k.term != nil {
 		k.resign(ctx, k.o.View(), reason)
@@ -250,8 +251,8 @@ func (k *Keeper) reasonToResign(v View, now time.Time) string {
 	return ""
 }
 
-// hold adds or renews the address, after a majority has granted a request that was sent at the
-// given time.
+// hold adds the virtual IP address to this machine, or renews it, after a majority has granted the
+// lease. The lease counts from asked, the time at which it was requested.
 func (k *Keeper) hold(ctx context.Context, v View, asked time.Time) {
 	t := k.term
 	t.expires = asked.Add(v.lifetime())
@@ -296,8 +297,8 @@ func (k *Keeper) acquire(v View) error {
 	return nil
 }
 
-// renew extends the lifetime of the address. That also restores an address that a network manager
-// has removed.
+// renew adds the virtual IP address to the network interface again, with a new lifetime. This also
+// restores the address if a network manager has removed it.
 func (k *Keeper) renew(v View) error {
 	t, now := k.term, time.Now()
 	if now.After(t.expires) {
@@ -328,9 +329,9 @@ func (k *Keeper) renew(v View) error {
 	return err
 }
 
-// resign removes the address, disconnects the client sessions that use it, and releases the lease.
-// If the only reason is that the lease has expired, the sessions are kept until another member has
-// the address, because this node may get the address back.
+// resign gives up the virtual IP address: it removes the address, disconnects the client sessions
+// that use it, and releases the lease. If the reason is only that the lease has expired, this node
+// may still get the address back. It then keeps the sessions until another member has the address.
 func (k *Keeper) resign(ctx context.Context, v View, reason string) {
 	t := k.term
 	k.term = nil

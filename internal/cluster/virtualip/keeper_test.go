@@ -272,7 +272,7 @@ func TestAddressMovesWithinTwoSecondsIfGrantsEndAtDifferentTimes(t *testing.T) {
 	}
 }
 
-func TestAddressStaysThroughFailoverAndMovesOffIdleLeader(t *testing.T) {
+func TestVirtualIPStaysDuringFailoverAndLeavesLeaderWhenUnused(t *testing.T) {
 	simulate(t, voters(3), func(s *simulation) {
 		s.expect(3*time.Second, 3)
 		s.kill(1)
@@ -291,7 +291,7 @@ func TestAddressStaysThroughFailoverAndMovesOffIdleLeader(t *testing.T) {
 	})
 }
 
-func TestHolderPassesAddressOnIfItCannotServe(t *testing.T) {
+func TestVirtualIPMovesIfHolderCannotServeClients(t *testing.T) {
 	simulate(t, voters(5), func(s *simulation) {
 		s.expect(3*time.Second, 5)
 		s.with(func() { s.machines[5].unrouted, s.machines[4].unrouted = true, true })

@@ -109,8 +109,10 @@ func (k *Keeper) call(ctx context.Context, to paxos.NodeID, r Request) bool {
 	return res.Granted
 }
 
-// turn returns the time at which this node may ask for the lease. The last holder of the address
-// does not wait for other candidates, because its client sessions survive if it regains the lease.
+// turn returns the earliest time at which this node may request the lease on the virtual IP
+// address. Candidates take turns after the previous lease has expired. The node that last had the
+// lease does not wait for the others, because its client sessions survive if it regains the
+// address.
 func (k *Keeper) turn(v View) time.Time {
 	k.mu.Lock()
 	grantee, until, holder := k.voter.grantee, k.voter.until, k.voter.holder
@@ -125,15 +127,17 @@ func (k *Keeper) turn(v View) time.Time {
 	return until.Add(stagger * time.Duration(max(ahead, 0)))
 }
 
-// campaign asks for the lease, and reports whether a majority has granted it. After a failure, it
-// releases the votes that it received. It also delays the next attempt by a random time, so that
-// two candidates do not keep splitting the votes. The delay is shorter than stagger, so a candidate
-// that merely asked too early still retries before the next candidate's turn.
+// campaign requests the lease on the virtual IP address, and reports whether a majority has granted
+// it.
 //
-// A failed member appears connected for some seconds. If a candidate waited for that member's vote
-// after a refusal, the candidate's own vote would be unavailable to other candidates for that long.
-// After a refusal, a candidate therefore waits only for members that have responded recently. It
-// waits for all members if the previous holder has reserved the lease for it.
+// After a failure, it releases the votes that it received, and delays its next attempt by a random
+// time, so that two candidates do not keep splitting the votes. The delay is shorter than stagger,
+// so a candidate that merely asked too early retries before the next candidate's turn.
+//
+// Once a voter has refused, campaign waits only for members that have responded recently. A failed
+// member appears connected for some seconds, and while this node waited for it, this node's own
+// vote would be unavailable to other candidates. The exception is a lease that the previous holder
+// has reserved for this node: campaign then waits for all members.
 func (k *Keeper) campaign(ctx context.Context, v View) bool {
 	k.mu.Lock()
 	reserved := k.voter.grantee == k.o.Self
@@ -153,8 +157,9 @@ func (k *Keeper) responds(id paxos.NodeID) bool {
 	return time.Since(k.responses[id].at) <= responseAge
 }
 
-// successor returns the best other member that can hold the address, or zero. It prefers members
-// that can reach the master. The second result is true if the returned member can reach the master.
+// successor returns the member to which this node should pass the virtual IP address, or zero if no
+// member can hold it. Members that can reach the master are preferred. The result routed is true if
+// the returned member can reach the master.
 func (k *Keeper) successor(v View) (id paxos.NodeID, routed bool) {
 	candidates := v.candidates()
 	k.mu.Lock()

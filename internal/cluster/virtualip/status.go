@@ -19,7 +19,7 @@ import (
 // changes.
 const conflictGrace = 3 * time.Second
 
-// faults records what is wrong with the address on this node.
+// faults records this node's problems with the virtual IP address.
 type faults struct {
 	configured time.Time // when the address was configured
 	unable     error     // why this node cannot hold the address
@@ -46,8 +46,8 @@ func (k *Keeper) setUnable(err error) {
 	}
 }
 
-// setOwner records the result of a probe. It reports whether another machine has had the address
-// for at least the given time.
+// setOwner records the hardware address of another machine that responds to the virtual IP address,
+// or nil if no machine does. It reports whether that conflict has lasted for at least grace.
 func (k *Keeper) setOwner(owner net.HardwareAddr, grace time.Duration) bool {
 	k.mu.Lock()
 	f := &k.faults

@@ -37,9 +37,9 @@ func (v View) lifetime() time.Duration {
 
 func (v View) grant() time.Duration { return v.lifetime() + expiryMargin }
 
-// candidates returns the reachable members that have data, the best holder of the address first.
-// Client sessions survive the loss of the master only if the address is on another machine. The
-// members that are least likely to become the master therefore come first.
+// candidates returns the reachable members that have data, in order of preference for holding the
+// virtual IP address. Members that are least likely to become the master come first, because client
+// sessions survive the loss of the master only if the address is on another machine.
 func (v View) candidates() []paxos.NodeID {
 	list := slices.DeleteFunc(slices.Clone(v.Members.List), func(m paxos.Member) bool { return m.Role == paxos.Witness || !v.Reaches(m.ID) })
 	class := func(m paxos.Member) int {

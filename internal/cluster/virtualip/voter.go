@@ -20,8 +20,8 @@ type Request struct {
 	For time.Duration `json:"for_ns,omitempty"`
 	// Holding is set if the sender has the address.
 	Holding bool `json:"holding,omitempty"`
-	// Successor is used when the lease is released. It is the member for which the voters should
-	// reserve the lease, or zero.
+	// Successor applies only to a request that releases the lease. It names the member for which
+	// the voters should reserve the lease next, or is zero.
 	Successor paxos.NodeID `json:"successor,omitempty"`
 }
 

@@ -26,10 +26,11 @@ const (
 	// restFactor is the length of the pause after a refresh, as a multiple of the time that the
 	// refresh took. It bounds the overhead, whatever the buffer pool size and disk speed.
 	restFactor = 20
-	// fillingPercent is a threshold for the growth of the buffer pool, in percent. If a refresh
-	// causes more growth, the pause after that refresh is skipped. Skipping is cheap, because the
-	// reads that fill the pool happen only once. Skipping is also useful, because the master's page
-	// list may be incomplete if the master was still filling its own pool.
+	// fillingPercent decides whether a follower's buffer pool is still filling up. If loading the
+	// master's list of cached pages grows the pool by more than this percentage, the follower skips
+	// the usual pause before the next load. The master's list may have been incomplete, because the
+	// master may be filling its own pool too. The extra load is cheap, because each page is read
+	// from disk only once.
 	fillingPercent = 1
 )
 
