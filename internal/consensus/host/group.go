@@ -282,11 +282,11 @@ const (
 	maxTurnBytes = 4 << 20
 )
 
-// stepProposals passes queued proposals to the Paxos core for as long as the core accepts them. It
-// returns true if more proposals are queued and the core has not refused any. While the disk is
-// full, it passes no proposals, because the log would have to buffer the unwritable records in
-// memory. The proposals stay in the queue instead, and the queue's size limit blocks further
-// proposers.
+// stepProposals passes queued proposals to the Paxos core until the core has no more room. It
+// returns true if proposals remain in the queue and the core has refused none.
+//
+// While the disk is full, it passes nothing, because the log would have to buffer the records in
+// memory. The proposals stay in the queue, whose size limit then blocks further proposers.
 func (g *Group) stepProposals(now paxos.Time) bool {
 	if g.host.DiskFull() || !g.rep.Room() {
 		return false
@@ -305,9 +305,10 @@ func (g *Group) stepProposals(now paxos.Time) bool {
 	return more
 }
 
-// publish makes the results of a flush visible to other goroutines. It must run before the messages
-// are sent. If this member gives up its lease, it must stop relying on the lease before other
-// members find out.
+// publish makes the replica's new state, such as leadership and the lease, visible to other
+// goroutines. It must run before the messages of the same output are sent. A message may tell other
+// members that this member has given up its lease, and local readers must have stopped relying on
+// the lease by then.
 func (g *Group) publish(out *replica.Output) {
 	g.lease.Store(int64(out.Lease))
 	g.barred.Store(int64(g.rep.Core().BarredUntil())) // fetch the core each time, because Install replaces it

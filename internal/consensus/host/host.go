@@ -216,9 +216,10 @@ func (h *Host) syncer() {
 	}
 }
 
-// synced runs a turn of the event loop for each group that was waiting for the sync. If only one
-// group was waiting and no further sync is requested, the turn runs in the calling goroutine.
-// Otherwise the groups' own goroutines are woken, so that the next sync is not delayed.
+// synced resumes the groups that were waiting for the log sync that has just completed. If only one
+// group was waiting and no further sync is requested, the calling goroutine runs that group's event
+// loop itself. Otherwise it wakes the groups' own goroutines, so that it can start the next sync
+// without delay.
 func (h *Host) synced() {
 	var one *Group
 	alone := len(h.kick) == 0

@@ -163,8 +163,9 @@ func (in *inbox) putBack(list []proposal) {
 	in.queue.putBack(list)
 }
 
-// setLeader sets whether proposals are accepted. If newTerm is set, it returns the proposals queued
-// in the old term, which the caller must fail.
+// setLeader records whether this member leads, and therefore accepts proposals. If newTerm is set,
+// it removes and returns the proposals that were queued in the old term. The caller must report an
+// error for each of them.
 func (in *inbox) setLeader(leads, newTerm bool) (lost []proposal) {
 	in.mu.Lock()
 	defer in.mu.Unlock()

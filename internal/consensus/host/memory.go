@@ -20,8 +20,9 @@ type memory struct {
 	groups atomic.Int64
 }
 
-// share records a group's previous and current cache size in bytes, and returns how many bytes the
-// group may keep.
+// share updates the total cache size for a group whose cache has changed from had to has bytes. It
+// returns how many bytes the group may keep: all of them if the total is within the limit, and
+// otherwise at most an equal share.
 func (m *memory) share(had, has int64) int64 {
 	if m.used.Add(has-had) <= m.limit {
 		return has
@@ -29,8 +30,9 @@ func (m *memory) share(had, has int64) int64 {
 	return min(has, m.limit/max(m.groups.Load(), 1))
 }
 
-// updateCache shrinks the group's cache to its share of the memory, and adds the newly chosen
-// entries to g.recent. It runs during a turn of the event loop.
+// updateCache maintains the in-memory copies of recent log entries. All groups of a host share one
+// memory budget, so it first evicts entries that exceed this group's share. It then adds the newly
+// chosen entries to g.recent. Only the event loop may call it.
 func (g *Group) updateCache(chosen []paxos.Entry) {
 	core, m := g.rep.Core(), &g.host.memory
 	has := core.Kept()

@@ -80,8 +80,9 @@ func (r *reads) due(now, resend paxos.Time) (token uint64, ok bool) {
 	return r.token, true
 }
 
-// answer completes the outstanding request if one of the results matches it, and reports whether
-// callers are waiting for the next request.
+// answer looks in answers for the result of the outstanding read index request, and passes it to
+// the callers that the request serves. It returns true if it has found the result and other callers
+// are waiting for a new request.
 func (r *reads) answer(answers []paxos.ReadIndex) (more bool) {
 	if len(answers) == 0 {
 		return false

@@ -10,9 +10,9 @@ package host
 // goroutine.
 const maxInline = 8
 
-// runTurns ensures that a new turn of the event loop begins after the start of this call. The new
-// turn normally runs in the calling goroutine. If another goroutine is already running a turn, that
-// goroutine runs the new turn too.
+// runTurns makes the group's event loop process its pending input: a new iteration (a turn) begins
+// after this call has started. The calling goroutine normally runs that iteration itself. If
+// another goroutine is already running the loop, that goroutine runs it instead.
 func (g *Group) runTurns() {
 	g.hasWork.Store(true)
 	for n := 0; g.hasWork.Load(); n++ {

@@ -27,8 +27,9 @@ const (
 	// reportEvery is the interval at which the guard sends reports to peers and saves its changed
 	// state.
 	reportEvery = 500 * time.Millisecond
-	// askEvery is the minimum interval between reports to a peer that has not answered yet. That
-	// peer's other messages are ignored until it answers.
+	// askEvery is the minimum interval at which a member repeats its report (a summary of its state
+	// and history) to a peer that has not answered yet. That peer's other messages are ignored
+	// until it answers.
 	askEvery = 20 * time.Millisecond
 	// maxStarts limits how many start IDs a member remembers. Each start of the member's process
 	// gets a random ID. If a peer reports an older start, the member cannot verify the ID of that
@@ -54,8 +55,8 @@ type Conflict struct {
 	Instance paxos.Instance
 }
 
-// mark describes the durable state of a member. As long as the member's disk is intact, the mark
-// only advances.
+// mark summarizes the durable state of a member, so that a loss of that state can be detected. Its
+// values never go back unless the member's disk has lost data.
 type mark struct {
 	recovered paxos.Instance // instance at which the member last resumed voting after a loss of state; all earlier marks are obsolete
 	start     uint64         // sequence number of the member's latest start; 0 if unknown
@@ -108,8 +109,9 @@ type guard struct {
 	peers []*peer
 
 	started bool // true once the ID of the current process start has been added to startIDs
-	// token identifies the current period in which this member abstains from voting. It is never saved, because
-	// a saved token could be restored from a disk snapshot.
+	// token identifies the current period in which this member abstains from voting after a loss of
+	// state; see proposeRecovery. It is kept only in memory, because restoring a disk snapshot
+	// could bring back an old token.
 	token uint64
 
 	durable    mark // this member's state on disk; only this mark may be reported to peers
@@ -206,7 +208,9 @@ func (g *guard) peer(id paxos.NodeID) *peer {
 	return p
 }
 
-// admit reports whether a message from another member may be passed to the core.
+// admit reports whether a message from another member may be passed to the Paxos core. It consumes
+// the guard's own reports. It drops messages from a peer whose log conflicts with this member's, or
+// that has not been checked yet on this connection.
 func (g *guard) admit(now paxos.Time, m *paxos.Message) bool {
 	p := g.peer(m.From)
 	p.unguarded = !m.Guarded
@@ -225,8 +229,9 @@ func (g *guard) admit(now paxos.Time, m *paxos.Message) bool {
 		}
 		return false
 	}
-	// Record the peer's vote or promise in its mark. A peer without a guard is not tracked, because
-	// it could never recover from a detected loss of state.
+	// Remember the vote or promise that the peer has made durable, in order to detect later that
+	// its disk has reverted. Skip a peer that does not run this detection itself (Guarded is
+	// false), because it could never recover from a detected loss.
 	if m.Guarded && m.Reject == paxos.RejectNone && (m.Kind == paxos.MsgAccepted || m.Kind == paxos.MsgPromise) {
 		was := p.mark
 		p.mark.raise(m.Ballot, m.Through)
@@ -275,10 +280,9 @@ func (g *guard) setConflict(p *peer, at paxos.Instance) {
 	}
 }
 
-// add adds the next chosen entry to the history checksum. If a peer has reported a history that
-// ends at this entry, add also compares that history with the local history. The comparison is
-// deferred until now because, under load, two members are rarely at the same instance when they
-// exchange reports.
+// add includes the next chosen entry in this member's running checksum (its history). It then
+// compares that checksum with any that a peer has reported for the same position. A peer's checksum
+// is kept until this point because, under load, the peer is often ahead when its report arrives.
 func (g *guard) add(e *paxos.Entry) {
 	g.history.add(e)
 	for _, p := range g.peers {
@@ -291,9 +295,10 @@ func (g *guard) add(e *paxos.Entry) {
 	}
 }
 
-// compare returns an instance at or before which a peer's history differs from this member's
-// history, or 0 if it finds no difference. If this member is ahead of the peer, compare also checks
-// the peer's last entry against the local copy, provided that the copy is still readable.
+// compare looks for a difference between this member's chosen entries and those of a peer, whose
+// running checksum is h. It returns an instance at or before which they differ, or 0 if it finds no
+// difference. If this member already has the peer's last entry and can still read it, compare also
+// checks that entry directly.
 func (g *guard) compare(h *history) paxos.Instance {
 	if i := g.history.conflict(h); i != 0 || h.tail == 0 || h.through > g.r.core.Chosen() {
 		return i
@@ -310,8 +315,8 @@ func (g *guard) compare(h *history) paxos.Instance {
 	return 0
 }
 
-// current returns a mark that describes this member's present state, including changes that are not
-// durable yet.
+// current summarizes this member's state: its latest start, its promise and the end of its log. The
+// result includes changes that are not durable yet.
 func (g *guard) current() mark {
 	_, last := g.r.log.Bounds(g.r.group)
 	m := mark{recovered: g.recovered, start: g.start, promised: g.r.core.Promised(), last: max(paxos.Instance(last), g.r.core.Chosen())}
@@ -321,7 +326,8 @@ func (g *guard) current() mark {
 	return m
 }
 
-// covers reports whether this member still has all the state recorded in m.
+// covers reports whether this member's state is at least as advanced as m, an earlier summary of
+// its durable state. If it is not, the member's disk has lost data.
 func (g *guard) covers(m mark) bool {
 	own := g.current()
 	switch {
@@ -341,9 +347,9 @@ func (g *guard) abstain(now paxos.Time, by paxos.NodeID) {
 	g.r.core.Step(now, paxos.Event{Kind: paxos.EventAbstain})
 }
 
-// proposeRecovery restores the vote of a member that has lost state and therefore abstains. It
-// makes the leader propose a membership that contains the member's recovery token. Once that
-// membership is chosen, the member can vote again.
+// proposeRecovery lets a member vote again that has abstained since it lost durable state. The
+// member has sent a token that identifies this loss. The leader proposes the current membership
+// with that token added. The member resumes voting once that membership is chosen.
 func (g *guard) proposeRecovery(now paxos.Time, id paxos.NodeID, token uint64) {
 	was := g.r.core.Members()
 	k := slices.IndexFunc(was.List, func(m paxos.Member) bool { return m.ID == id })
@@ -360,8 +366,9 @@ func (g *guard) send(now paxos.Time, p *peer) {
 	if g.lostBy != 0 {
 		rep.token = g.token
 	}
-	// Send this member's mark only to a verified peer. An unverified peer may hold evidence that this member has
-	// lost state, and the mark could overwrite that evidence.
+	// Send the summary of this member's durable state only to a peer that has answered on this
+	// connection. Until then, the peer may hold a newer summary, which would prove that this member
+	// has lost state. Sending earlier could overwrite that proof.
 	if p.verified {
 		rep.sender = g.durable
 	}
@@ -371,8 +378,8 @@ func (g *guard) send(now paxos.Time, p *peer) {
 	})
 }
 
-// flush saves the guard's state and sends its reports when they are due. It runs after the effects
-// of the Paxos core have been executed.
+// flush writes the guard's state to the log and sends its reports to the other members, if either
+// is due. Replica.Flush calls it after processing the output of the Paxos core.
 func (g *guard) flush(now paxos.Time) error {
 	// A node that has no membership yet writes nothing, so that its log stays blank.
 	if ms := g.r.core.Members(); !ms.Blank() {

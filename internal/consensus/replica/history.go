@@ -69,8 +69,8 @@ func (h *history) add(e *paxos.Entry) {
 	h.afterNoop = e.Kind == paxos.Noop
 }
 
-// conflict returns an instance at or before which two histories differ. It returns 0 if their
-// checkpoints agree throughout the range that both histories cover.
+// conflict compares the running checksums of two members' logs, at the checkpoints that both cover.
+// It returns an instance at or before which the logs differ, or 0 if it finds no difference.
 func (h *history) conflict(o *history) paxos.Instance {
 	from, through := max(h.from, o.from), min(h.through, o.through)
 	a, b := h.within(from, through), o.within(from, through)
@@ -91,10 +91,12 @@ func (h *history) conflict(o *history) paxos.Instance {
 	return 0
 }
 
-// extendBack replaces this history with a longer history from a peer. The peer's history must agree
-// with this history, end with the same entry, and begin earlier. A member that started from a
-// snapshot needs the longer history, because histories can be compared only from a checkpoint on,
-// and the member's own history has no checkpoint.
+// extendBack replaces h with a peer's history o, if o ends with the same entry and begins earlier.
+// The caller must have checked that the two do not conflict.
+//
+// A history is a running checksum of the chosen entries. Two histories can be compared only from a
+// checkpoint, a saved intermediate sum. A member that started from a snapshot has no checkpoint
+// yet, so it adopts the checkpoints of a peer.
 func (h *history) extendBack(o *history) {
 	if o.from < h.from && o.through == h.through && o.tail == h.tail && h.tail != 0 {
 		*h = *o

@@ -212,9 +212,9 @@ func (r *Replica) Install(log SyncedLog, cfg paxos.Config, through paxos.Instanc
 	return next, r.Abandon(), nil
 }
 
-// rewriteVotes repairs damaged votes after the given instance, by writing them to the log again
-// from memory. Install needs this repair because it opens a new replica, which reads the votes from
-// the log.
+// rewriteVotes repairs the accepted entries (votes) after the given instance that are damaged on
+// disk. It appends the copies that the Paxos core has in memory. Install calls it before opening a
+// new replica, because the new replica can read those entries only from disk.
 func (r *Replica) rewriteVotes(through paxos.Instance) error {
 	_, last := r.log.Bounds(r.group)
 	for i := through + 1; uint64(i) <= last; i++ {

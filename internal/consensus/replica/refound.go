@@ -45,7 +45,8 @@ func Refound(log SyncedLog, group wal.Group, ms paxos.Members) error {
 		Group: group, Kind: wal.KindState, Key: stateMembers,
 		Head: binary.LittleEndian.AppendUint64(nil, uint64(st.Chosen)), Payload: data,
 	})
-	// Reset the guard's state, which applies only to the old membership.
+	// Discard what the guard (the detector of lost state and diverged logs) has recorded. Its
+	// records apply only to the old membership.
 	recs = append(recs, new(guardRecord).record(group))
 	if _, err := log.Append(recs...); err != nil {
 		return fmt.Errorf("recreate group %d: %w", group, err)

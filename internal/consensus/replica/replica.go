@@ -363,8 +363,8 @@ func (r *Replica) Abandon() []Answer {
 // AwaitsSync reports whether any messages are waiting for the log to be synced.
 func (r *Replica) AwaitsSync() bool { return len(r.unsynced) > 0 }
 
-// answer reports success for this term's pending proposals up to and including instance i, which is
-// chosen.
+// answer is called when instance i has been chosen. It reports success for this member's pending
+// proposals at instance i and before.
 func (r *Replica) answer(i paxos.Instance) {
 	for len(r.waiters) > 0 && r.waiters[0].instance <= i {
 		w := r.waiters[0]

@@ -249,7 +249,8 @@ func (f *frameReader) release() {
 	f.borrowed = 0
 }
 
-// more reports whether a whole small frame can be read without waiting.
+// more reports whether a complete frame is already in the read buffer, so that the next read does
+// not block.
 func (f *frameReader) more() bool {
 	f.release()
 	if f.r.Buffered() < headerSize {

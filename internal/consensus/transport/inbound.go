@@ -155,8 +155,9 @@ func (t *Transport) admit(c *conn, h Hello) (*inbound, error) {
 	}
 }
 
-// displace closes a node's older connection, unless that connection belongs to another process that
-// is still alive.
+// displace handles a new connection from a node that is already connected. It normally closes the
+// old connection. If the old connection belongs to a different process that is still alive, two
+// machines share a node ID, and displace returns ErrDuplicateNode instead.
 func (t *Transport) displace(old *inbound, h Hello) error {
 	if old.hello.Boot != h.Boot {
 		// Wait to see whether the old connection's process is alive. A live process pings several

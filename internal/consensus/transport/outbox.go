@@ -12,15 +12,16 @@ const (
 	// urgentLimit limits the bytes queued in the outbox's urgent (high-priority) lane. Further
 	// frames are dropped.
 	urgentLimit = 4 << 20
-	// smallReserve is extra capacity, in bytes, that the outbox's ordered lane reserves for
-	// messages without entries.
+	// smallReserve is extra room, in bytes, in the queue for ordered messages. It lets messages
+	// without log entries be queued even when messages with entries have filled the queue.
 	smallReserve = 1 << 20
-	// chunkSize is roughly how many bytes of the outbox's ordered lane are written before its
-	// urgent (high-priority) lane is checked again. A larger message forms its own chunk.
+	// chunkSize is roughly how many bytes of ordered messages, such as log entries, are written at
+	// a time. Urgent messages, such as votes, are written between two chunks. A larger message
+	// forms its own chunk.
 	chunkSize = 256 << 10
-	// refData is the threshold for a large message: a message is large if its mean entry size is at
-	// least this many bytes. A large message forms its own chunk, and its entry data is written
-	// without being copied.
+	// refData is the mean entry size, in bytes, from which a message counts as large. The entry
+	// data of a large message is not copied into the queue, but is written from the sender's own
+	// buffers.
 	refData = 8 << 10
 	// keepChunks is how many chunk buffers a busy outbox retains for reuse. keepBuffer is the size
 	// of the largest buffer that an idle outbox retains.
@@ -154,8 +155,8 @@ func (o *outbox) chunk(size int) *[]byte {
 	return &o.ordered[n].frames
 }
 
-// putUrgent calls f to append whole frames to the urgent lane. It returns false without calling f
-// if the lane is full or the outbox is closed.
+// putUrgent queues high-priority frames, by calling f to append whole frames to the urgent queue.
+// It returns false without calling f if that queue is full or the outbox is closed.
 func (o *outbox) putUrgent(f func(b []byte) []byte) bool {
 	o.mu.Lock()
 	ok := !o.closed && len(o.urgent) < urgentLimit
@@ -195,9 +196,10 @@ const (
 	directWriteLimit = 32 << 10
 )
 
-// tryLockDirect tries to acquire the write lock, so that a sender can do a non-blocking write
-// itself instead of waking the writer goroutine. If the result is false, the writer goroutine or
-// the current lock holder will write the data.
+// tryLockDirect tries to acquire the write lock for a goroutine that has just queued a message.
+// With the lock, that goroutine can do a non-blocking write itself, which avoids waking the writer
+// goroutine. If the result is false, the caller has nothing more to do: the writer goroutine or the
+// current lock holder will write the message.
 func (o *outbox) tryLockDirect(now int64) bool {
 	o.mu.Lock()
 	busy := o.writing // the lock holder checks for more data on release

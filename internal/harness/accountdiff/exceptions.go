@@ -17,12 +17,13 @@ const (
 	// untranslatedGrant is a GRANT or REVOKE in a routine's dynamic SQL, where the proxy cannot
 	// translate privileges (see equivalents). It may fail, and must then change nothing.
 	untranslatedGrant exception = "ALL, RELOAD or REPLICATION SLAVE in the dynamic SQL of a routine"
-	// outdatedID is a KILL inside a routine, with an ID from before a change of master. It may fail
-	// with error 1094, or 1095 if a thread of the node has that ID. It must then end no session.
+	// outdatedID is a KILL inside a stored routine that names a connection ID from before a change
+	// of master. The KILL may fail with error 1094, or with 1095 if one of the node's own threads
+	// now has that ID. A KILL that fails must not end any session.
 	outdatedID exception = "KILL of an ID from an earlier master in a routine"
-	// ambiguousID is a KILL of a connection ID that two sessions have had. It is also any KILL in a
-	// routine while such an ID exists. The KILL may be refused as ambiguous, and must then end no
-	// session.
+	// ambiguousID is a KILL of a connection ID that two different sessions have had. While such an
+	// ID exists, the exception also covers every KILL inside a routine. The cluster may refuse the
+	// KILL as ambiguous, but must not end any session in that case.
 	ambiguousID exception = "KILL of an ID that can mean several sessions"
 	// changedAccount is a session whose account or roles have changed so that it could not log in
 	// again. A change of master may close it.
@@ -30,16 +31,18 @@ const (
 	// lostState is a session on the node that failed, or one that has called a routine.
 	// A failover may close it.
 	lostState exception = "session closed by a failover"
-	// lostValue is a routine with dynamic SQL in a session that has survived a failover. The routine
-	// could read the lost LAST_INSERT_ID(), so the session may be closed before it runs.
+	// lostValue is a call of a routine with dynamic SQL, in a session that has survived a failover.
+	// The failover has lost the session's LAST_INSERT_ID(), which the routine could read. The proxy
+	// may therefore close the session instead of running the routine.
 	lostValue exception = "dynamic SQL in a routine after a failover"
 	// possibleTransaction is a session in which a CALL or EXECUTE has failed, and no statement has
 	// succeeded since. The error does not tell the proxy whether a transaction has begun. After a
 	// failover, the session may therefore receive error 1213 (transaction rolled back).
 	possibleTransaction exception = "error 1213 after a failed CALL and a failover"
-	// undefinedOrder is a user with two schema patterns of equal rank. MySQL uses the first one that
-	// matches, and their order changes when it reloads the grant tables. If only one system denies
-	// such a user access, the sequence ends.
+	// undefinedOrder is a user who has grants on two schema patterns that MySQL ranks equally.
+	// MySQL uses the first pattern that matches, and their order changes when it reloads the grant
+	// tables. If only one of the two systems denies such a user access, the test sequence ends
+	// without reporting a difference.
 	undefinedOrder exception = "overlapping patterns whose order MySQL does not define"
 )
 
@@ -83,8 +86,9 @@ var equivalents = map[string]string{
 		"FLUSH_USER_RESOURCES, GROUP_REPLICATION_STREAM, ROLE_ADMIN, SET_ANY_DEFINER, SHOW_ROUTINE, XA_RECOVER_ADMIN",
 }
 
-// withEquivalents expands RELOAD and REPLICATION SLAVE in the cluster's rows of SHOW GRANTS, which
-// displays their equivalents under these names among the dynamic privileges.
+// withEquivalents makes the cluster's SHOW GRANTS output comparable with a stock server's. The
+// cluster grants dynamic privileges in place of RELOAD and REPLICATION SLAVE, but displays the
+// original names. withEquivalents replaces those names with the dynamic privileges.
 func withEquivalents(rows []string) (replaced []string) {
 	for _, row := range rows {
 		list, rest, global := strings.Cut(strings.TrimPrefix(row, "GRANT "), " ON *.* ")

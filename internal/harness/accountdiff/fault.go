@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// crossFault sends the sequence's statement while the master changes, and then checks the grants
-// and the sessions. The caller has opened the administrator's session.
+// crossFault sends one statement of the test sequence while the master is changing. It then checks
+// the grants and the open sessions. The caller must have opened the administrator's session.
 func (r *runner) crossFault() error {
 	admin := r.sessions[""]
 	<-r.released

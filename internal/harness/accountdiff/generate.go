@@ -28,8 +28,8 @@ type generator struct {
 	Sequence
 	users, roles []account
 	granted      []grant
-	// The field passwords is true if the accounts have passwords. Hashing passwords takes most of a
-	// sequence's time, so the remaining sequences use empty passwords.
+	// The field passwords is true if this sequence's accounts have passwords. Only some sequences
+	// use them, because hashing passwords takes most of a sequence's run time.
 	passwords bool
 	// The field tracked is true if the server tracks failed logins, so that one failed login locks
 	// an account. The sequence then never uses a wrong password.

@@ -52,8 +52,9 @@ func (k kill) run(r *runner) error {
 		return err
 	}
 	killer := admin
-	// Use a new connection in two cases. A user sends KILL through a new connection, as drivers do.
-	// A KILL in dynamic SQL could close a session that has survived a failover; see lostValue.
+	// Send the KILL through a new connection in two cases. If the sender is an ordinary user, that
+	// is what drivers do. If the KILL is in dynamic SQL, it could close an existing session that
+	// has survived a failover; see lostValue.
 	if k.user != "" || k.form == inDynamicRoutine {
 		if killer, err = r.openAs(k.user); killer == nil {
 			return err

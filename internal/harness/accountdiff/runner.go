@@ -110,7 +110,9 @@ func (r *runner) query(s *session, text string) error {
 	return r.compareAccess(s, s.user+": "+text, s.cluster.query(r.ctx, text), s.stock.query(r.ctx, text))
 }
 
-// compareAccess is like compare, for a statement whose outcome depends on the session's privileges.
+// compareAccess compares the outcomes of a statement that depends on the session's privileges; see
+// compare. If they differ only because MySQL's order of grant patterns is undefined, it returns
+// errUndefinedOrder instead of a difference.
 func (r *runner) compareAccess(s *session, action string, cluster, stock outcome) error {
 	err := r.compare(action, cluster, stock)
 	denied := slices.Contains(accessDenied, cluster.code()) || slices.Contains(accessDenied, stock.code())

@@ -58,8 +58,9 @@ func (st statement) run(r *runner) error {
 }
 
 // outdatesCache reports whether the statement may leave MySQL's privilege cache inconsistent with
-// the grant tables. Such a statement cannot be compared. Any failed account statement reloads the
-// cache, so the stock server's results would depend on the timing of other sequences.
+// the grant tables. The test cannot use such a statement. Any failed account statement reloads the
+// cache, including one from a concurrent test sequence. The stock server's later results would
+// therefore depend on timing.
 func (st statement) outdatesCache(r *runner) bool {
 	switch {
 	case strings.HasSuffix(st.text, " WITH ADMIN OPTION"):
@@ -72,7 +73,7 @@ func (st statement) outdatesCache(r *runner) bool {
 	return strings.Contains(st.text, "GRANT OPTION ON *.*") // the cache keeps the option for dynamic privileges
 }
 
-// record notes the effects of a statement that has succeeded.
+// record updates the test's model of roles, passwords and sessions after a statement has succeeded.
 func (st statement) record(r *runner, in *session) {
 	if roles, ok := strings.CutPrefix(st.text, "SET ROLE "); ok {
 		in.roles = roles

@@ -85,10 +85,10 @@ type Scene struct {
 	// programs are the statements that create the scene's triggers. They run after the tables are
 	// created.
 	programs []string
-	// app holds the application's session settings that affect the results of expressions. If the
-	// field pinned is true, all writers use these settings, because MySQL corrupts a functional
-	// index if writers evaluate the index expression differently. Readers use the time zone from
-	// these settings.
+	// app holds the application's values of the session variables that affect expressions. Readers
+	// use the time zone from this list. If the field pinned is true, all writers use the whole
+	// list. That is needed for functional indexes, which MySQL corrupts if writers evaluate the
+	// expression differently.
 	app    []string
 	pinned bool
 	// If the field overlap is true, all transactions begin explicitly and stay open for a moment,
@@ -141,8 +141,8 @@ func (p *Plan) String() string {
 	return fmt.Sprintf("%s %s; %s; %s", p.Fault, p.Moment, p.Backlog, strings.Join(names, ", "))
 }
 
-// Only keeps the named scenes and removes the others. The scene whose rows are deliberately damaged
-// is always kept.
+// Only removes all scenes (groups of related tables with their workload) except the named ones. The
+// scene whose rows are deliberately damaged is always kept.
 func (p *Plan) Only(names []string) {
 	p.Scenes = slices.DeleteFunc(p.Scenes, func(s *Scene) bool { return s.Name != damaged && !slices.Contains(names, s.Name) })
 }
@@ -155,8 +155,8 @@ func (p *Plan) Keyless() bool {
 	})
 }
 
-// Quiescent returns the scenes that no client writes during the Interrupted phase, in which the
-// master is removed.
+// Quiescent returns the scenes (groups of tables) that no client writes while the failover takes
+// place, that is, in the phase Interrupted.
 func (p *Plan) Quiescent() []*Scene {
 	return slices.DeleteFunc(slices.Clone(p.Scenes), func(s *Scene) bool { return len(s.clients[Interrupted]) > 0 })
 }

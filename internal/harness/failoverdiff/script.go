@@ -175,9 +175,10 @@ func (t *table) delete(k int) step {
 	return t.step(fmt.Sprintf("DELETE FROM %s WHERE k = %d", t.name, k), func(c contents) { c[k] = nil })
 }
 
-// retag generates the statements of either a small or a large transaction. Mixing the two sizes
-// provokes a hazard on replicas. If parallel appliers deadlock, InnoDB rolls back the smaller
-// transaction, even if that transaction must commit first.
+// retag generates a transaction that deletes the rows with one key. Half of these transactions
+// first insert many rows. The mix of small and large transactions provokes a hazard on replicas: if
+// parallel appliers deadlock, InnoDB rolls back the smaller transaction, even if it must commit
+// first.
 func (g *generator) retag(t *table, writer int) []step {
 	deletion := t.delete(g.key(t, writer))
 	if g.oneIn(2) {

@@ -92,10 +92,11 @@ var (
 // expression is a function of a row that depends on a session variable.
 type expression struct{ sqlType, text string }
 
-// expressions lists the expressions for generated values. They require a table with dateColumn and
-// timeColumn. The last two expressions take a session variable from whichever session opened the
-// table. If sessions use different settings, a virtual column based on those expressions therefore
-// has no defined value.
+// expressions lists the expressions for generated columns and functional indexes. They need a table
+// with dateColumn and timeColumn.
+//
+// MySQL evaluates the last two with the settings of whichever session opened the table. If sessions
+// have different settings, a virtual column that uses one of those two has no defined value.
 var expressions = []expression{
 	{"DATE", "DATE(ts)"},
 	{"INT", "HOUR(ts)"},

@@ -62,9 +62,10 @@ func (r response) reason() string {
 
 func (r *Result) last() exchange { return r.exchanges[len(r.exchanges)-1] }
 
-// delivered returns the exchanges whose commands are known to have reached the cluster. Some
-// protocol commands have no response, and delivered omits them if they are at the end of the
-// session. The client cannot tell whether they arrived, because the session may already have ended.
+// delivered returns the session's commands, with their responses, that are known to have reached
+// the cluster. If the last command was not executed, it is omitted. So are the commands directly
+// before it that have no response in the MySQL protocol, because the session may have ended before
+// they arrived.
 func (r *Result) delivered() []exchange {
 	if r.last().claim() != notExecuted {
 		return r.exchanges
@@ -76,8 +77,8 @@ func (r *Result) delivered() []exchange {
 	return r.exchanges[:n]
 }
 
-// killed reports whether an unplanned fault was in progress at any time in the given range of test
-// phases.
+// killed reports whether an unplanned change of master occurred between two points of the test. The
+// points are phase numbers: fault i is in progress during phase 2i+1.
 func (r *Result) killed(from, to int) bool {
 	for i, f := range r.faults {
 		if !f.Planned && from <= 2*i+1 && 2*i+1 <= to {
@@ -116,8 +117,8 @@ func (r *Result) mustBePinned() bool {
 	return e.claim().endsSession() && !r.killed(0, e.answered) && e.reason() != "[lost_value]" && !r.changedTrackers()
 }
 
-// changedTrackers reports whether the proxy ended the session because one command both changed the
-// session trackers and ran other statements. This is a documented limitation.
+// changedTrackers reports whether the proxy closed the session because a multi-statement command
+// set a session_track_ variable together with other statements. This is a documented limitation.
 func (r *Result) changedTrackers() bool {
 	return strings.Contains(r.last().serverError().message, "its session trackers") &&
 		slices.ContainsFunc(r.session.commands, func(c command) bool {
@@ -125,8 +126,9 @@ func (r *Result) changedTrackers() bool {
 		})
 }
 
-// endings returns every command sequence that the cluster might have executed after the last
-// command that it answered.
+// endings handles a session whose last commands have an unknown outcome. It lists what the cluster
+// may have executed of those commands: nothing, the first few, or the first few and part of the
+// next.
 func (r *Result) endings() [][]command {
 	endings := [][]command{nil}
 	if r.last().claim() != unknown {

@@ -53,26 +53,27 @@ const statusReadOnly = 0x2000
 type tolerance struct {
 	rebuilt bool // the response may be an OK packet that the proxy rebuilt from the log
 	tracker bool // a session migration or a proxy error has discarded pending session tracker data
-	// These two fields concern the transaction tracker (session_track_transaction_info).
+	// These two fields mark the cases in which the proxy and a stock server legitimately report
+	// different transaction states (session_track_transaction_info).
 	//
-	// The field unrequested is true if the session has not enabled the tracker, or has enabled it
-	// only inside a transaction. A stock server still reports explicit transactions in that case,
-	// but the proxy omits those reports.
+	// The field unrequested is true if the session has not enabled tracking, or has enabled it only
+	// inside a transaction. A stock server then still reports explicit transactions, but the proxy
+	// omits those reports.
 	//
-	// The field assigned is true if the session may have enabled the tracker inside a transaction.
-	// In that case, the proxy has tracked the start of the transaction, but a stock server has
-	// missed it.
+	// The field assigned is true if the session may have enabled tracking inside a transaction. The
+	// proxy has then seen the start of that transaction, but a stock server has missed it.
 	unrequested, assigned bool
 	// leftover is set if a transaction was started with characteristics, such as READ ONLY, before
 	// the session enabled the transaction tracker. A stock server clears those characteristics only
 	// at the end of a later transaction, and then sends an extra, empty tracker report.
 	leftover bool
-	// The field inherits is true if the command calls a procedure that returns the ROW_COUNT() of
-	// the previous statement.
+	// The field inherits is true if the command calls a procedure whose affected-rows count is that
+	// of the previous statement. After a session migration, that count may be 0.
 	inherits bool
-	// The field selects is true if the command changes the default schema. Other commands also
-	// cause a session tracker report of the schema, if they load a stored routine. A migrated
-	// session loads its routines again, so it can receive extra reports.
+	// The field selects is true if the command changes the default schema. After a session has
+	// migrated, schema reports in the session state are compared only for such commands. MySQL also
+	// reports the schema whenever a command loads a stored routine, and a migrated session loads
+	// its routines again.
 	selects  bool
 	fromLog  bool // an earlier response may have been rebuilt from the log
 	migrated bool // a fault has begun, so the session may have migrated

@@ -177,9 +177,9 @@ func (g *generator) multiStatement() command {
 	return c
 }
 
-// mayHideWhere reports whether the server could parse the WHERE clause of an UPDATE as part of a
-// string literal. That happens if the literal extends to a quote in a later statement. Without its
-// WHERE clause, the UPDATE would change the rows of all sessions.
+// mayHideWhere reports whether a string literal in an UPDATE could swallow the WHERE clause. That
+// happens if the server does not end the literal at the intended quote, but at a quote in a later
+// statement. The UPDATE would then change the rows of all sessions.
 func mayHideWhere(text string) bool {
 	_, update, _ := strings.Cut(strings.ToUpper(text), "UPDATE")
 	return strings.Contains(update, `\'`) && strings.Contains(update, "WHERE")
@@ -214,11 +214,13 @@ var scansGaps = regexp.MustCompile(`FROM sd\.[ag] `)
 
 var appends = regexp.MustCompile(`sd\.[ag] | a SET|\.a\(|draw`)
 
-// withoutGapLock replaces statements that would lock the end of a shared table until the
-// transaction ends, which would block all other sessions. There are two cases. First, a rollback to
-// a savepoint becomes RELEASE SAVEPOINT if the session has appended a row since setting a
-// savepoint. Second, a session must not use both SERIALIZABLE and a query that matches scansGaps,
-// so whichever of the two comes later is replaced.
+// withoutGapLock keeps a generated session from blocking all others with a gap lock at the end of a
+// shared table. It replaces the statements that would take such a lock:
+//
+//   - A rollback to a savepoint becomes RELEASE SAVEPOINT, if the session has appended a row since
+//     it set a savepoint.
+//   - A session must not use both SERIALIZABLE and a query that scans gaps (see scansGaps).
+//     Whichever of the two comes later is replaced.
 func (g *generator) withoutGapLock(text string) string {
 	if g.scansGaps {
 		text = strings.Replace(text, "SERIALIZABLE", "REPEATABLE READ", 1)

@@ -40,8 +40,9 @@ func (o Oracle) checkAll(ctx context.Context, results []*Result) error {
 	return errors.Join(errs[:]...)
 }
 
-// check replays a session on the stock server, looking for an execution that matches what the
-// client observed on the cluster.
+// check replays a session on the stock server, and compares the responses and the final data with
+// the cluster's. If the outcome of the last commands is unknown, it tries each possible outcome
+// until one matches.
 func (o Oracle) check(ctx context.Context, r *Result) (*difference, error) {
 	if d := r.checkClaims(); d != nil {
 		return d, nil
@@ -117,8 +118,9 @@ var enablesTracker = regexp.MustCompile(`(?i)^SET session_track_transaction_info
 func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 	t := tolerance{unrequested: true}
 	texts := map[int]string{}
-	// previous is the test phase of the previous response. deferred is true if that response had no OK packet to
-	// carry session tracker data.
+	// These two variables describe the preceding response. The variable previous is the phase of
+	// the test in which it arrived; see exchange. The variable deferred is true if it had no OK
+	// packet to carry session state information.
 	previous, deferred := 0, false
 	for i, e := range r.delivered() {
 		switch cmd := r.session.commands[i]; e.claim() {
@@ -145,9 +147,9 @@ func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 			}
 			previous, deferred = e.answered, e.err != nil || len(e.packets) == 0 || e.packets[len(e.packets)-1].kind != "OK"
 			t.tracker = t.tracker && !slices.ContainsFunc(e.packets, func(p packet) bool { return p.kind == "OK" })
-			// Tolerate missing tracker data here. If a command changes the session trackers and its
-			// response cannot carry tracker data, the proxy does not send that data with a later
-			// response either.
+			// Allow this response to lack session state information. If a command changes a
+			// session_track_ variable and its response has no OK packet to carry that information,
+			// the proxy does not add it to a later response either.
 			t.tracker = t.tracker || deferred && cmd.op == comQuery && strings.Contains(cmd.text, "session_track_")
 		case executed:
 			c.do(cmd)
@@ -160,10 +162,11 @@ func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 	return nil
 }
 
-// disturbsTransactionTracker reports whether a command can change the output of the transaction
-// tracker. Two kinds of commands can: a command that sets session_track_transaction_info, and a
-// command that sets another session_track_ variable inside a transaction. After these commands, the
-// proxy queries the variable, and the tracker counts the query as a result set.
+// disturbsTransactionTracker reports whether a command can make session_track_transaction_info
+// report a different state through the proxy than on a stock server. After such a command, the
+// proxy sends a query of its own to read the variable, and the server counts that query as a result
+// set of the transaction. This applies to a command that sets session_track_transaction_info, or
+// that sets another session_track_ variable inside a transaction.
 func disturbsTransactionTracker(cmd command, r response) bool {
 	inTransaction := slices.ContainsFunc(r.packets, func(p packet) bool { return p.status&statusInTransaction != 0 })
 	return strings.Contains(cmd.text, "session_track_transaction_info") || inTransaction && strings.Contains(cmd.text, "session_track_")

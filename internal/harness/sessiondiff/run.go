@@ -16,9 +16,9 @@ import (
 type Fault struct {
 	Name    string
 	Planned bool
-	// Inject causes the fault, and returns when the target is healthy again. The sessions hold back
-	// the commands that the fault is meant to interrupt, until Inject calls the release function.
-	// They then send those commands, spread over the duration that Inject passed to release.
+	// Inject causes the fault, and returns when the cluster is healthy again. Some commands are
+	// meant to be interrupted by the fault, so their sessions wait until Inject calls release. The
+	// sessions then send those commands at various times within the duration spread.
 	Inject func(ctx context.Context, release func(spread time.Duration)) error
 }
 
@@ -56,8 +56,8 @@ func (t *Tester) execOnBoth(ctx context.Context, statement string) error {
 	return errors.Join(execAll(ctx, t.Target.DB, statement), execAll(ctx, t.Oracle.DB, statement))
 }
 
-// exchange holds the response to a command. It also records the test phases in which the command
-// was sent and answered. The phase is 2i+1 during fault i, and 2i+2 after that fault.
+// exchange holds the response to a command, and when the command was sent and answered relative to
+// the injected faults. Those times are phase numbers: 2i+1 during fault i, and 2i+2 after it.
 type exchange struct {
 	response
 	sent, answered int

@@ -79,7 +79,8 @@ func (j *checker) declared(n *node, e *paxos.Entry) {
 	}
 }
 
-// decide checks and records an entry the first time that any node reports its instance as chosen.
+// decide validates a chosen entry, and records it as the reference for all other nodes. It is
+// called when the first node reports the entry's instance as chosen.
 func (j *checker) decide(n *node, e *paxos.Entry, sum uint64) {
 	switch e.Kind {
 	case paxos.Normal:

@@ -116,8 +116,9 @@ func (t *faultInjector) flipBits() {
 		n.mem.Rot(name, 8*at+w.rng.Int64N(64))
 		w.stats.Flips++
 	}
-	// Sometimes corrupt the whole sector. Zero a sector only if at least two newer log segments
-	// exist, because a zeroed sector in the last write looks like a torn write.
+	// Sometimes overwrite the whole sector. Use zeros only if at least two newer log segments
+	// exist. In the most recent write, recovery could not tell a zeroed sector from a write that a
+	// crash has torn.
 	switch old := slices.Index(names, filepath.Base(name)) < len(names)-2; {
 	case at%8 == 3:
 		n.mem.Spoil(name, at, false)
@@ -130,9 +131,9 @@ func (t *faultInjector) flipBits() {
 	}
 }
 
-// bootstrapped reports whether all initial members except the given node have stored the first
-// membership as a chosen entry. Until they have stored it, the given node may hold the only copy of
-// that entry.
+// bootstrapped reports whether it is safe to damage the disk of the given node. All other initial
+// members must have stored the first membership as a chosen entry. Until then, the given node may
+// hold the only copy of that entry.
 func (t *faultInjector) bootstrapped(without *node) bool {
 	w := t.w
 	for _, m := range w.checker.members[0].List {
@@ -184,9 +185,9 @@ func (j *checker) repaired(n *node, i paxos.Instance) {
 	}
 }
 
-// allRepaired reports whether the node with the corrupted disk can read its whole log. Like a real
-// application, it requests the repair of each unreadable entry. Entries that are lost for good are
-// ignored.
+// allRepaired reports whether the node whose disk was corrupted can read its whole log again. Like
+// a real application, it requests a repair for each entry that it cannot read. It ignores entries
+// that no member has any longer.
 func (w *world) allRepaired() bool {
 	n := w.faults.victim
 	if !n.corrupted || n.gone {

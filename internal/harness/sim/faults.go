@@ -160,9 +160,9 @@ func (t *faultInjector) startDuel() {
 	w.net.separate(l)
 }
 
-// resumeDuel continues the fault that startDuel began. It is called when a member makes a promise
-// to the new candidate. It reconnects the old leader to that member, and pauses the candidate so
-// that the promise arrives late.
+// resumeDuel makes two leaders compete for one member; see startDuel. It is called when that member
+// (promiser) makes a promise to the new candidate. It reconnects the isolated old leader to the
+// member, and pauses the candidate so that the promise arrives late.
 func (t *faultInjector) resumeDuel(promiser, candidate *node) {
 	w := t.w
 	old := t.duel
@@ -379,8 +379,9 @@ func (w *world) heal() {
 	w.later(checkEvery, itemCheckFinal)
 }
 
-// check drives the final phase of a schedule. Once there is a leader, check proposes values. The
-// schedule ends when all members know that those values were chosen.
+// check tests whether the group has recovered, after all faults of a simulation have been healed.
+// It is called periodically. Once there is a leader, it proposes values. The simulation ends when
+// all members know that those values were chosen.
 func (f *final) check(w *world) {
 	if w.now > f.deadline {
 		w.checker.compareBranches()

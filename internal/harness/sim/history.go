@@ -25,9 +25,9 @@ func (g listState) with(id uint64) listState {
 	return listState{g.length + 1, (g.sum ^ id) * 1099511628211}
 }
 
-// listOp is the input of an operation on a list. The operation is a read if id is 0, and otherwise
-// an append. Both reads and appends return the resulting state of the list, like a state machine's
-// Apply. The checker therefore does not have to try every order of appends.
+// listOp is a client's operation on a list: a read if id is 0, and otherwise an append of id. Both
+// kinds return the resulting state of the list. That result reveals the order of the appends, so
+// the linearizability checker need not try every order.
 type listOp struct{ id uint64 }
 
 var listModel = porcupine.Model{
@@ -75,7 +75,8 @@ func (h *history) acked(w *world, id uint64, err error) {
 	}
 }
 
-// decided appends a newly chosen value to the list that the value belongs to.
+// decided applies a newly chosen value to the simulated application, which appends each value to
+// one of several lists. The value's ID selects the list.
 func (h *history) decided(id uint64, i paxos.Instance) {
 	if !h.on {
 		return
@@ -99,8 +100,9 @@ func (h *history) at(key int, i paxos.Instance) listState {
 	return list[k-1].upTo
 }
 
-// recordRead adds a completed read to the history. The read started at the given time and ends now.
-// The last parameter is the newest instance that the node has applied.
+// recordRead records a read by a simulated client, for the linearizability check. The read began at
+// the given time and ends now. It sees the values through the given instance, the newest that the
+// node has applied.
 func (h *history) recordRead(w *world, n *node, began simTime, through paxos.Instance) {
 	if !h.on {
 		return

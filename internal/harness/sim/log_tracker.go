@@ -30,15 +30,16 @@ type entryCopy struct {
 	ballot paxos.Ballot
 	newest wal.LSN
 
-	// The field over is true if this value overwrote a durable value. The field overSum is the
-	// checksum of that old value. Until the new value is durable, the old value is still on disk,
-	// and acknowledgments of the old value remain valid.
+	// The field over is true if this write replaced a durable value, whose checksum is overSum.
+	// Until the new value is synced, the disk still has the old one, so earlier acknowledgments of
+	// the old value remain valid.
 	over    bool
 	overSum uint64
 }
 
-// durable returns the checksum of the value that is on disk when the log is durable through the
-// given LSN.
+// durable returns the checksum of the value that this entry has on disk, if the log is synced
+// through LSN d. If the latest write of the entry is not synced yet, that is the value which the
+// write replaces.
 func (c *entryCopy) durable(d wal.LSN) (sum uint64, ok bool) {
 	if c.ok && c.lsn <= d {
 		return c.sum, true
@@ -166,9 +167,9 @@ func (l *logTracker) holds(i paxos.Instance, sum uint64) bool {
 	return ok && have == sum
 }
 
-// durable reports whether an instance counts as being on disk. Normally, the instance's value must
-// be on disk. For an instance that is damaged or covered by a snapshot, it is enough that the log
-// durably marks the instance as chosen.
+// durable reports whether a node counts as having stored instance i on disk. Normally, the value
+// itself must be on disk. If the entry is damaged or has been replaced by a snapshot, a durable
+// record that the instance was chosen is enough.
 func (l *logTracker) durable(i paxos.Instance) bool {
 	if i <= l.chosen && (i <= l.base || slices.Contains(l.damaged, i)) {
 		return true
@@ -199,8 +200,9 @@ func (l *logTracker) crashed() {
 // inDoubt marks an entry whose newest record may or may not have survived a crash.
 const inDoubt = ^wal.LSN(0)
 
-// reopened switches the tracker to the log that was opened after a restart, and records which
-// unsynced entries survived the crash. The given damaged instances must be known to be chosen.
+// reopened starts to track the log that a node has opened after a crash, and records which unsynced
+// entries have survived. The parameter damaged lists the entries that were found corrupt. All of
+// them must be known to be chosen.
 func (l *logTracker) reopened(log *wal.Log, damaged []paxos.Instance) {
 	l.log, l.written, l.damaged = log, paxos.Ballot{}, damaged
 	// Everything in a newly opened log is durable, including state records whose survival was in

@@ -52,10 +52,10 @@ func between(rng *rand.Rand, a, b time.Duration) time.Duration {
 
 func oneOf[T any](rng *rand.Rand, list ...T) T { return list[rng.IntN(len(list))] }
 
-// The seed of a schedule determines what it tests. A seed that is a multiple of one of these
-// numbers focuses on that kind of fault. If several numbers divide the seed, the order of
-// precedence is Restore, Far, Lengths, Reshuffle, Forget, Disk. Reads can be combined with any of
-// the others.
+// The seed determines what a simulation tests. Each constant stands for a kind of fault, and a seed
+// that is a multiple of the constant concentrates on that kind. If several constants divide the
+// seed, the first of Restore, Far, Lengths, Reshuffle, Forget and Disk applies. Reads can be
+// combined with any of the others.
 const (
 	Disk      = 4  // bit flips, full disks and failing syncs
 	Forget    = 5  // members that are down until the others have trimmed the log, and need snapshots
@@ -106,7 +106,8 @@ func randomProfile(seed uint64, rng *rand.Rand) profile {
 	if p.bitRot = rng.IntN(4) == 0; !p.bitRot {
 		p.weights[faultBitRot] = 0
 	}
-	// Test both configurations: the agent enables replica.Guard, but package node does not.
+	// Run some seeds with replica.Guard, as a PhxSQL node does, and some without, as the library
+	// package node does.
 	p.guard = seed%19 >= 9
 	switch {
 	case seed%Restore == 0:
@@ -142,9 +143,9 @@ func (p *profile) makeDisk(rng *rand.Rand) {
 	p.length = between(rng, 2*time.Second, 6*time.Second)
 }
 
-// makeLengths configures a schedule in which nodes use different lease durations. Leaders are
-// partitioned while they hold a lease. Members restart, and thereby forget the leases that they
-// granted.
+// makeLengths configures a simulation in which nodes use different lease durations. The network is
+// partitioned while a leader holds its lease. Members also restart, which makes them forget the
+// leases that they have granted.
 func (p *profile) makeLengths(rng *rand.Rand) {
 	p.lengths, p.mixed = true, rng.IntN(3) == 0
 	p.loss, p.trimEagerly, p.bitRot = oneOf(rng, 0, 0.01, 0.05), false, false
