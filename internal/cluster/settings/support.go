@@ -38,7 +38,8 @@ var accessRestrictionKeys = []string{"admin.open_metrics", "engine.options.requi
 // ignore them, and would delete data that should be kept.
 var retentionKeys = []string{"backup.keep_daily", "backup.keep_weekly", "backup.keep_monthly", "backup.member", "backup.time", "log.keep_for"}
 
-// capabilities returns what the members need in order to obey a cluster-wide setting.
+// capabilities returns the features that every member's release must support before the given
+// cluster-wide setting can take this value.
 func capabilities(key, value string) (all []peers.Capability) {
 	c := peers.Capability{Name: "this value of " + key}
 	var limit config.Size
