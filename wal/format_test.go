@@ -149,7 +149,7 @@ func FuzzSegment(f *testing.F) {
 	})
 }
 
-func TestLocationsAreStoredInIndexUntilTrimmed(t *testing.T) {
+func TestIndexKeepsFileLocationsOfEntriesUntilTheyAreTrimmed(t *testing.T) {
 	g := newGroupIndex()
 	at := func(i uint64) location { return location{segment: 1, position: uint32(i), length: 1} }
 	for _, i := range []uint64{1000, 1001, 700, 1300, 1002} {

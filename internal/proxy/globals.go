@@ -29,8 +29,8 @@ type GlobalChange struct {
 	User, Client string // the user name and the address of the client
 	// Set holds the new values as text, by the lowercase name of the variable.
 	Set map[string]string
-	// Reset holds the variables that return to their defaults. If the value is true, the variable
-	// must have been set before.
+	// Reset holds the variables that return to their defaults. A name maps to true if resetting a
+	// variable that has no stored setting is an error.
 	Reset map[string]bool
 }
 

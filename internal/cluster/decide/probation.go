@@ -9,8 +9,8 @@ const (
 	FirstProbation = 5 * time.Second
 	// LongestProbation is the maximum probation period.
 	LongestProbation = 5 * time.Minute
-	// forgetAfter is how long a member must stay healthy after a probation for the period to be
-	// reset to FirstProbation.
+	// If a member stays healthy for forgetAfter, its earlier probations no longer count: the next
+	// one lasts only FirstProbation.
 	forgetAfter = 10 * time.Minute
 )
 

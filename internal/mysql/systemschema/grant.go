@@ -18,7 +18,7 @@ var grantable = slices.Concat(rewrite.AdminPrivileges, rewrite.AdminDynamic, []s
 type Privilege string
 
 // Static reports whether p is a static (non-dynamic) privilege, or includes one, as ALL does. The
-// server itself refuses to grant such a privilege, because no client account has it.
+// server itself refuses to grant these: a grantor must hold a privilege, and no client holds these.
 func (p Privilege) Static() bool {
 	return slices.Contains([]Privilege{
 		"ALL", "ALL PRIVILEGES", "CREATE TABLESPACE", "FILE", "RELOAD", "REPLICATION SLAVE", "SHUTDOWN", "SUPER",

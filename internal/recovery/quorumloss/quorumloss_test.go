@@ -46,7 +46,7 @@ func TestRecoveryIsRejectedWhileMajorityRemains(t *testing.T) {
 	}
 }
 
-func TestLogIsCompleteOnlyIfMemberIsInEveryQuorum(t *testing.T) {
+func TestSurvivorHasAllCommitsOnlyIfNoMajorityCouldExcludeIt(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		r    Report

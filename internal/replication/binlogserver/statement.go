@@ -102,9 +102,9 @@ func parseStatement(text string) statement {
 }
 
 // snapshotPattern matches the SHOW STATUS patterns with which tools ask Percona Server for the
-// binary log position of a snapshot. It deliberately omits the status variable for the snapshot's
-// GTID set. Unlike a position, that GTID set is also valid in the cluster's binary log, so mysqld
-// can answer the query.
+// binary log position of a snapshot. Such a query is intercepted, because a position in mysqld's
+// own binary log is not valid in the cluster's. A query for the snapshot's GTID set does not match,
+// and goes to mysqld, because GTIDs are the same in both.
 var snapshotPattern = regexp.MustCompile(`(?i)^binlog\\?_snapshot(\\?_)?(%|file|position)$`)
 
 // alone reports whether no other statement follows.

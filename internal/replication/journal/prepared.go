@@ -36,9 +36,9 @@ type undecided struct {
 	set  *gtid.Set
 }
 
-// findUndecided returns the XA PREPAREs that must be sent to a replica again, because the replica
-// has neither them nor their commit or rollback. It scans the log from the given checkpoint. The
-// replica must have executed all transactions before that checkpoint.
+// findUndecided returns the XA PREPAREs that must be sent to a replica. These are the ones that the
+// replica lacks, unless it has already executed their XA COMMIT or XA ROLLBACK. It scans the log
+// from the given checkpoint. The replica must have executed all transactions before that checkpoint.
 func findUndecided(log Log, at checkpoint, have, proof *gtid.Set) (*gtid.Set, error) {
 	u := undecided{
 		gaps: newGaps(have, proof, at.executed),
