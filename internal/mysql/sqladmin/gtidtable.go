@@ -87,8 +87,18 @@ func (g *GTIDTable) Restore(ctx context.Context) error {
 	return nil
 }
 
-// ownerIDs matches the thread IDs in the value of gtid_owned.
-var ownerIDs = regexp.MustCompile(`#[0-9]+`)
+// The value of gtid_owned is a GTID set with "#" and a thread ID after each number. MySQL writes no
+// comma between the sources, so a thread ID is directly followed by the next UUID.
+var (
+	ownerIDs    = regexp.MustCompile(`#[0-9]+`)
+	ownedSource = regexp.MustCompile(`[,\s]*([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})`)
+)
+
+// parseOwned returns the GTIDs in a value of gtid_owned.
+func parseOwned(owned string) (*gtid.Set, error) {
+	separated := strings.TrimPrefix(ownedSource.ReplaceAllString(owned, ",$1"), ",")
+	return gtid.ParseSet(ownerIDs.ReplaceAllString(separated, ""))
+}
 
 // inMemory returns the executed GTIDs, and those of the transactions that are being committed. Both
 // are needed, because InnoDB can write a GTID to mysql.gtid_executed shortly before the server
@@ -99,7 +109,7 @@ func (g *GTIDTable) inMemory(ctx context.Context) (executed, committing *gtid.Se
 	if err := g.QueryRow(ctx, "read gtid_owned", "SELECT @@GLOBAL.gtid_owned", &owned); err != nil {
 		return nil, nil, err
 	}
-	if committing, err = gtid.ParseSet(ownerIDs.ReplaceAllString(owned, "")); err != nil {
+	if committing, err = parseOwned(owned); err != nil {
 		return nil, nil, err
 	}
 	executed, _, err = g.executed(ctx)

@@ -2,10 +2,12 @@ package sqladmin
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
 // Every kind of unlogged change to mysql.gtid_executed is found and reverted. The server's own
@@ -75,4 +77,28 @@ func TestGTIDTableIsRestoredAfterUnloggedChanges(t *testing.T) {
 	s.GTIDTable.Release()
 	sqltest.Exec(t, s, "DELETE FROM mysql.gtid_executed")
 	check("after Release", false)
+}
+
+func TestGTIDTableIsCheckedWhileSessionsOwnGTIDsOfSeveralSources(t *testing.T) {
+	t.Parallel()
+	s, ctx := startServer(t, sqltest.Config{}), sqltest.Context(t)
+	sqltest.SetWritable(t, s, true)
+	want := []string{
+		"12345678-0000-4000-8000-000000000001:7", "12345678-0000-4000-8000-000000000001:9",
+		"9c964d33-0000-4000-8000-000000000002:1", "abcdef00-0000-4000-8000-000000000003:tag:5",
+	}
+	for _, id := range want {
+		conn, end, err := s.Session(ctx)
+		if err == nil {
+			defer end()
+			_, err = conn.ExecContext(ctx, "SET gtid_next = '"+id+"'")
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	owned, _ := gtid.ParseSet(strings.Join(want, ","))
+	if _, committing, err := s.GTIDTable.inMemory(ctx); err != nil || !committing.Equal(owned) {
+		t.Errorf("owned GTIDs: %v, %v; want %v", committing, err, owned)
+	}
 }
