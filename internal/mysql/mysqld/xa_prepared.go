@@ -84,6 +84,11 @@ func (s *Server) preparedFile(ctx context.Context, list []binlog.XAID) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
+	// The restarted server takes its GTID set from this file, even if it has lost the transactions.
+	// They must therefore be durable before the server is killed.
+	if _, err := s.Flush(ctx); err != nil {
+		return nil, err
+	}
 	return binlog.PreparedFile(s.cfg.Install.Version.Release(), s.cfg.ServerID, time.Now(), executed, list)
 }
 

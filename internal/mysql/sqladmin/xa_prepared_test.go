@@ -172,3 +172,23 @@ func executedSet(t *testing.T, s *Server) *gtid.Set {
 	}
 	return set
 }
+
+// After its restart, the server counts all earlier GTIDs as executed. It must have their rows too,
+// even if it had not written its redo log.
+func TestAdoptingPreparedTransactionsKeepsTheLatestCommits(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, sqltest.Config{})
+	sqltest.SetWritable(t, s, true)
+	sqltest.Exec(t, s, "CREATE DATABASE d")
+	sqltest.Exec(t, s, "CREATE TABLE d.t (a INT PRIMARY KEY)")
+	prepare(t, s, "'open'", 0)
+	sqltest.Exec(t, s, "SET GLOBAL innodb_flush_log_at_trx_commit = 0, GLOBAL innodb_flush_log_at_timeout = 2700")
+	sqltest.Exec(t, s, "INSERT INTO d.t VALUES (1)")
+	sqltest.Exec(t, s, "SET GLOBAL super_read_only = ON")
+	if restarted, err := s.AdoptPrepared(sqltest.Context(t)); err != nil || !restarted {
+		t.Fatalf("restarted %v, %v", restarted, err)
+	}
+	if rows := sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM d.t"); rows != 1 {
+		t.Errorf("%d committed rows after the restart, want 1", rows)
+	}
+}
