@@ -210,6 +210,6 @@ func (s *stream) proposeGroup() error {
 	size := s.bl.Len()
 	data := s.bl.Finish()
 	s.group.propose(time.Now(), len(s.bl.Txns()))
-	s.t.writers.Store(int32(s.group.writers.estimate()))
+	s.t.writers.Store(int32(s.group.concurrentWriters()))
 	return s.t.propose(data, s.bl.Txns(), s.end, size)
 }

@@ -25,10 +25,10 @@ const (
 	// The limit is the number of writing sessions divided by writersPerWaiter.
 	writersPerWaiter = 3
 	// These limits suspend the group commit delay while it brings no benefit. A miss is a wait that
-	// times out without a new commit. After maxMisses consecutive misses, the next few groups of
-	// commits are proposed without waiting. The number of those groups doubles with each further
-	// miss, up to maxSkipped.
-	maxMisses, maxSkipped = 3, 1024
+	// ends without a new commit; one that times out counts as timeoutMisses misses. After maxMisses
+	// consecutive misses, the next few groups of commits are proposed without waiting. The number
+	// of those groups grows exponentially with further misses, up to maxSkipped.
+	timeoutMisses, maxMisses, maxSkipped = 3, 9, 1024
 )
 
 // groupCommit decides how long commits wait for other commits, so that they share one round of
@@ -82,13 +82,25 @@ func (g *groupCommit) propose(now time.Time, size int) {
 		g.skip = max(0, g.skip-1)
 	case size > g.waiting:
 		g.misses = 0
-	case g.timedOut(now):
-		if g.misses++; g.misses >= maxMisses {
-			g.skip = min(maxSkipped, 1<<min(g.misses, 16))
+	default:
+		if g.misses++; g.timedOut(now) {
+			g.misses += timeoutMisses - 1
+		}
+		if g.misses >= maxMisses {
+			g.skip = min(maxSkipped, 1<<min(g.misses/timeoutMisses, 16))
 		}
 	}
 	g.proposed, g.waiting = now, 0
 	g.writers.advance(now)
+}
+
+// concurrentWriters returns the number of sessions that write in parallel. It returns 1 if recent
+// waits show that the sessions commit one after the other, as when all need the same lock.
+func (g *groupCommit) concurrentWriters() int {
+	if g.misses >= maxMisses {
+		return 1
+	}
+	return g.writers.estimate()
 }
 
 // writerCount estimates how many sessions are writing.

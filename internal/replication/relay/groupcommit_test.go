@@ -46,6 +46,8 @@ func TestGroupCommitWaitsOnlyToSaveCPUTime(t *testing.T) {
 	never := func(int) bool { return false }
 	always := func(int) bool { return true }
 	bySessions := func(working int) bool { return working > 2 }
+	checks := 0
+	inBursts := func(int) bool { checks++; return checks%5 != 0 }
 	for name, c := range map[string]struct {
 		groupLoad
 		minSize          float64
@@ -58,6 +60,7 @@ func TestGroupCommitWaitsOnlyToSaveCPUTime(t *testing.T) {
 		"most writers in the commit queue":    {groupLoad{64, 8, bySessions}, 5, 2 * time.Millisecond, 0},
 		"idle CPUs":                           {groupLoad{64, 64, never}, 1, 0, 0},
 		"three writers and other busy work":   {groupLoad{3, 3, always}, 1, 0, 0},
+		"one row for all and bursts of work":  {groupLoad{64, 1, inBursts}, 1, 50 * time.Microsecond, 50 * time.Microsecond},
 		"one row for all":                     {groupLoad{64, 1, bySessions}, 1, 0, 0},
 		"one row for all and other busy work": {groupLoad{64, 1, always}, 1, 50 * time.Microsecond, 50 * time.Microsecond},
 	} {

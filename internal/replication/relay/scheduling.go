@@ -12,8 +12,9 @@ const (
 	// policyEvery is the interval at which the server's scheduling policy is reconsidered.
 	policyEvery = 250 * time.Millisecond
 	// The server is switched to SCHED_BATCH when at least batchWriters sessions write while the
-	// CPUs are saturated. It keeps that policy until fewer than normalWriters sessions write.
-	batchWriters, normalWriters = 32, 24
+	// CPUs are saturated. It keeps that policy until fewer than normalWriters sessions write, or
+	// idleChecks consecutive checks have found the CPUs not saturated.
+	batchWriters, normalWriters, idleChecks = 32, 24, 4
 )
 
 // adaptPolicy gives the server the scheduling policy SCHED_BATCH under heavy write load, until ctx
@@ -35,11 +36,15 @@ func (t *Tail) adaptPolicy(ctx context.Context) {
 		restore = nil
 	}
 	defer useOwnPolicy()
+	idle := 0
 	for range retry.Every(ctx, policyEvery) {
+		if idle++; t.o.Saturated() {
+			idle = 0
+		}
 		switch writers := t.writers.Swap(0); {
-		case writers < normalWriters:
+		case writers < normalWriters || idle >= idleChecks:
 			useOwnPolicy()
-		case writers >= batchWriters && restore == nil && t.o.Saturated():
+		case writers >= batchWriters && restore == nil && idle == 0:
 			var err error
 			if restore, err = t.o.UseBatchPolicy(); err != nil {
 				t.logger.Debug("cannot change the scheduling policy of mysqld", telemetry.KeyError, err)

@@ -25,6 +25,7 @@ func TestServerHasBatchPolicyOnlyUnderHeavyWriteLoad(t *testing.T) {
 		}{
 			{500, false, false}, {batchWriters - 1, true, false}, {batchWriters, true, true}, {500, true, true}, {normalWriters, false, true},
 			{normalWriters - 1, true, false}, {64, true, true}, {0, true, false}, {64, true, true},
+			{64, false, true}, {64, false, true}, {64, false, true}, {64, false, false}, {64, true, true},
 		} {
 			if saturated.Store(step.saturated); step.writers > 0 {
 				tail.writers.Store(step.writers)
