@@ -106,7 +106,7 @@ const (
 	CauseNotRunning     Cause = "not_running"     // as seen by other members: the master refused connections
 	CauseUnreachable    Cause = "unreachable"     // as seen by other members: the master was unreachable
 	CauseFirst          Cause = "first"           // there was no master before
-	CauseUnknown        Cause = "not_known"       // the new master has seen no earlier leader since its agent started
+	CauseUnknown        Cause = "not_known"       // the new master has seen no other leader since its agent started, or since it was last the master
 	CauseNamedSuccessor Cause = "gave_leadership" // as seen by other members: the old master named its successor
 )
 

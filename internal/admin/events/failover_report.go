@@ -162,8 +162,8 @@ func (a *FailoverReport) useMeasuredOutage(oldReport Event) {
 		}
 	}
 	// The measured phases of the failover can add up to more than the outage, so drop their
-	// earliest part. This happens if the same master is re-elected: it starts timing when another
-	// node's leadership ends, which can be before the outage begins.
+	// earliest part. This happens if a master of an earlier release is re-elected: it starts timing
+	// when another node's leadership ends, which can be before the outage begins.
 	if total(a.Phases) > a.Took+aliveInterval {
 		a.Phases = lastPhases(a.Phases, a.Took)
 	}

@@ -102,7 +102,7 @@ func (l *loop) newTerm(ld paxos.Leadership) {
 		l.report.time.drop()
 		return
 	}
-	l.report.elected(ld.Given, &l.lead, l.now)
+	l.report.elected(ld.Given, &l.lead, l.outage.own, l.now)
 }
 
 // refreshEpoch reads the newest epoch, and detects when this node's epoch is read back from the

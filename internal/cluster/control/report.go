@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -69,16 +70,20 @@ func (r *reports) leave(yes bool)                        { r.leaving = yes }
 // elected records why this node has become the leader, and starts measuring the duration of the
 // failover. The parameter given is true if the previous leader transferred leadership. Otherwise
 // the measurement starts one lease period earlier, because the cluster had to wait for that
-// leader's lease to expire.
-func (r *reports) elected(given bool, d *leadership, now time.Time) {
-	began := now
+// leader's lease to expire. The parameter last is the last master that this node saw accept writes.
+// If that was this node, and no other has led since, the measurement starts when the writes stopped.
+func (r *reports) elected(given bool, d *leadership, last Service, now time.Time) {
+	began, expired := now, false
 	switch {
+	case last.Master == d.term.Node && last.Until.After(d.otherAt):
+		r.cause, r.reason, began = cmp.Or(r.ended.Cause, events.CauseUnknown), cmp.Or(r.ended.Reason, "this node was elected again"), last.Until
 	case d.otherAt.IsZero():
 		r.cause, r.reason = events.CauseUnknown, "there has been no leader since this node started"
 	case given:
 		r.cause, r.reason, began = events.CauseNamedSuccessor, fmt.Sprintf("node %d transferred leadership", d.other), d.otherAt
 	default:
 		r.cause, r.reason = events.CauseSilent, "no messages were received from it"
+		expired = true
 		if r.to.Loss != nil {
 			r.cause, r.reason = r.to.Loss(d.other)
 		}
@@ -87,7 +92,7 @@ func (r *reports) elected(given bool, d *leadership, now time.Time) {
 		}
 	}
 	r.time.begin(r.reason, began)
-	if !d.otherAt.IsZero() && !given {
+	if expired {
 		r.time.mark(markDetected, d.otherAt)
 	}
 	r.time.mark(markElected, now)

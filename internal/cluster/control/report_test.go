@@ -2,11 +2,14 @@ package control
 
 import (
 	"log/slog"
+	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -47,10 +50,51 @@ func TestOnlyUnplannedOutageIncludesLeaseDuration(t *testing.T) {
 		at := time.Unix(100, 0)
 		d.update(paxos.Leadership{Leader: 1}, false, false, at.Add(-time.Second))
 		d.update(paxos.Leadership{}, false, false, at)
-		r.elected(given, &d, at.Add(20*time.Millisecond))
+		r.elected(given, &d, Service{}, at.Add(20*time.Millisecond))
 		took, phases := r.time.finish(at.Add(promotion), 2)
 		if took != want || given != (r.cause == events.CauseNamedSuccessor) {
 			t.Errorf("given %v: it took %v, want %v; %s: %s; %v", given, took, want, r.cause, r.reason, phases)
 		}
 	}
+}
+
+// A master that is elected again reports its own outage, and not the earlier loss of another leader.
+func TestReelectedMasterReportsItsOwnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, l := newTestLoop(t)
+		recorded := make(chan events.Event, 100)
+		l.post(func() {
+			l.report.to = Reporter{Record: func(e events.Event) { recorded <- e }, Commit: func(func(gtid.GTID)) {}}
+		})
+		w.setLead(paxos.Leadership{Leader: 2}, false)
+		settle()
+		w.elect(1)
+		time.Sleep(time.Minute)
+		started := make(chan struct{})
+		w.mu.Lock()
+		w.hold["start"] = started
+		w.mu.Unlock()
+		w.exit("signal: killed")
+		settle()
+		w.setLead(paxos.Leadership{}, false)
+		settle()
+		close(started)
+		w.elect(2)
+		settle()
+
+		var began events.Event
+		for len(recorded) > 0 {
+			if e := <-recorded; e.Kind == events.MasterStarted {
+				began = e
+			}
+		}
+		var sum time.Duration
+		for _, p := range began.Phases {
+			sum += p.Took
+		}
+		detected := slices.ContainsFunc(began.Phases, func(p events.Phase) bool { return p.Name == markDetected })
+		if began.Cause != events.CauseServerDied || began.Took < 2*time.Second || (sum-began.Took).Abs() > time.Millisecond || detected {
+			t.Errorf("cause %s (%s), outage %v, phases %v", began.Cause, began.Reason, began.Took, began.Phases)
+		}
+	})
 }
