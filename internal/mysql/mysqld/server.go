@@ -257,7 +257,8 @@ func (s *Server) run(ctx context.Context, args ...string) error {
 	if err != nil {
 		return fmt.Errorf("start mysqld: %w", err)
 	}
-	go s.watch(p, offset)
+	s.watch(p, offset)
+	defer s.awaitRecord() // the server may crash during its start
 	ctx, cancel := withProgressTimeout(ctx, s.cfg.StartTimeout, func() resourceUsage { return usageOf(p.pid) })
 	defer cancel()
 	if err := s.waitReady(ctx, p, offset); err != nil {

@@ -27,6 +27,9 @@ type supervisor struct {
 	ready   bool       // whether the current process has responded to a query
 	crashes Crashes
 	closed  bool
+	// recorded is closed once the exit of the last watched process is reflected in crashes. It is
+	// nil before the first start.
+	recorded chan struct{}
 }
 
 // spawn starts a process and makes it the current one.
@@ -89,9 +92,36 @@ func (s *supervisor) checkStart() error {
 	return nil
 }
 
-// watch waits for the process to exit, and records an unrequested exit as a crash.
+// watch records the exit of the process in the background.
 func (s *supervisor) watch(p *process, offset int64) {
-	<-p.exited
+	recorded := make(chan struct{})
+	s.mu.Lock()
+	s.recorded = recorded
+	s.mu.Unlock()
+	go func() {
+		defer close(recorded)
+		<-p.exited
+		s.recordExit(p, offset)
+	}()
+}
+
+// awaitRecord waits until Crashes reflects the exit of the current process, if that has exited.
+// Whoever learns of an exit thus also learns its reason and the restart delay.
+func (s *supervisor) awaitRecord() {
+	s.mu.Lock()
+	p, recorded := s.proc, s.recorded
+	s.mu.Unlock()
+	if recorded == nil || p.running() {
+		return
+	}
+	select {
+	case <-recorded:
+	case <-time.After(recordTimeout):
+	}
+}
+
+// recordExit records an unrequested exit as a crash.
+func (s *supervisor) recordExit(p *process, offset int64) {
 	if p.exitRequested.Load() {
 		return
 	}
@@ -141,8 +171,9 @@ type Exit struct {
 }
 
 // LastExit describes the exit of the most recently started server. It returns false while the
-// server is running, and before the first start.
+// server is running, and before the first start. Afterward, Crashes reflects that exit.
 func (s *supervisor) LastExit() (Exit, bool) {
+	s.awaitRecord()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.proc == nil || s.proc.running() {
@@ -161,6 +192,7 @@ func (s *supervisor) Crashes() Crashes {
 // Kill sends SIGKILL to the server and waits until it has exited. It is always safe, because the
 // next start rolls back unacknowledged transactions. A Start in progress fails.
 func (s *supervisor) Kill() error {
+	defer s.awaitRecord() // the server may just have crashed
 	s.mu.Lock()
 	p := s.proc
 	s.mu.Unlock()
