@@ -357,7 +357,8 @@ func (l *loop) crashed(reason string) {
 		l.report.record(events.Event{Kind: events.Crashed, Reason: reason})
 	}
 	l.serverGone()
-	l.server.crashed(reason, l.o.Server.Crashed(), l.now)
+	delay := l.o.Server.Crashed()
+	l.server.crashed(reason, delay, time.Now()) // counted from the earlier l.now, the delay would end before the supervisor's
 	l.work.abort()
 	l.log.Warn("mysqld exited unexpectedly", telemetry.KeyExit, reason, telemetry.KeyAttempt, l.server.view.Crashes)
 }

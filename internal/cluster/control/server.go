@@ -161,7 +161,7 @@ func (s *server) replaced() {
 //     a new data directory would accept the changed option, and would then differ from the other
 //     members' data.
 var harmless = []string{
-	"signal: killed", "signal: terminated", "does not answer", "context canceled", "deadline exceeded", "replaced by another series",
+	"signal: killed", "signal: terminated", "has made no progress", "context canceled", "deadline exceeded", "replaced by another series",
 	"no space left on device", "disk is full", "disk full",
 	"different lower_case_table_names settings", "innodb_page_size start-up parameter",
 }

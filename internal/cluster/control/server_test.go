@@ -1,8 +1,12 @@
 package control
 
 import (
+	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/events"
 )
 
 // A crash that is not caused by the data, for example by a full disk, must not mark the data as
@@ -13,6 +17,7 @@ func TestExitReasonsThatIndicateDamagedData(t *testing.T) {
 		"exit status 1: [ERROR] [MY-012640] [InnoDB] Error number 28 means 'No space left on device'":                  false,
 		"exit status 1: [ERROR] [MY-010907] [Server] Disk is full writing './binlog.000002' (OS errno 28 - No space…)": false,
 		"write /var/lib/phxsql/mysqld/my.cnf: no space left on device":                                                 false,
+		"start mysqld: it does not respond, and has made no progress for 1m0s: ask mysqld: connection refused":         false,
 		"signal: killed": false,
 		"[ERROR] [MY-011087] [Server] Different lower_case_table_names settings for server ('1') and data dictionary ('0').":                         false,
 		"[ERROR] [MY-012222] [InnoDB] Data file './ibdata1' uses page size 16384, but the innodb_page_size start-up parameter is 8192":               false,
@@ -26,4 +31,26 @@ func TestExitReasonsThatIndicateDamagedData(t *testing.T) {
 			t.Errorf("after %d exits with %q the data counts as damaged: %v", maxDataFaults, reason, !want)
 		}
 	}
+}
+
+// delayedServer is a server whose supervisor refuses to start it before the time retry.
+type delayedServer struct {
+	*world
+	retry time.Time
+}
+
+func (s delayedServer) Crashed() time.Duration { return time.Until(s.retry) }
+
+// A start that the supervisor refuses would be reported as another crash.
+func TestRestartWaitsForSupervisorDelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		s := delayedServer{w, time.Now().Add(time.Second)}
+		slow := Reporter{Record: func(events.Event) { time.Sleep(time.Millisecond) }}
+		l := newLoop(Options{Server: s, Gate: w, Reporter: slow, Logger: slog.New(slog.DiscardHandler)})
+		l.exited(l.server.run, "signal: killed")
+		if early := s.retry.Sub(l.server.waitUntil); early > 0 {
+			t.Errorf("the next start is %v too early", early)
+		}
+	})
 }
