@@ -212,7 +212,7 @@ func (c Config) replication(f *optionFile) {
 	f.set("rpl_semi_sync_source_wait_no_replica", "ON")
 	f.set("rpl_semi_sync_source_wait_for_replica_count", 1)
 	f.set("sync_binlog", 0) // every start discards the old binary logs
-	flush := 2 // write the redo log at each commit, so that killing mysqld loses nothing; sync it once a second
+	flush := 2              // write the redo log at each commit, so that killing mysqld loses nothing; sync it once a second
 	if c.StrictFlush {
 		flush = 1
 	}
