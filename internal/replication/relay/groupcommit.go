@@ -23,7 +23,7 @@ const (
 	groupSample = 400 * time.Millisecond
 	// writersPerWaiter limits how many commits are delayed so that they can share one log value.
 	// The limit is the number of writing sessions divided by writersPerWaiter.
-	writersPerWaiter = 3
+	writersPerWaiter = 2
 	// These limits suspend the group commit delay while it brings no benefit. A miss is a wait that
 	// ends without a new commit; one that times out counts as timeoutMisses misses. After maxMisses
 	// consecutive misses, the next few groups of commits are proposed without waiting. The number

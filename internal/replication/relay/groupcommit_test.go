@@ -53,10 +53,10 @@ func TestGroupCommitWaitsOnlyToSaveCPUTime(t *testing.T) {
 		minSize          float64
 		maxWait, maxIdle time.Duration
 	}{
-		"64 writers":                          {groupLoad{64, 64, bySessions}, 20, 6 * time.Millisecond, 0},
-		"500 writers":                         {groupLoad{500, 500, bySessions}, 150, 45 * time.Millisecond, 0},
+		"64 writers":                          {groupLoad{64, 64, bySessions}, 30, 8 * time.Millisecond, 0},
+		"500 writers":                         {groupLoad{500, 500, bySessions}, 200, 65 * time.Millisecond, 0},
 		"500 writers and idle CPUs":           {groupLoad{500, 500, never}, 1, 0, 0},
-		"16 writers":                          {groupLoad{16, 16, bySessions}, 4, 2 * time.Millisecond, 0},
+		"16 writers":                          {groupLoad{16, 16, bySessions}, 7, 2 * time.Millisecond, 0},
 		"most writers in the commit queue":    {groupLoad{64, 8, bySessions}, 5, 2 * time.Millisecond, 0},
 		"idle CPUs":                           {groupLoad{64, 64, never}, 1, 0, 0},
 		"three writers and other busy work":   {groupLoad{3, 3, always}, 1, 0, 0},
