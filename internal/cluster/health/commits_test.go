@@ -30,7 +30,8 @@ func TestSessionsAreQueriedOnlyWhileNoTransactionArrives(t *testing.T) {
 			master.bytes.Store(step.bytes)
 			time.Sleep(commitEvery)
 			synctest.Wait()
-			if queries, stalled := master.queries.Load(), time.Duration(c.commits.Load()); queries != step.queries || uint64(stalled/commitEvery) != step.stalledRounds {
+			queries, stalled := master.queries.Load(), time.Duration(c.commits.Load())
+			if queries != step.queries || uint64(stalled/commitEvery) != step.stalledRounds {
 				t.Errorf("step %d, %+v: %d queries, stalled for %v", i, step, queries, stalled)
 			}
 		}
