@@ -21,7 +21,8 @@ func (n Name) compare(o Name) int {
 	return cmp.Or(cmp.Compare(n.User, o.User), cmp.Compare(n.Host, o.Host))
 }
 
-// ImportUser is the administrator that the import command creates for itself.
+// ImportUser is the name of the temporary administrator account with which the import command logs
+// in to the cluster.
 const ImportUser = "cluster-import"
 
 // reservedUsers are the user names that belong to the MySQL server itself, to its operating system
@@ -102,8 +103,9 @@ func (g Grant) scope() Grant {
 	return g
 }
 
-// onPattern reports whether the grant's schema name is a pattern. Earlier releases expand a grant
-// on a pattern into grants on the matching schemas.
+// onPattern reports whether the grant is a schema-level grant whose schema name contains the
+// wildcard % or a backslash escape. Earlier PhxSQL releases expand such a grant into grants on the
+// matching schemas.
 func (g Grant) onPattern() bool { return g.Level == Schema && strings.ContainsAny(g.Schema, `%\`) }
 
 func (g Grant) compare(o Grant) int {

@@ -11,7 +11,7 @@ import (
 // Finding names accounts that do not work in the cluster as they do on the source.
 type Finding struct {
 	Name     string // a stable identifier
-	What, Do string
+	What, Do string // the problem and its remedy
 	// After is the advice to show once the cut-over is complete. Before the cut-over, the advice in
 	// the field Do is shown instead.
 	After    string

@@ -47,9 +47,9 @@ func withMark(attribute string, m mark) string {
 	return encode(object)
 }
 
-// secret returns a map key that stands for the password of a source account, without being the
-// password. Accounts that use mysql_native_password get the same key if their hashes are equal,
-// because they then have the same password.
+// secret returns the key under which the converted credentials of a source account are cached. The
+// key is derived from the password hash. Accounts that use mysql_native_password share a key if
+// their hashes are equal, because that hash is unsalted, so they have the same password.
 func (a *Account) secret() string {
 	if a.Plugin == nativePassword {
 		return a.Hash
@@ -57,9 +57,10 @@ func (a *Account) secret() string {
 	return a.quoted() + a.Plugin + a.Hash
 }
 
-// fingerprint returns a hash that links two sets of credentials of an account: the original
-// credentials on the source server, and the converted credentials in the cluster. The fingerprint
-// changes if either set changes. The converted password hash serves as the fingerprint's salt.
+// fingerprint returns a hash of an account's original credentials on the source server and of its
+// converted credentials in the cluster. It is stored in the account's ATTRIBUTE, so that a later
+// run can tell whether the password has changed on either side since the conversion. The converted
+// password hash serves as the salt.
 func fingerprint(source *Account, converted Credentials) string {
 	sum := sha256.Sum256([]byte(converted.Hash + "\x00" + source.secret()))
 	return fmt.Sprintf("%x", sum[:16])

@@ -145,6 +145,8 @@ func (t *target) addition(group []Grant, have *Account) []string {
 	case g.Level == DefaultRole:
 		return nil
 	case g.Level == PartialRevoke:
+		// Skip the partial revokes on the mysql schema that the account is about to inherit, when
+		// it gets the global privilege through GRANT ... AS root@localhost.
 		group = slices.DeleteFunc(group, func(g Grant) bool { return g.Schema == "mysql" && inherits(g) && !have.HasGlobal(g.Privilege) })
 		if len(group) == 0 {
 			return nil
@@ -170,11 +172,12 @@ func defaultRoles(account Name, roles []Grant) string {
 	return "ALTER USER " + account.quoted() + " DEFAULT ROLE " + strings.Join(list, ", ")
 }
 
-// identified returns the IDENTIFIED clause that sets the given credentials. It makes sure that an
-// empty password has the same effect on the master and the followers. MySQL omits the AS part from
-// the binary log if the hash is empty, and a clause without AS expires the password. identified
-// therefore omits AS too, so that the password expires on all members. The function alter then
-// clears the expiry if necessary.
+// identified returns the IDENTIFIED clause that sets the given credentials.
+//
+// An empty password needs care, so that it has the same effect on all members. MySQL omits an empty
+// AS part from the binary log, and a clause without AS expires the password, so the password would
+// expire only on the followers. identified therefore omits AS too, which expires the password on
+// all members. The function alter then clears the expiry if necessary.
 func identified(c Credentials) string {
 	clause := " IDENTIFIED WITH " + sqltext.Text(c.Plugin)
 	if c.Hash != "" {

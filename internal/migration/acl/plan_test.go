@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// MySQL 8.4 logs ALTER USER ... AS with an empty hash as a statement that expires the password, so
-// only the followers would have an expired password.
-func TestEmptyPasswordIsSetAlikeOnAllMembers(t *testing.T) {
+// MySQL 8.4 logs ALTER USER ... AS with an empty hash as a statement that expires the password. The
+// plan must avoid that form, or the password would expire on the followers but not on the master.
+func TestEmptyPasswordHasSameEffectOnAllMembers(t *testing.T) {
 	const head = "ALTER USER `u`@`%`"
 	have := &Account{Name: Name{"u", "%"}, Credentials: noPassword}
 	for _, c := range []struct {

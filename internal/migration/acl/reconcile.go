@@ -20,7 +20,8 @@ type Job struct {
 	// returns when queries through the field Cluster can see the statement's effect. Any error
 	// other than a Refusal ends the reconciliation.
 	Execute func(ctx context.Context, statement string) error
-	// ID identifies the import. Copied holds the accounts that its initial copy created.
+	// ID identifies the import. The field Copied holds the accounts that the import's initial copy
+	// created.
 	ID     string
 	Copied map[Name]bool
 	// Password is the password with which the import logs in to the source. Because this password
@@ -31,8 +32,8 @@ type Job struct {
 	// that account if the field Password is empty. The findings never ask the user to supply this
 	// account's password.
 	Self Name
-	// Replicated means that replication applies the source's account statements, so nothing is
-	// reconciled.
+	// Replicated is true if the source's account statements are replicated to the cluster, as they
+	// are between two PhxSQL clusters. Run then only reports findings, and changes no account.
 	Replicated bool
 }
 
@@ -62,7 +63,8 @@ type Reconciler struct {
 func (r *Reconciler) Retry() { r.refused = nil }
 
 // maxPasses limits how many times one run plans and executes statements. Several passes can be
-// needed (see target.plan), but never this many.
+// needed, because a statement can have side effects on other grants. A statement that is still
+// planned after this many passes is reported as having no effect.
 const maxPasses = 8
 
 var errNoEffect = errors.New("the statement does not have the intended effect")

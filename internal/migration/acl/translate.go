@@ -34,8 +34,9 @@ func (t *target) translate(a *Account) []Grant {
 	return sorted(all)
 }
 
-// globalGrants translates the global privileges with the same rules as for a dump; see
-// rewrite.Dumped.
+// globalGrants returns the global privileges that a source account should have in the cluster.
+// Privileges that clients of a cluster cannot have are replaced or omitted, by the rules that
+// rewrite.Dumped applies to the GRANT statements in a dump.
 func (t *target) globalGrants(a *Account) []Grant {
 	var all []Grant
 	for _, g := range append(a.grantsAt(Global), a.grantsAt(Dynamic)...) {
