@@ -82,9 +82,9 @@ func (s *Server) Close() error { return s.db.Close() }
 // caching_sha2_password, and needs mysql_native_password instead.
 func (s *Server) NeedsNativePassword() bool { return s.version.Before(8, 0, 4) }
 
-// oldTerms converts statements to the syntax of MySQL versions before 8.0.23. In the other
-// direction, newTerms converts the lowercase column names of those old versions to the current
-// names.
+// oldTerms converts a statement to the MASTER and SLAVE syntax of MySQL versions before 8.0.23.
+// newTerms converts the lowercase column names of SHOW SLAVE STATUS to those of SHOW REPLICA
+// STATUS.
 var (
 	oldTerms = strings.NewReplacer("REPLICATION SOURCE", "MASTER", "SOURCE", "MASTER", "REPLICA", "SLAVE")
 	newTerms = strings.NewReplacer("master", "source", "slave", "replica")
@@ -179,9 +179,9 @@ type Link struct {
 	Password string // password of the failback account; see the constant User
 }
 
-// Start makes the server replicate from the first given position, and waits until the server has
-// applied the log up to the second position. It reports whether the connection uses TLS. TLS is
-// used if both sides support it.
+// Start makes the server replicate from the cluster, beginning at the first position. It returns
+// when the server has applied the binary log up to the second position. Start tries TLS first, and
+// falls back to an unencrypted connection after a TLS error. It reports whether TLS is used.
 func (s *Server) Start(ctx context.Context, l Link, from, through Position) (tls bool, err error) {
 	const errnoTLS = "2026"
 	change := "CHANGE REPLICATION SOURCE TO SOURCE_HOST = ?, SOURCE_PORT = ?, SOURCE_USER = ?, SOURCE_PASSWORD = ?, SOURCE_SSL = ?," +
