@@ -57,9 +57,9 @@ func (f Filter) WholeSchema(name string) bool {
 	return (len(f.Include) == 0 || f.any(f.Include, matchesWholeSchema(name))) && !f.any(f.Exclude, partly)
 }
 
-// Narrow returns a filter without wildcards. The new filter excludes an object only if the object
-// is in the given list and f excludes it. Each object is a pair of a database name and a table
-// name. An empty table name means the database itself.
+// Narrow returns a filter that excludes, by exact name, those of the given objects that f excludes.
+// Unlike the wildcards in f, the result cannot match an object that is created later. Each object
+// is a pair of a database name and a table name. An empty table name means the database itself.
 func (f Filter) Narrow(objects [][]string) Filter {
 	quote := func(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
 	exact := Filter{IgnoreCase: f.IgnoreCase}
