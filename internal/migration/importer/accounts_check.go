@@ -45,9 +45,10 @@ func (c *checker) accounts(ctx context.Context) error {
 	return errors.Join(c.lostPrivileges(ctx, source), c.events(ctx))
 }
 
-// primaryGrants blocks replication from a primary cluster that still has partial_revokes on, if the
-// target cluster has it off. The primary cluster's account statements are replicated, and they
-// would have a different effect without partial_revokes.
+// primaryGrants checks partial_revokes if the source is another PhxSQL cluster (the primary
+// cluster). It blocks the import if the variable is on there but off in the target cluster. The
+// primary cluster's account statements are replicated, and would have a different effect without
+// partial_revokes.
 func (c *checker) primaryGrants(source []acl.Account) {
 	if c.member && !c.facts.CopyOnly && len(source) > 0 && !source[0].Patterns && c.variables["partial_revokes"] != "ON" {
 		c.report.add(Finding{

@@ -19,7 +19,7 @@ type Activity struct {
 	// Started and Now are Unix times on the server's clock. Started is accurate to a second.
 	Started, Now int64
 	// Observed is true if the Performance Schema records the statements that turn off a session's
-	// binary logging. The following three fields are set only if Observed is true.
+	// binary logging. Switches, Undigested and Unlogged are set only in that case.
 	Observed bool
 	// The field Switches counts the statements that have set sql_log_bin. The field Undigested
 	// counts the statements that did not fit into the Performance Schema's digest table; any of
@@ -39,7 +39,8 @@ type TableActivity struct {
 	Rows, Bytes int64
 }
 
-// maxPolledTables is the number of tables whose status can be read in a fraction of a second.
+// maxPolledTables is the number of tables whose status can be read in a fraction of a second. If
+// the source has more tables, Source.Activity avoids reading their status a second time.
 const maxPolledTables = 1000
 
 const (

@@ -38,7 +38,8 @@ var omissions = []struct {
 			"WHERE COALESCE(password_lifetime, @@GLOBAL.default_password_lifetime) > 0 AND account_locked = 'N'", false},
 }
 
-// omissions reports what the source server has and the cluster will not have.
+// omissions reports the features in use on the source server that the import does not copy, such as
+// histograms and plugins.
 func (c *checker) omissions(ctx context.Context) error {
 	if c.member {
 		return nil // the source is a cluster, so its plugins and components were installed by the agent

@@ -44,9 +44,10 @@ func (c *checker) sessions(ctx context.Context) error {
 	return err
 }
 
-// zoneOffsets returns the local times of a winter day and a summer day, in the time zone of new
-// sessions and in the system time zone. Names cannot be compared instead: CST is the abbreviation
-// of several zones, and +00:00 equals UTC.
+// zoneOffsets identifies two time zones of a server by their UTC offsets: the time zone of new
+// sessions, and the system time zone. Each result holds the local times of one fixed instant in
+// January and one in July. Zone names are unsuitable for a comparison: CST is the abbreviation of
+// several zones, and +00:00 equals UTC.
 func zoneOffsets(ctx context.Context, server table.Queryer) (sessions, system string, err error) {
 	const times = "CONCAT(CONVERT_TZ('2025-01-15 12:00', '+00:00', %[1]s), CONVERT_TZ('2025-07-15 12:00', '+00:00', %[1]s))"
 	rows, err := table.Strings(ctx, server, "SELECT "+fmt.Sprintf(times, "@@GLOBAL.time_zone")+", "+fmt.Sprintf(times, "'SYSTEM'"))

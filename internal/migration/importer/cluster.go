@@ -35,7 +35,7 @@ func OpenCluster(c *mysql.Config) (*Cluster, error) {
 // Close closes all connections.
 func (c *Cluster) Close() error { return c.db.Close() }
 
-// DropAccount removes the account that the import has used.
+// DropAccount drops the account name@'%' from the cluster, if it exists.
 func (c *Cluster) DropAccount(ctx context.Context, name string) error {
 	if _, err := c.db.ExecContext(ctx, dropStatement(accountID(acl.Name{User: name, Host: "%"}))); err != nil {
 		return fmt.Errorf("remove the account %s from the cluster: %w", name, err)
@@ -49,7 +49,9 @@ func (c *Cluster) DropAccount(ctx context.Context, name string) error {
 const clusterSession = table.Settings +
 	", autocommit = 1, foreign_key_checks = 0, unique_checks = 0, collation_connection = utf8mb4_bin, explicit_defaults_for_timestamp = ON"
 
-// session returns a session of the cluster that reconnects when it is lost.
+// session returns a session of the cluster that reconnects when it is lost. The session holds a
+// user-level lock (GET_LOCK) that is derived from the name, so that two imports cannot run at the
+// same time.
 func (c *Cluster) session(name string) *reconnect.Session {
 	return reconnect.New(reconnect.Options{
 		DB: c.db, Lock: "phxsql import " + name, Prepare: clusterSession,

@@ -292,7 +292,8 @@ func (t task) missingOnReplica(ctx context.Context, replica *sql.Conn) (string, 
 	return "", nil
 }
 
-// use calls f, and then releases the table's metadata lock on both servers; see Reader.use.
+// use calls f, which may read the table on both servers. It then releases the table's metadata lock
+// on both, so that the open snapshots do not block DDL.
 func (v View) use(ctx context.Context, t table.Name, f func(context.Context) error) error {
 	err := v.There.use(ctx, t, f)
 	return cmp.Or(err, releaseTables(ctx, v.Here))
@@ -324,9 +325,9 @@ func (t task) diffRows(ctx context.Context, v View) (Difference, error) {
 	return d, nil
 }
 
-// count stores in d the number of differing rows and some of their keys. Its input is the rows that
-// exist on only one of the two servers. A changed row is in that input twice, once for each server,
-// but is counted only once.
+// count stores in d the number of differing rows and some of their keys. The arguments describe, by
+// row digest, the rows that exist on only one of the two servers. A changed row appears in them
+// twice, once for each server, but is counted only once.
 func (d *Difference) count(left map[table.Digest]int, keys map[table.Digest]string) {
 	there, here := 0, 0
 	for _, n := range left {

@@ -181,8 +181,8 @@ func (m *objectCreator) handleRejection(ctx context.Context, conn *sql.Conn, p c
 	return errors.Join(err, m.record.forget(ctx, conn, p))
 }
 
-// createSchema creates a schema. It does not record a schema that already existed, because the
-// import must not remove it.
+// createSchema creates a schema. A schema that existed before the import is not entered in the
+// import's Record, so that removing the import never drops it.
 func (m *objectCreator) createSchema(ctx context.Context, conn *sql.Conn, o Object, sum string) error {
 	if _, known := m.record.created[o.ID]; !known {
 		collation, err := catalog.SchemaCollation(ctx, conn, o.Name)

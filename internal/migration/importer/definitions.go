@@ -32,7 +32,8 @@ func checksum(o Object) string {
 	if o.Kind == catalog.Table {
 		o.Text = withoutAutoIncrement(o)
 	}
-	// Import records store the checksum, so its input format must not change.
+	// The checksum is stored in the Record of an import, so the format of the hashed text must not
+	// change.
 	h := sha256.Sum256(fmt.Appendf(nil, "{%q %q %q %q %q %q %q %q %q []}", o.Kind, o.Schema, o.Name, o.Text, o.SQLMode, o.Client, o.Collation,
 		o.SchemaCollation, o.TimeZone))
 	return fmt.Sprintf("%x", h[:16])

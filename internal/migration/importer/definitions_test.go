@@ -213,7 +213,7 @@ func checkPrediction(t *testing.T, old *sourceServer, from *Source, to *Cluster)
 	}
 }
 
-func TestLetterCaseMismatchStopsReplication(t *testing.T) {
+func TestLowerCaseTableNamesMismatchIsReported(t *testing.T) {
 	for _, c := range []struct {
 		source, cluster string
 		copyOnly        bool

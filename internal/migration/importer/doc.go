@@ -2,7 +2,8 @@
 // and compares the rows of both. The copy covers rows, accounts, routines, views, triggers and events.
 // Package upstream replicates later changes, starting at the Position of the snapshot.
 //
-// It uses only SQL on both sides, and does not depend on the node.
+// The package reaches the source and the cluster only through SQL connections, so it need not run
+// on a member of the cluster.
 //
 // A copy proceeds in rounds, each with one snapshot. Chunks that the cluster already has are compared
 // by checksum and written only if they differ, so the next round resumes a copy that was interrupted

@@ -31,7 +31,8 @@ type Change struct {
 }
 
 // Recopier makes tables of a replica equal to a snapshot of the source server. The replica must
-// have applied exactly the transactions in that snapshot, and must apply no others meanwhile.
+// have applied exactly the transactions in that snapshot, and its replication must stay stopped
+// during the copy.
 type Recopier struct {
 	From *Reader
 	// Replica is a session with table.Settings, outside a transaction. It is used for reading and
@@ -75,8 +76,8 @@ func otherWeekModes(source, replica table.Definition) []table.Column {
 	})
 }
 
-// Copy replaces the rows of a table that differ. A table without a primary key is emptied and
-// filled again. After an error, the table can lack rows.
+// Copy replaces the rows of a table that differ from the source's. If a table without a primary key
+// differs, it is truncated and filled again. After an error, the table can lack rows.
 func (r Recopier) Copy(ctx context.Context, name table.Name) (res Recopied, err error) {
 	copied, err := table.Describe(ctx, r.Replica, name)
 	if errors.Is(err, table.ErrNotFound) {

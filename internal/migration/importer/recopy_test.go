@@ -14,12 +14,14 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// pinnedExpression matches the generated columns that depend on a table.PinnedVariable.
+// pinnedExpression matches the generated columns whose values depend on a session variable that row
+// events do not record; see table.PinnedVariable. The Recopier may be unable to reproduce such
+// values.
 var pinnedExpression = regexp.MustCompile(`/ 7|%M`)
 
 // The replica's table starts with different values in every column. The row events from the
 // Recopier must restore the source's values.
-func TestRecopierReproducesGeneratedTables(t *testing.T) {
+func TestRecopierRestoresRowsOfRandomTables(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
 	servers := []*sourceServer{startSource(t, "--performance-schema=OFF"), startSource(t, "--performance-schema=OFF", "--gtid-mode=OFF")}

@@ -35,11 +35,13 @@ type Record struct {
 	// Events lists the scheduled events to enable in the cluster when a copy-only import (one
 	// without replication) ends; see Finish.
 	Events []string `json:"events,omitempty"`
-	// Kept lists the objects that were in the cluster when the copy completed, and that the import
-	// did not create. It is nil if the copy is not complete, if Adopt has been called, or if an
+	// Kept lists the cluster's own objects: those that existed when the copy completed, but that
+	// the import did not create. Adopt uses the list to tell them from objects that replication has
+	// created since. Kept is nil if the copy is not complete, if Adopt has been called, or if an
 	// earlier release wrote the record.
 	Kept []string `json:"kept"`
-	// created holds the checksum of each created definition, or "" if the definition is unknown.
+	// The field created maps each object that the import has created to the checksum of its
+	// definition. The checksum is "" if the definition is unknown.
 	created map[catalog.ID]string
 }
 

@@ -64,7 +64,7 @@ type task struct {
 	chunk table.Range
 }
 
-// chunkMatches compares the chunk on the source server and in the cluster.
+// chunkMatches reports whether the chunk has the same rows on the source server and in the cluster.
 func (t task) chunkMatches(ctx context.Context, from, conn *sql.Conn) (same bool, rows int64, err error) {
 	same, rows, err = t.definition.Matches(ctx, from, t.definition.Name, conn, t.chunk.Filter())
 	if errors.Is(err, table.ErrOriginal) {

@@ -71,11 +71,13 @@ func (o *Source) awaitSnapshot(ctx context.Context, n int, notify func(string)) 
 	}
 }
 
-// snapshot starts a snapshot of the source server, with n sessions that read from it. Several
-// sessions can be used only if they provably see the same data, and the proof normally relies on
-// MySQL's binary log position. A server without a binary log therefore gets only one session. So
-// does a MariaDB server, unless it is read-only; in that case, copier.confirm later proves that the
-// data has not changed.
+// snapshot starts a snapshot of the source server, with up to n sessions that read from it. Several
+// sessions are used only if it can be proved that they see the same data:
+//
+//   - For MySQL, the binary log position is the proof. A server without a binary log gets only one
+//     session.
+//   - For a read-only MariaDB server, copier.confirm later proves that the data has not changed. A
+//     writable MariaDB server gets only one session.
 func (o *Source) snapshot(ctx context.Context, n int) (*snapshot, error) {
 	if !o.hasPositions() && !o.readOnlyMariaDB() {
 		n = 1
@@ -102,7 +104,8 @@ func (o *Source) snapshot(ctx context.Context, n int) (*snapshot, error) {
 	return s, nil
 }
 
-// hasPositions reports whether the server has a binary log in which a snapshot can have a position.
+// hasPositions reports whether a snapshot of the server can be tied to a binary log position. That
+// requires a MySQL server with binary logging enabled.
 func (o *Source) hasPositions() bool { return o.on("log_bin") && !o.Version.MariaDB }
 
 func (o *Source) begin(ctx context.Context, s *snapshot) error {
@@ -193,10 +196,10 @@ const waitingAppliersQuery = `SELECT id FROM information_schema.processlist WHER
 func (s *snapshot) noCommits(ctx context.Context) error {
 	owners, err := s.owners(ctx)
 	if err == nil && owners > 0 {
-		// A replication applier that is waiting owns a GTID, but is not committing, so it must not
-		// be counted. List the waiting appliers, count the GTID owners again, and subtract the
-		// number of appliers. A listed applier cannot have released its GTID before the second
-		// count without moving the binary log position, and any such move makes the attempt fail.
+		// Do not count replication appliers that are waiting, because they own a GTID but are not
+		// committing. List them, count the GTID owners again, and subtract the listed appliers. If
+		// a listed applier commits before the second count, the result is too low. That is safe:
+		// the commit moves the binary log position, which makes the attempt fail.
 		var waiting [][]string
 		if waiting, err = table.Strings(ctx, s.control, waitingAppliersQuery); len(waiting) > 0 {
 			owners, err = s.owners(ctx)
@@ -268,8 +271,8 @@ func (o *Source) StartSnapshot(ctx context.Context) (reader *Reader, at Position
 	return s.readers[0], s.at, s.close, nil
 }
 
-// StartReplicaSnapshot starts a snapshot on a server that replicates from the source server. Its applier must
-// be idle.
+// StartReplicaSnapshot starts a snapshot on a server that replicates from the source server. The
+// replication applier of that server must be idle.
 func StartReplicaSnapshot(ctx context.Context, replica *sql.Conn) error {
 	if err := table.Exec(ctx, replica, consistency.Settings, startSnapshot, setSavepoint); err != nil {
 		return fmt.Errorf("start a snapshot to compare rows: %w", err)

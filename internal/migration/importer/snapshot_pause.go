@@ -22,18 +22,18 @@ const (
 	maxLockedTables = 16
 )
 
-// pause delays the source server's writers, so that commits are likely to stop for a moment. This
-// is not guaranteed.
+// pause briefly delays the source server's writers, so that a snapshot is likely to start while no
+// transaction commits. It does not guarantee that commits stop.
 //
 // The pause requests FLUSH TABLES WITH READ LOCK, but never lets the server grant it. While the
-// request is pending, new write statements queue behind it. A blocker statement, which the server
-// treats as a running write, keeps the request pending. A granted lock would be harmful: it marks
-// all open tables for reopening, so that their users wait for the longest running SELECT, even if
-// the FLUSH is killed.
+// request is pending, new write statements queue behind it. To keep the request pending, another
+// session runs blockerStatement, which the server treats as a running write. A granted lock would
+// be harmful: it marks all open tables for reopening, so that their users wait for the longest
+// running SELECT, even if the FLUSH is killed.
 //
 // If the account lacks the privilege for FLUSH, the pause instead locks the most recently written
-// tables for reading, each in a separate session. No session waits while it holds a lock, so no
-// writer becomes a deadlock victim.
+// tables for reading, each in a separate session. None of these sessions waits for a lock while it
+// holds another, so no writer becomes a deadlock victim.
 type pause struct {
 	source   *Source
 	killer   *session
@@ -199,9 +199,9 @@ func (p *pause) resume() {
 	})
 }
 
-// withdrawAll lets the source's writers continue. It first cancels the pending lock requests. Only
-// after the server has answered them does it cancel blockerStatement, because that statement is
-// what keeps the global read lock from being granted.
+// withdrawAll lets the source's writers continue. It first cancels the pending lock requests, and
+// waits until the server has answered them. Only then does it cancel blockerStatement, because the
+// server could otherwise grant the global read lock.
 func (p *pause) withdrawAll() {
 	answered := p.withdraw(p.requests)
 	p.duration = time.Since(p.began)

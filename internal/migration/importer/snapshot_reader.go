@@ -49,9 +49,10 @@ const (
 	watchInterval = 100 * time.Millisecond
 )
 
-// verify completes the start of the snapshot, and checks that the session is still connected to the
-// same server. The check is needed if the source is a cluster, because the cluster's proxy can
-// migrate a session to another server. A session never migrates during a transaction.
+// verify sets the savepoint that releaseTables needs, and checks that the reader is connected to
+// the given server. The check is needed if the source is a PhxSQL cluster, whose proxy can migrate
+// a session to another server. One check is enough, because a session never migrates during a
+// transaction.
 func (r *Reader) verify(ctx context.Context, server string) error {
 	if _, err := r.ExecContext(ctx, setSavepoint); err != nil {
 		return fmt.Errorf("start a snapshot of the source server: %w", err)

@@ -144,7 +144,7 @@ type Position struct {
 	// GTIDs is the set of transactions before the position. It is empty if the server does not use
 	// GTIDs.
 	GTIDs string `json:"gtids,omitempty"`
-	// File and Offset are empty if the server has no binary log.
+	// File and Offset are empty if the server has no binary log, or is a MariaDB server.
 	File   string `json:"file,omitempty"`
 	Offset uint64 `json:"offset,omitempty"`
 }

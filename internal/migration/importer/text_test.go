@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-func TestParseAndCompareVersions(t *testing.T) {
+func TestVersionsAreParsedAndOrdered(t *testing.T) {
 	for text, want := range map[string]Version{
 		"5.7.20-log": {5, 7, 20, false}, "8.0.36-28": {8, 0, 36, false}, "9.7.4-2": {9, 7, 4, false},
 		"10.11.6-MariaDB-0+deb12u1": {10, 11, 6, true}, "5.5.5-10.4.32-MariaDB": {10, 4, 32, true},

@@ -124,8 +124,9 @@ func (t *trial) withRealNames(messages []string) []string {
 	return messages
 }
 
-// dropScratch drops all scratch schemas that trial runs have created. The session must have been
-// opened with the name "check".
+// dropScratch drops all scratch schemas that trial runs have created. The session must come from
+// Cluster.session("check"). That session's lock ensures that no other trial run is still using the
+// schemas.
 func dropScratch(ctx context.Context, to *reconnect.Session) error {
 	return to.Retry(ctx, "drop the schemas "+scratchPrefix+"*", func(conn *sql.Conn) error {
 		schemas, err := catalog.Schemas(ctx, conn, catalog.Scope{})
@@ -143,8 +144,9 @@ func dropScratch(ctx context.Context, to *reconnect.Session) error {
 // import finds the same errors early, because it creates all definitions before it copies any row.
 func (c *checker) tryDefinitions(ctx context.Context) error {
 	if !c.facts.Try || c.target == nil || c.variables["server_uuid"] == c.source.variables["server_uuid"] {
-		// Skip the trial run. The server UUIDs are equal while the cluster replicates from the source server,
-		// because the read-write port then forwards connections to that server.
+		// The comparison of server UUIDs detects a cluster that is already replicating from the
+		// source. Its read-write port then forwards connections to the source, so the trial would
+		// create its schemas there.
 		return nil
 	}
 	var recomputed []string
