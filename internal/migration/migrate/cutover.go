@@ -63,8 +63,8 @@ type Aborted struct {
 	Removed int    `json:"removed"`          // the number of objects that were dropped
 }
 
-// Abort stops replication. If the boolean argument is true, it also drops everything that the
-// import has created. An error that does not prevent the abort is passed to the callback.
+// Abort stops replication. If remove is true, it also drops everything that the import has created.
+// An error that does not prevent the abort is passed to the callback.
 func Abort(ctx context.Context, c *api.Client, req api.FollowAbort, remove bool, warn func(error)) (done Aborted, err error) {
 	st, err := api.GetFollowStatus.Call(ctx, c)
 	if err != nil {

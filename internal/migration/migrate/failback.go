@@ -78,8 +78,9 @@ func StartFailback(ctx context.Context, c *api.Client, s *failback.Server, via s
 	return res, err
 }
 
-// checkFormerSource refuses a server that may have changed since the cut-over, or that replicates from
-// somewhere else.
+// checkFormerSource returns the replica status of the former source server. It fails if the server
+// is writable, and so may have changed since the cut-over. It also fails if the server is a replica
+// of something other than this cluster.
 func checkFormerSource(ctx context.Context, c *api.Client, s *failback.Server) (failback.Replica, error) {
 	r, err := s.Replica(ctx)
 	switch {
