@@ -39,7 +39,8 @@ func (m *mirror) reconcileAccounts(ctx context.Context, s *mirrorSessions) (find
 	return m.reconciler.Run(ctx, s.job)
 }
 
-// executeAccount implements acl.Job.Execute.
+// executeAccount applies an account statement on all members. It serves as acl.Job.Execute, and
+// therefore returns a server's error as an acl.Refusal.
 func (m *mirror) executeAccount(ctx context.Context, text string) error {
 	err := m.executeMirrored(ctx, Statement{Text: text})
 	if wire.IsServerError(err) {
@@ -54,8 +55,8 @@ func (m *mirror) executeMirrored(ctx context.Context, s Statement) error {
 	return m.applier.execute(ctx, s)
 }
 
-// onReset handles a request to reset passwords. For each account that matches the request, it
-// copies the password from the source to the cluster.
+// onReset handles a password reset during an import. It verifies the supplied password against the
+// matching accounts on the source, and then makes the cluster accept that password for them.
 func (m *mirror) onReset(ctx context.Context, _ paxos.NodeID, req api.ResetRequest) (res api.ResetResult, err error) {
 	st, ok := m.state()
 	if !ok {

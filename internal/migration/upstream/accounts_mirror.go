@@ -39,14 +39,15 @@ const (
 )
 
 // mirror periodically reconciles the cluster with the source. It copies the source's accounts to
-// the cluster, and enables or disables each scheduled event to match the source. Replicating the
-// binary log is not sufficient for this; see package acl and the type eventState.
+// the cluster, and enables or disables each scheduled event to match the source. Replication alone
+// is not enough: the effect of account statements depends on the MySQL version (see package acl),
+// and the initial copy creates every event as disabled.
 type mirror struct {
 	*node
 	account *sourceAccount
 	applier *applier
 
-	waited atomic.Int64 // nanoseconds spent executing statements in the cluster; this time puts no load on the source
+	waited atomic.Int64 // nanoseconds spent executing statements in the cluster; left out of the duration that determines the next interval
 
 	sem          chan struct{} // held while a reconciliation runs; guards the next three fields
 	reconciler   acl.Reconciler
@@ -187,9 +188,9 @@ func (m *mirror) reconcile(ctx context.Context, s *mirrorSessions, final bool) e
 	return err
 }
 
-// checkAccounts rejects the cut-over if some accounts would be unable to log in afterward. It also
-// brings the cluster's accounts and scheduled events up to date with the source. The cut-over
-// repeats that step while writes are blocked, and then finds nothing left to do.
+// checkAccounts brings the cluster's accounts and scheduled events up to date with the source. It
+// then refuses the cut-over if some accounts would be unable to log in afterward. It runs while the
+// source is still writable, so that little remains to be reconciled once writes are blocked.
 func (m *mirror) checkAccounts(ctx context.Context, st State, accept []string) error {
 	err := m.withNewConn(ctx, st, func(ctx context.Context, s *mirrorSessions) error {
 		m.reconciler.Retry()
@@ -239,8 +240,9 @@ func (m *mirror) synchronize(ctx context.Context, st State, stopped bool) (hando
 	return m.handOver(ctx, stopped, err), nil
 }
 
-// withoutSource takes the place of handOver if the source is unreachable at the cut-over. It
-// decides in which state the accounts and scheduled events are left.
+// withoutSource takes the place of synchronize in a forced cut-over whose source is unreachable.
+// Accounts and scheduled events stay as they were last reconciled, and the operator is warned that
+// later changes may be missing.
 func (m *mirror) withoutSource(ctx context.Context) handover {
 	return m.handOver(ctx, true, errors.New("it cannot be reached"))
 }

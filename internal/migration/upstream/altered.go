@@ -31,9 +31,9 @@ type alterations struct {
 	epoch   atomic.Uint64
 }
 
-// beginEpoch is called when this node starts to read the source's binary log. If the node has been
-// elected again since its last call, another leader may have read DDL in the meantime. All tables
-// are then marked as altered.
+// beginEpoch is called with the leader's epoch (term) when this node starts to read the source's
+// binary log. If the epoch differs from that of the last call, another leader may have read DDL in
+// the meantime. All tables are then marked as altered.
 func (a *alterations) beginEpoch(epoch uint64) {
 	if a.epoch.Swap(epoch) != epoch {
 		a.record(nil)
@@ -67,10 +67,14 @@ func (a *alterations) since(t time.Time) func(table.Name) bool {
 // comparesRows reports whether a cut-over requires that all rows have been compared.
 func comparesRows(accept []string) bool { return !slices.Contains(accept, api.NotCompared) }
 
-// remainingTables selects the tables whose rows the cut-over must still compare, and returns the
-// selection as a predicate. These are the tables that the last complete comparison skipped, that
-// were altered after it started, or that may have changed without binary logging. Tables whose
-// differences the operator has accepted are left out. If no table remains, the predicate is nil.
+// remainingTables returns a predicate that selects the tables whose rows the cut-over must still
+// compare, or nil if there are none. It selects:
+//
+//   - tables that the last complete comparison skipped;
+//   - tables that were altered after that comparison started;
+//   - tables that may have changed without binary logging.
+//
+// Tables whose differences the operator has accepted are left out.
 func (c *cutover) remainingTables(st State, unlogged suspicion) func(table.Name) bool {
 	altered, skipped := c.altered.since(c.comparison.coveredFrom(st)), map[table.Name]bool{}
 	for _, name := range slices.Concat(unlogged.required, unlogged.spare) {

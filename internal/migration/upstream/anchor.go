@@ -69,10 +69,9 @@ func (n *newestAnchor) set(st State, a anchor) {
 	n.own, n.at = st.Own, a
 }
 
-// advance remembers the given point in the source's binary log, if it is later than the point
-// remembered so far. It ignores a point in a file that has the same name but a different creation
-// time. Moving backward, or to such a recreated file, would hide a reset of the source's binary
-// log.
+// advance moves the anchor forward to the given point in the source's binary log. It ignores an
+// earlier point, and a point in a file that has the anchor's file name but a different creation
+// time. Accepting either would hide a reset of the source's binary log.
 func (n *newestAnchor) advance(st State, a anchor) {
 	switch old := n.get(st); {
 	case a == anchor{}, a.File == old.File && a.Created != old.Created:

@@ -49,7 +49,7 @@ type comparison struct {
 	rows      importer.Comparison // owned by the comparing goroutine
 	status    api.FollowCompared
 	inherited []api.RowDifference // differences that an earlier leader found; reported until this comparison ends
-	rechecked notify.Broadcast    // signaled after the known differences have been compared again; a goroutine requests that recheck by waiting for the signal
+	rechecked notify.Broadcast    // signaled after the known differences have been compared again; waiting for the signal also requests the recheck
 
 	skipped []importer.Skip // the tables that the last complete pass did not compare in full
 
@@ -230,9 +230,9 @@ type comparer struct {
 	r   *stream
 	src *importer.Source // nil until connected
 
-	// These fields measure how far this node's server lags behind the cluster's log. The field sent
-	// holds the GTID set that the log had at the time in the field since; the lag is how long the
-	// server takes to apply that set. The field sent is nil while no measurement is in progress.
+	// These fields measure how far this node's server lags behind the cluster's log. A measurement
+	// stores the log's GTID set and the current time here, and ends when the server has applied
+	// that set. The set is nil while no measurement is in progress.
 	sent  *gtid.Set
 	since time.Time
 }
@@ -300,8 +300,9 @@ func (c *comparer) due() bool {
 }
 
 // checkLag returns an error if this node's server is too far behind the source for a comparison of
-// rows. A comparison holds back replication until the server has caught up, for at most
-// alignTimeout. checkLag predicts whether that time suffices, without holding anything back.
+// rows. A comparison holds back replication until the server has caught up, and gives up after
+// alignTimeout. By measuring the lag first, checkLag avoids holding back replication for an attempt
+// that would time out.
 func (c *comparer) checkLag(ctx context.Context) error {
 	if !c.r.lagWithin(alignTimeout / 2) {
 		return errors.New("the cluster has not caught up with the source server")
@@ -366,7 +367,7 @@ func (c *comparer) compareOnce(ctx context.Context) error {
 	}
 	marked, err := c.f.cutover.markDiffering(ctx, c.rows.Confirmed())
 	if marked {
-		<-ctx.Done() // the stream restarts
+		<-ctx.Done() // marking a table for another copy restarts the stream, which cancels ctx
 	} else if err == nil {
 		c.finishPass()
 	}

@@ -15,8 +15,8 @@ import (
 
 // The definitions on the source and in the cluster can differ even though replication reported no
 // error. This happens after DDL with sql_log_bin = 0, or after a statement was skipped or replaced.
-// The text of a definition differs between MySQL releases, so only the names of objects and some of
-// their attributes are compared; see the content type.
+// The cut-over therefore compares them. The text of a definition differs between MySQL releases, so
+// only the names of objects and some of their attributes are compared.
 
 // definition names an object, or a part of a table.
 type definition struct {

@@ -95,8 +95,8 @@ func columnContent(dataType, columnType, nullable, collation, extra, value strin
 
 // differingContents lists the attributes that differ between an object on the source and the same
 // object in the cluster. It compares only attributes that both servers report. It ignores the body
-// of a stored program that is newer in the cluster than on the source, because the import itself
-// has adapted such a program.
+// of a stored program whose definition is more recent in the cluster than on the source. The import
+// has created that definition, and may have rewritten its body for the cluster's MySQL version.
 func differingContents(source, cluster map[definition]content) (differ []mismatch) {
 	for d, theirs := range source {
 		ours := cluster[d]

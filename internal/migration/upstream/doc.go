@@ -13,9 +13,12 @@
 //
 //   - Each transaction of the source takes effect exactly once, complete and in binary log order,
 //     unless the operator skips or replaces it.
-//   - A transaction that members cannot apply pauses the import. It either stays out of the log (see
-//     examine) or is voided (see applier), so no member's replication stays stopped.
+//   - A transaction that members cannot apply pauses the import, but never stops a member's
+//     replication for good. If the problem is detected in advance, the transaction stays out of the
+//     log. Otherwise it is voided: a later log entry makes all members apply it as an empty
+//     transaction.
 //   - The import ends only when the leader's server has applied the whole log.
-//   - The source stays read-only only if the log records a completed cut-over.
+//   - If a cut-over makes the source read-only but does not complete, the source is made writable
+//     again.
 //   - Memory use is bounded regardless of transaction size.
 package upstream

@@ -37,7 +37,7 @@ type dumpStart struct {
 	executed *gtid.Set // if nil, file and position are used
 	file     string
 	position uint64
-	probe    bool // the dump runs beside the replication stream, which it must not displace
+	probe    bool // true for a short test dump, which must not make the source disconnect the replication stream
 }
 
 // startDump requests the binary log. The server then streams its events.

@@ -103,8 +103,11 @@ func (m *mirror) reconcileEvents(ctx context.Context, s *mirrorSessions, final b
 	for _, e := range events {
 		status, found := statuses[nameOf(e)]
 		enable := status == "ENABLED"
+		// A source that is a PhxSQL cluster can report an event as neither ENABLED nor DISABLED.
+		// Leave such an event alone, so that the replicated statements determine its status. Also
+		// leave alone the events that the cluster had before the import.
 		if undecided := found && s.cluster && !enable && status != "DISABLED"; undecided || es.owns(e) || !found && !final {
-			continue // skip the event: the primary cluster reports it as neither ENABLED nor DISABLED, so the replicated statements determine its status
+			continue
 		}
 		if enable && es.SchedulerOff {
 			idle = append(idle, e.Schema+"."+e.Name)

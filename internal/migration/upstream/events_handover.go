@@ -88,9 +88,10 @@ func releaseEvents(run string) func(*journal.Settings, *entry.Change) error {
 }
 
 // holdEvents keeps the imported scheduled events from running when an import ends. It turns the
-// event scheduler off, in the same settings change that ends the import. It does not disable the
-// events themselves, because only a settings change works in every state of the cluster. Later,
-// settleEvents disables the imported events and restores the scheduler's previous setting.
+// event scheduler off, in the same settings change that ends the import. It cannot disable the
+// individual events yet: unlike a settings change, ALTER EVENT is not possible in every state of
+// the cluster. Later, the master disables them and restores the scheduler's previous setting; see
+// settleEvents.
 func holdEvents(now *journal.Settings, c *entry.Change) error {
 	es := eventsKey.Get(now)
 	if es.Held, es.RunEvents = true, now.Values[config.RunEventsKey].Value; es.RunEvents != "false" {

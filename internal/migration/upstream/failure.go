@@ -74,9 +74,9 @@ func (f *failureTracker) get() applyFailure {
 
 func (f *failureTracker) persists() bool { return f.get().persists }
 
-// update calls the given function to modify the recorded applier failure, unless the server has
-// made progress since the caller read that failure. To detect this, the caller passes the failure's
-// executed GTID set.
+// update calls the given function to modify the recorded applier failure. The first argument is the
+// field applyFailure.executed as the caller last read it. If that field has changed, the failure
+// has been cleared or replaced in the meantime, and update does nothing.
 func (f *failureTracker) update(executed *gtid.Set, change func(*applyFailure)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -95,11 +95,13 @@ type applier struct {
 	failure  failureTracker
 }
 
-// Retries tells the caller whether to simply restart the replication applier after an error. The
-// result is true if the failed transaction might come from the source and fail on all members. The
-// caller must call Retries each time it checks the state of this node's server. The first argument
-// is the server's executed GTID set. The other arguments describe the error that stopped the
-// applier, if any.
+// Retries reports whether the caller should handle an error of the replication applier by simply
+// restarting the applier. That is the case if the failed transaction might come from the source and
+// fail on all members, because the leader then voids it.
+//
+// Retries also tracks how long the failure has lasted, so it must be called each time the state of
+// this node's server is checked. The first argument is the server's executed GTID set. The other
+// arguments describe the error that stopped the applier, if any.
 func (f *Replicator) Retries(executed *gtid.Set, errno int, message string) bool {
 	return f.applier.observe(executed, errno, message)
 }

@@ -23,7 +23,8 @@ const (
 // no longer the leader.
 var errNotChosen = errors.New("log entry not known to be committed")
 
-// Proposer queues values for the log; see relay.Proposer.
+// Proposer queues values for the replicated log. If Propose returns nil, the callback is called
+// once with the outcome, in the order of the proposals. Otherwise it is not called.
 type Proposer interface {
 	Propose(data []byte, done func(paxos.Instance, error)) error
 }

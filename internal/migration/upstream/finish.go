@@ -152,8 +152,8 @@ func (c *cutover) awaitLastTransaction(ctx context.Context, st State, r *stream,
 	if st.Force && (st.ReadOnly || err != nil) { // in a forced cut-over, rely on the operator to have stopped the applications
 		begun := time.Now()
 		err := await(ctx, idleTimeout, func() bool { return r.idleSince(begun) })
-		// Record the source's GTID set for the case that the source still accepts writes. The set
-		// then shows which transactions the cluster lacks.
+		// Record the source's GTID set. If the source still accepts writes, the result of the
+		// cut-over uses this set to report which transactions the cluster lacks.
 		_, _ = c.progress.pollSource(ctx, src)
 		a, queryErr := src.info(ctx)
 		return queryErr == nil && a.readOnly, wrapWaitError(err)

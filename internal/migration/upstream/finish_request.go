@@ -25,10 +25,10 @@ const (
 	// readyTimeout is the time limit for each wait in the checks that precede a cut-over. The
 	// source is still writable during these checks.
 	readyTimeout = 10 * time.Second
-	// fewRows is the number of rows that can be compared in about a second. If a cut-over request
-	// follows a refused one within the duration repeatedWithin, it counts as a repetition of that
-	// request. See cutover.comparisonStart for the use of both.
-	fewRows        = 100_000
+	// fewRows is the number of rows that can be compared in about a second.
+	fewRows = 100_000
+	// repeatedWithin is how soon a cut-over request must follow a refused one to count as a
+	// repetition. A repetition keeps waiting for the same comparison of rows.
 	repeatedWithin = 15 * time.Second
 	// attemptsWithin is the maximum interval between two cut-over requests that can share a
 	// comparison of all rows. An operator who corrects the cause of a refusal within this time need
@@ -95,9 +95,8 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 		if !ok || cur.Aborting {
 			return entry.Change{}, errNotReplicating
 		}
-		// Remember whether the source was read-only before the cut-over. Skip this if an earlier
-		// attempt at a cut-over may have made it read-only, because the current state then says
-		// nothing about the original one.
+		// Remember whether the source was read-only before the cut-over. If an earlier cut-over
+		// attempt may have made it read-only, keep the values that the earlier attempt recorded.
 		if fenced := cur.Release || cur.Finishing && !cur.ReadOnly; !fenced {
 			cur.ReadOnly, cur.HadReadOnly = readOnly || err != nil, hadReadOnly
 		}
@@ -198,16 +197,17 @@ func (c *cutover) checkReady(ctx context.Context) error {
 }
 
 // comparisonStart determines how recent a comparison of all rows must be for a cut-over request
-// that arrives now. It returns the earliest acceptable start time of the comparison. That time is
-// never earlier than the last DDL statement on a table.
+// that arrives now. It returns the earliest acceptable start time of the comparison:
 //
-// A plain MySQL server can change rows without logging them. The comparison must therefore also
-// start after the operator first requested the cut-over; see attemptsWithin. If the source has
-// fewer than fewRows rows, the comparison must start after this request.
+//   - The comparison must start after the last DDL statement on a table.
+//   - If the source can change rows without logging them, as a plain MySQL server can, the
+//     comparison must also start after the operator's first cut-over request; see attemptsWithin.
+//   - If the source has fewer than fewRows rows, comparing is cheap, so the comparison must start
+//     after this request.
 //
-// A request can be refused because the comparison is incomplete. If it is repeated within the
-// duration repeatedWithin, the required start time stays the same. Otherwise, continual DDL could
-// postpone the cut-over forever.
+// There is one exception, which keeps continual DDL from postponing the cut-over forever. If a
+// request was refused because the comparison was incomplete, a prompt repetition (see
+// repeatedWithin) gets the same start time as that request.
 func (c *cutover) comparisonStart(now time.Time, status *api.FollowCompared, mayBeUnlogged bool) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()

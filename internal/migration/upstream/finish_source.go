@@ -24,10 +24,10 @@ type remainder struct {
 	// File and Position are the end of the source's binary log. File is empty if that is unknown.
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
-	// Migrated tells which objects belong to the migration. It is a filter that excludes, by exact
-	// name, the objects that exist only on the source. If those objects could not be listed, it is
-	// the import's own filter instead. That filter is less exact, because its patterns can also
-	// match objects that are created later.
+	// Migrated selects the objects that belong to the migration. It excludes, by exact name, the
+	// objects that exist only on the source. If those objects could not be listed, or the list is
+	// too long, it is the import's own filter instead. That filter is less exact, because its
+	// patterns can also match objects that are created later.
 	Migrated filter.Filter `json:"migrated,omitzero"`
 }
 

@@ -56,8 +56,9 @@ func (h history) pending(s gtid.Source) *gtid.Set {
 	return set
 }
 
-// renamed returns the GTIDs of a set that have the UUID and tag in the parameter from, with that
-// UUID and tag replaced by those in the parameter to. The transaction numbers stay the same.
+// renamed selects the GTIDs of a set that have one UUID and tag, and returns the same transaction
+// numbers under another UUID and tag. For example, renamed("A:1-3,B:7", A, C) is "C:1-3". If the
+// last two arguments are equal, it only filters the set.
 func renamed(set *gtid.Set, from, to gtid.Source) *gtid.Set {
 	out := &gtid.Set{}
 	for s, intervals := range set.Sources() {

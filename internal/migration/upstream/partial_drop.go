@@ -27,7 +27,8 @@ const (
 	errNotAView     = 1347
 )
 
-// foreignKeysTimeout bounds the wait for this node's server to apply the preceding transactions.
+// foreignKeysTimeout limits how long foreignKeysAfter waits for this node's server to apply the
+// transactions that precede a partly failed DROP TABLE.
 const foreignKeysTimeout = 10 * time.Minute
 
 // foreignKeys holds the foreign keys of a server at one log position.
@@ -77,8 +78,8 @@ func (r *eventReader) effectOfDrop(q query) (effect query, changes bool, err err
 	t := r.txn
 	undecided := t.logGTID.GNO != 0 && !t.skip && t.replacement == ""
 	dropsTables := q.ddl.Is(ddl.Drop, ddl.Table) && !q.ddl.Temporary && !q.ddl.Unknown
-	// If the import has a filter, it is impossible to tell which tables the source dropped. The
-	// table whose foreign key prevented a drop may be excluded, and so be missing in the cluster.
+	// With a filter, it is impossible to tell which tables the source dropped. The foreign key that
+	// prevented a drop may belong to an excluded table, which the cluster does not have.
 	if queryevent.ErrorCode(q.event) != errReferenced || !dropsTables || !undecided || !r.filter.Empty() {
 		return q, true, nil
 	}

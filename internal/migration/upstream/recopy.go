@@ -18,8 +18,10 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// The binary log omits inputs of the values that a replica computes itself: in ALTER TABLE, and for
-// stored generated columns. If the rows of such a table differ, the leader copies it again:
+// A replica computes some values itself: those of stored generated columns, and those that ALTER
+// TABLE fills in or converts. The results can differ from the source's, because the binary log does
+// not record every session variable that affects them. If the rows of such a table differ, the
+// leader copies the table again:
 //
 //  1. It adds the table to State.Stale. Replication then omits the table's row events, which might
 //     not find their rows.
@@ -186,8 +188,8 @@ func (c *cutover) markDiffering(ctx context.Context, differences []importer.Diff
 	return c.markStale(ctx, tables)
 }
 
-// tablesInError returns the table that is named in an applier's error message about a row event; see
-// tablesNamed.
+// tablesInError returns the table that an applier's error message about a row event names. The
+// result has several candidates if the schema or table name contains a period.
 func tablesInError(message string) []table.Name {
 	_, rest, _ := strings.Cut(message, " event on table ")
 	name, _, _ := strings.Cut(rest, "; ")
@@ -207,9 +209,10 @@ func tablesNamed(name string) (candidates []table.Name) {
 // recopy copies the given tables from the source again, because their rows differ; see State.Stale.
 // Replication is held back during the copy.
 //
-// If a table is repaired, recopy removes it from State.Stale, which ends the binary log stream.
-// recopy returns only after that end. Otherwise, replication would resume with a transaction that
-// the stream has already read, and from which it has omitted the table's row events.
+// If a table is repaired, recopy removes it from State.Stale, which restarts the binary log stream.
+// recopy keeps holding back replication until the old stream has ended. That stream may already
+// have read the next transaction and omitted the table's row events from it, so the transaction
+// must not enter the log.
 func (c *comparer) recopy(ctx context.Context, tables []table.Name) error {
 	defer c.r.barrier.set(false, binlogPos{})
 	v, end, err := c.alignSnapshots(ctx)
@@ -284,8 +287,9 @@ func staleRows(st State) (found []mismatch) {
 	return found
 }
 
-// judgeRows is like rowsDiffer.judge. If a table still differs after it was copied again, the error
-// has a different hint, because another copy would not help.
+// judgeRows refuses the cut-over if rows differ, unless the operator has accepted the differences;
+// see mismatchKind.judge. If a table still differs after it was copied again, the error recommends
+// converting its generated columns, because another copy would not help.
 func (c *cutover) judgeRows(found []mismatch, accept []string) (notices []api.Problem, err error) {
 	kind := rowsDiffer
 	if slices.ContainsFunc(found, func(m mismatch) bool {

@@ -52,10 +52,12 @@ func (r *eventReader) tableMap(h binlog.Header, head []byte) error {
 	return nil
 }
 
-// rows processes a row event, and omits it if the filter excludes its table. The last row event of
-// a statement must carry the end-of-statement flag, but that event may be one that is omitted. This
-// method cannot know in advance which event will be the last one kept. If the statement changes any
-// excluded table, it therefore sets the flag on every event that it keeps.
+// rows processes a row event, and omits it if its table is not replicated.
+//
+// The last row event of a statement must carry the end-of-statement flag, but the source's last
+// event may be an omitted one. It is not known in advance which event will be the last one kept. If
+// a statement involves any table that is not replicated, each kept event therefore gets the flag,
+// and is preceded by its own copy of the table map events.
 func (r *eventReader) rows(h binlog.Header, head []byte) error {
 	prefix := make([]byte, rowsPrefix)
 	if n, err := r.size(h); err != nil || n < rowsPrefix {

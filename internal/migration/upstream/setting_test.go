@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-func TestPauseIsTruncatedToFitBesideLargestVoidedSet(t *testing.T) {
+func TestPausedStatementIsTruncatedToFitIntoSettingsChange(t *testing.T) {
 	var c entry.Change
 	c.Assign(string(journal.VoidKey), strings.Repeat("1", maxVoidedText))
 	if err := addPause(&c, api.FollowPause{Statement: rowdata.Value(strings.Repeat(`"é`, 1<<20))}); err != nil {

@@ -67,9 +67,9 @@ type State struct {
 	// to proceed without the source.
 	Finishing bool `json:"finishing,omitempty"`
 	Force     bool `json:"force,omitempty"`
-	// Since is when the cut-over began. ReadOnly means that the cluster does not change the
-	// source's read-only mode, because the source was already read-only or was unreachable in a
-	// forced cut-over.
+	// Since is when the latest cut-over or abort began. ReadOnly means that the cluster does not
+	// change the source's read-only mode. Either the source was already read-only, or a forced
+	// cut-over found that it cannot be made read-only, for example because it is unreachable.
 	Since    time.Time `json:"since,omitzero"`
 	ReadOnly bool      `json:"read_only,omitempty"`
 	// Accept names the cut-over checks that the operator has waived.
@@ -132,9 +132,10 @@ func (st State) Addrs() []string { return append([]string{st.Addr()}, st.Others.
 // the GTIDs.
 func (st State) byPosition() bool { return st.GTIDs == "" }
 
-// sameSource reports whether work that began under one state is still valid under the other. Both
-// states must belong to the same import. In between, the list of tables to copy again must not have
-// changed, and the operator must not have skipped or replaced a transaction.
+// sameSource reports whether a binary log stream or a comparison of rows that began under one state
+// can continue under the other. Both states must belong to the same import. The work must also
+// restart whenever the list of tables to copy again (Stale) changes, and whenever the operator
+// skips or replaces a transaction.
 func (st State) sameSource(o State) bool {
 	return st.Addr() == o.Addr() && st.Numbers == o.Numbers && st.GTIDs == o.GTIDs && st.File == o.File && st.Position == o.Position &&
 		st.Overridden == o.Overridden && st.Recopies == o.Recopies

@@ -20,7 +20,7 @@ type progress struct {
 	known            *gtid.Set        // the source's executed GTID set at the last poll
 	knownAt          time.Time        // the time of that poll
 	unreachableSince time.Time        // when the source became unreachable for this leader; zero if it is reachable
-	permanent        bool             // true after a permanent error; unreachableSince is then reset only when events arrive, not on connecting
+	permanent        bool             // true after an error that reconnecting cannot fix; unreachableSince is then reset only when events arrive
 }
 
 // failedCutoverRetention is how long a failed cut-over is reported as a problem.
@@ -66,10 +66,10 @@ func (f *Replicator) Status() *api.FollowStatus {
 	return &s
 }
 
-// withPause adds to a status the pause that the cluster's log records; p is nil if the import is
-// not paused. A status that another member has announced needs this for two reasons. It can be
-// older than the log, and it never includes the pause, whose details are too large for an
-// announcement.
+// withPause updates a status with the pause of the import that the cluster's log records; p is nil
+// if the import is not paused. This is needed for a status that another member has announced. Such
+// a status can be older than the log, and it never includes the details of a pause, which are too
+// large for an announcement.
 func withPause(s api.FollowStatus, p *api.FollowPause) api.FollowStatus {
 	if s.Paused = p; p != nil {
 		s.Connected, s.Lag, s.Problem = false, pausedLag(p), pausedProblem(p)

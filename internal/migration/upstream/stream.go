@@ -74,7 +74,8 @@ func (r *stream) run(ctx context.Context) error {
 		if inside, err = r.event(h, head, inside); err != nil {
 			return err
 		}
-		// The position in the header of a rotate event refers to the previous file.
+		// Track the position in the current file. Skip rotate events, because the position in their
+		// header refers to the previous file.
 		if h.LogPos != 0 && h.Flags&binlog.FlagArtificial == 0 && h.Type != binlog.Heartbeat && h.Type != binlog.Rotate {
 			r.moveTo(h.LogPos)
 		}
@@ -251,8 +252,8 @@ func (r *stream) reached() (file string, position uint64) {
 }
 
 // checkpoint returns the position in the source's binary log up to which the cluster's log has all
-// transactions, or the zero value. The second result is a position in the cluster's log: that of
-// the newest committed entry that this stream has proposed.
+// transactions, or the zero value if that is not known yet. It also returns the position in the
+// cluster's log of the newest committed entry that this stream has proposed.
 func (r *stream) checkpoint() (binlogPos, paxos.Instance) {
 	r.mu.Lock()
 	done, added := r.done, r.doneAdded

@@ -347,7 +347,7 @@ func FuzzReading(f *testing.F) {
 }
 
 // Rows must not be compared before the replication lag is known.
-func TestLagUnknownBeforeFirstEvent(t *testing.T) {
+func TestLagIsUnknownBeforeFirstEvent(t *testing.T) {
 	r := &stream{}
 	if r.lagWithin(time.Hour) {
 		t.Error("the lag is known before the first event")

@@ -58,8 +58,8 @@ type transaction struct {
 	refused   *api.FollowPause // why members cannot apply the transaction; nil if they can
 
 	// The field lastInsertID is true if the source has logged a value of LAST_INSERT_ID() for the
-	// next statement. That event is not replicated. Unlike the events that the field context
-	// tracks, it does not prove that the statement uses the value. The source also logs it if
+	// next statement. That event is not replicated. It is tracked apart from other session state,
+	// because it does not prove that the statement uses the value. The source also logs it if
 	// another session reads performance_schema.variables_by_thread while the statement runs.
 	lastInsertID bool
 

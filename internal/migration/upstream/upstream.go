@@ -330,8 +330,8 @@ func (f *Replicator) request(ctx context.Context, r *stream, creds login, at dum
 
 // watch supervises a binary log stream until the stream ends or the state of the import changes.
 // Meanwhile it periodically records the progress and polls the source. When a cut-over is
-// requested, watch calls endComparing to stop the background comparison of rows, and then performs
-// the cut-over.
+// requested, watch calls the given function to stop the background comparison of rows and the
+// reconciliation of accounts and events. It then performs the cut-over.
 func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source, done <-chan error, endComparing func()) error {
 	asked, marked, answered := time.Now(), time.Now(), time.Now()
 	var unmarked pendingMark
@@ -378,13 +378,13 @@ func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source
 	}
 }
 
-// pendingMark is a checkpoint (Mark) that is not recorded in the log yet, because this node's
-// server has not applied all transactions before it. Until then, one of them could still fail, be
-// voided, and have to be read from the source again. That is impossible for a transaction before a
-// recorded checkpoint.
+// pendingMark is a checkpoint (Mark) that is not recorded in the log yet. It can be recorded only
+// after this node's server has applied all transactions before it. Until then, one of them could
+// still fail and have to be read from the source again, but reading never resumes before a recorded
+// checkpoint.
 type pendingMark struct {
 	Mark
-	log *gtid.Set // nil if no mark is pending
+	log *gtid.Set // the GTIDs that the server must apply first; nil if no checkpoint is pending
 }
 
 // markInOlderFile reports whether the stream has moved on to a newer binary log file since the last
