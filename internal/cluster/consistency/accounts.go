@@ -32,8 +32,9 @@ import (
 //     creator's session, which the other members do not know. No member is authoritative, so the
 //     difference is only reported.
 
-// The names by which members tell each other which account data to compare. Each name, called a
-// rule, stands for a selection of rows and columns from a system table; see the type source.
+// The rule names for accounts and privileges. A rule is a named selection of rows and columns from
+// a system table; see the type source. The master sends only the name, and each member looks up
+// what to read.
 const (
 	accountRule = "accounts/1"
 	revokeRule  = "partial_revokes/1"
@@ -48,9 +49,10 @@ const (
 const ownHost = "localhost"
 
 // ownUsers are the accounts that each member manages locally: the agents' accounts, and root, which
-// is locked at every start. They are excluded from the comparison of accounts. Members of the
-// previous release would still compare a user that is added to this list. Such a change therefore
-// needs a new version of the comparison's name; see accountRule.
+// is locked at every start. They are excluded from the comparison of accounts.
+//
+// Adding a user to this list requires a new version in accountRule. Otherwise members of the
+// previous release would still include that user, and their checksums would differ.
 var ownUsers = []string{"phxsql_agent", "phxsql_copy", "root"}
 
 type account struct{ user, host string }

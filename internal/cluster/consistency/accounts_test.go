@@ -14,7 +14,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Equivalent account attributes compare equal.
+// Partial revokes, comments and multi-factor registration state do not affect the comparison of
+// account attributes.
 func TestEquivalentAccountAttributesCompareEqual(t *testing.T) {
 	for _, c := range []struct {
 		name, a, b string

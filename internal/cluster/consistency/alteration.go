@@ -14,9 +14,9 @@ type risk uint8
 
 const (
 	riskNone risk = iota
-	// riskGenerated means that the statement itself changes no values, but can cause stored
-	// generated columns to be recomputed. They are recomputed with ALGORITHM=COPY, and the log does
-	// not show which algorithm was used.
+	// riskGenerated means that the statement changes no values, except that ALGORITHM=COPY
+	// recomputes stored generated columns. The statement may have used that algorithm: if it names
+	// none, the log does not show which one the server chose.
 	riskGenerated
 	// riskValues means that the statement converts existing values, or could not be parsed.
 	riskValues
@@ -35,9 +35,10 @@ type alteration struct {
 	from  Table // the table that held these rows before a rename or partition exchange; otherwise zero
 }
 
-// foldName normalizes a name by dropping its non-ASCII characters and converting the rest to
-// lowercase. The result does not depend on the client's character set or on lower_case_table_names.
-// Different tables can have the same folded name.
+// foldName normalizes a name: it converts ASCII letters to lowercase, and replaces each run of
+// non-ASCII characters with "?". For example, "Größe" becomes "gr?e". The result does not depend on
+// the client's character set or on lower_case_table_names. Different tables can have the same
+// folded name.
 func foldName(name string, e sqltext.Encoding) string {
 	var b []byte
 	for i := 0; i < len(name); i += e.Width(name[i:]) {

@@ -15,8 +15,8 @@ const (
 	// alteredAfter is the delay before an altered table is compared, and the first retry interval.
 	alteredAfter = time.Second
 	// alteredMemory is how long a follower remembers that a table was altered. After an ALTER
-	// TABLE, the master compares the table on all members, but may fail before it has finished. A
-	// follower that becomes the master within this time therefore compares the table itself.
+	// TABLE, the master compares the table on all members. If the master fails before it has
+	// finished, and a follower takes over within this time, the new master does the comparison.
 	alteredMemory = 10 * time.Minute
 	// maxAltered limits the number of altered tables that are tracked. Any further tables are
 	// compared only in the next full consistency check.
@@ -34,7 +34,7 @@ type alteredTable struct {
 
 	// alteredTables.mu guards the following fields.
 	risk   risk
-	seen   time.Time // when the newest statement committed, or when this node last processed the altered tables
+	seen   time.Time // start of the alteredMemory period: the commit of the newest statement, or the latest call of due
 	due    time.Time
 	urgent bool           // a switchover has waited for this table to be compared
 	agreed []paxos.NodeID // members that have the master's rows
@@ -75,8 +75,8 @@ func (l *alteredTables) observe(s journal.Statement, now time.Time) {
 	}
 }
 
-// retry schedules another comparison of the given tables. It is used, for example, if a member's
-// rows differ from the master's and could not be repaired yet.
+// retry schedules a comparison of the given tables, even if no DDL has altered them. It is used,
+// for example, if a member's rows differ from the master's and could not be repaired yet.
 func (l *alteredTables) retry(tables []Table, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -144,8 +144,9 @@ func (l *alteredTables) due(now time.Time) (list []*alteredTable) {
 	return list
 }
 
-// update calls f with the lock held, and removes the entry t if f returns false. If a later
-// statement has replaced the entry, update returns false without calling f.
+// update calls f with the lock held, and removes the entry t if f returns false. It reports whether
+// it has called f. It does not call f if t has been removed, or replaced because of a later
+// statement.
 func (l *alteredTables) update(t *alteredTable, f func() (keep bool)) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -158,8 +159,9 @@ func (l *alteredTables) update(t *alteredTable, f func() (keep bool)) bool {
 	return true
 }
 
-// prioritize marks all altered tables as urgent. Tables that are added later are also urgent, until
-// the returned function is called.
+// prioritize marks all altered tables as urgent, because a switchover is waiting for them. An
+// urgent table is compared at once, and at a higher rate. Tables that are added later are also
+// urgent, until the returned function is called.
 func (l *alteredTables) prioritize() (done func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

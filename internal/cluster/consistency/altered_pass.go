@@ -186,8 +186,8 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	})
 	wanted = slices.DeleteFunc(wanted, func(n paxos.NodeID) bool { return !a.alive(n) })
 	c.members = intersect(c.members, wanted)
-	// Start the comparison again if it has stalled while leaving out some members, because those
-	// members may be ready by now.
+	// The pass may have dropped members that were not responding. If it now stalls on the remaining
+	// members, restart it with all of them, because the dropped members may be ready by now.
 	stuck := !c.stalled.IsZero() && time.Since(c.stalled) > alteredMemberTimeout && len(c.members) < len(wanted)
 	if len(c.members) == 0 || stuck || !c.pass.leads() {
 		c.finish()
@@ -224,10 +224,11 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	return pause
 }
 
-// step compares the next chunks of an altered table. If a member does not take part, the same
-// chunks are normally compared again later. The comparison continues without that member only if
-// another follower did take part, and either skipMissing is set or the wait for the member has
-// timed out.
+// step compares the next chunks of an altered table, and reports whether the comparison has
+// advanced. If a member does not take part, the same chunks are normally compared again later.
+//
+// If another follower did take part, the comparison can instead continue without the missing
+// member. It does so after alteredMemberTimeout, or at once if skipMissing is set.
 func (c *comparison) step(ctx context.Context, skipMissing bool) (status string, progressed bool) {
 	p := c.pass
 	before, rows := p.position, p.res.Rows

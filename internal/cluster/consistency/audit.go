@@ -1,15 +1,15 @@
 // Package consistency compares the data of all members at one log position and repairs followers
 // that differ from the master. It implements the audit command.
 //
-// A pass covers all tables in rounds. For each round, the master writes a Round notice to the log.
-// Every member takes a snapshot at that position and computes the checksums of the listed table
-// chunks (Chunk). Judge compares them with the master's. A chunk that differs twice is repaired in
-// a separate round, in which the follower pauses replication and copies only the differing rows;
-// see Repair.
+// A pass is one run over all tables, and consists of rounds. In each round, the master writes a
+// list of chunks (key ranges; see Chunk) to the log. Every member takes a snapshot at that log
+// position, and computes the checksums of those chunks. Judge compares them with the master's. A
+// chunk that differs is compared a second time. If it still differs, the follower pauses
+// replication and copies the differing rows from the master; see Repair.
 //
-// The check covers the stored columns of all base tables outside the system schemas, their secondary
-// indexes (see indexRule), the definitions of all schema objects, accounts and privileges. A table
-// without a key suitable for chunking is one chunk.
+// The check covers the stored columns of all InnoDB tables outside the system schemas, and their
+// secondary indexes (see indexRule). It also covers the definitions of all schema objects, accounts
+// and privileges. A table without a key suitable for chunking is one chunk.
 //
 // Each member runs one Auditor, which accesses its node through the interfaces in Options.
 //
@@ -73,10 +73,11 @@ func descends(key []table.KeyValue) bool {
 	return slices.ContainsFunc(key, func(v table.KeyValue) bool { return v.Descending })
 }
 
-// Chunk is the unit of comparison, normally a key range of a table. If the field Rule is set, the
-// chunk is a rule chunk: it consists of the data that the named rule selects from the table. A rule
-// chunk is compared only by servers of the MySQL version in the field Engine. The Key field of a
-// rule chunk is a placeholder, except with indexRule.
+// Chunk is the unit of comparison, normally the rows in a key range of a table.
+//
+// If the field Rule is set, the chunk covers other data, which Rule names: accounts, object
+// definitions or index entries. Such a chunk is compared only by servers of the MySQL version in
+// the field Engine. For accounts and definitions, the Key field is a placeholder; see noKey.
 //
 // A chunk with Large set is read by one query, in a separate round. A large chunk is never
 // repaired, because the repair would pause replication for too long.

@@ -32,17 +32,18 @@ type Server interface {
 	Database
 	// Repair pauses replication, and calls f with a session that does not write to the binary log.
 	//
-	// The callback named promise lets f store SQL statements that must run even if the repair is
-	// interrupted. Calling it with an empty list clears them. Statements that are still stored are
-	// executed when f returns, or after the server has stopped.
+	// With the callback named promise, f stores recovery statements: SQL that must run even if the
+	// repair is interrupted, such as CREATE TRIGGER for a trigger that the repair drops. Calling
+	// promise with an empty list clears them. Statements that are still stored are executed when f
+	// returns, or after the server has stopped.
 	Repair(ctx context.Context, f func(s *sql.Conn, promise func(statements []string) error) error) error
 }
 
 // Log is the replicated log.
 type Log interface {
 	// Hold blocks new transactions from entering the log, until the caller calls the returned
-	// function. It waits until no transaction is in flight, and returns the GTID set of all
-	// transactions in the log.
+	// function. It waits until the local server has committed every transaction that is in the log,
+	// and returns their GTID set.
 	Hold(ctx context.Context) (executed *gtid.Set, open func(), err error)
 	// Place appends a round to the log.
 	Place(ctx context.Context, round []byte) error

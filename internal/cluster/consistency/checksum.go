@@ -121,9 +121,10 @@ func (r *reader) sum(ctx context.Context, p Chunk) (Sum, error) {
 }
 
 // sumAll computes the checksums of chunks. It pauses between chunks to stay within the given rate,
-// in rows per second. Some chunks cover accounts or schema objects instead of table rows. If naming
-// is true, the result for such a chunk also has a separate checksum for each account or object, up
-// to a size limit.
+// in rows per second.
+//
+// If naming is true, the result also has a separate checksum for each account, schema object or
+// index, up to a size limit. The master uses these checksums to report which one differs.
 func (r *reader) sumAll(ctx context.Context, chunks []Chunk, rate int, naming bool) (Result, error) {
 	res, budget := Result{}, maxNamesBytes
 	locked := map[Table]bool{}

@@ -18,8 +18,8 @@ func noResult(node paxos.NodeID, chunks int, err error) Result {
 	return Result{Node: node, Sums: slices.Repeat([]Sum{{Unknown: fmt.Sprintf("no checksums were returned: %v", err)}}, chunks)}
 }
 
-// unknown returns the positions of the chunks to retry. A chunk is retried if a member returned no
-// checksum for it, unless the reason is that the member does not support that kind of chunk.
+// unknown returns the positions of the chunks to retry: those for which a member returned no
+// checksum. A member that does not support the kind of chunk causes no retry.
 func unknown(chunks []Chunk, results []Result) (at []int) {
 	for i := range chunks {
 		if slices.ContainsFunc(results, func(r Result) bool { return r.Sums[i].Unknown != "" && !r.Sums[i].unsupported() }) {
@@ -51,9 +51,9 @@ func merge(results, later []Result, at []int) {
 	}
 }
 
-// requireIdle returns an error if a lock or DDL kept a member from computing a checksum. The error
-// makes the caller retry the chunk instead of skipping it. This applies only while a member's new
-// data is being verified.
+// requireIdle keeps a member's new data from counting as verified although a locked table was
+// skipped. It returns an error if a lock or DDL kept a member from computing a checksum, so that
+// the chunk is requested again. In a pass that does not verify new data, it returns nil.
 func (p *pass) requireIdle(chunks []Chunk, results []Result) error {
 	for _, r := range results {
 		if i := slices.IndexFunc(r.Sums, Sum.busy); i >= 0 && p.only != 0 {
@@ -63,8 +63,9 @@ func (p *pass) requireIdle(chunks []Chunk, results []Result) error {
 	return nil
 }
 
-// note records the members' results of one comparison. Chunks that differ are compared again to
-// confirm the difference; the parameter second is true for that repeated comparison.
+// note records which members returned a checksum for every chunk of a comparison, and how many rows
+// were read. The parameter second is true if the comparison repeats chunks that differed. In that
+// case, members can only be removed from s.agreed.
 func (s *stepResult) note(chunks []Chunk, results []Result, second bool) {
 	var present []paxos.NodeID
 	var most uint64
@@ -145,8 +146,8 @@ func (p *pass) noteMembers(withData []paxos.NodeID) {
 }
 
 // miss records why some rows could not be compared, and marks the check as incomplete. Summaries
-// show only the first entry of the list of omissions. The reason is therefore inserted ahead of the
-// minor omissions that pass.skip has recorded.
+// show only the first entry of res.Skipped, so miss inserts its reason before the minor omissions
+// that pass.skip has recorded.
 func (p *pass) miss(why string) {
 	p.res.Incomplete = true
 	if p.missed < maxSkipped && !slices.Contains(p.res.Skipped, why) {

@@ -13,8 +13,8 @@ import (
 
 // A table is disputed if followers match each other but not the master, and no DDL explains the
 // difference. Either side may be right, so no member is repaired or rebuilt for that table until an
-// operator has decided. The master stores the dispute. If another member becomes the master, the
-// old master is repaired.
+// operator has decided. The master records the disputed table on its disk. If another member
+// becomes the master, the followers' rows count as correct, and the old master is repaired.
 
 // Problem returns a problem if this member is the master and has disputed tables. A table is
 // disputed if followers match each other, but not the master.
@@ -29,9 +29,9 @@ func (e *Eligibility) Problem() (api.Problem, bool) {
 	}, true
 }
 
-// concede is for a former master. It marks this member's rows as wrong in each table in which the
-// followers agreed against this member while it was the master. It has no effect until another
-// member has become the master.
+// concede resolves this member's disputed tables in favor of the followers, once another member has
+// become the master. It marks those tables as differing and takes this member out of service, so
+// that the member is repaired.
 func (e *Eligibility) concede(ctx context.Context) {
 	list := e.findings.where(disputed)
 	if len(list) == 0 {

@@ -36,9 +36,8 @@ type Eligibility struct {
 // Differences describes how this member's data is known to differ from the master's, or returns ""
 // if no difference is known. It does not block.
 //
-// The argument must be true if another member is the master. The result then also includes the
-// tables in which the followers agreed with each other, but not with this member, while this member
-// was the master.
+// The parameter master must be true if another member is the master. The result then also includes
+// disputed tables: those in which the followers agreed against this member while it was the master.
 func (e *Eligibility) Differences(master bool) string {
 	list := e.findings.where(func(f finding) bool { return master || differs(f) })
 	if len(list) == 0 {

@@ -147,8 +147,9 @@ func differs(f finding) bool  { return !f.Disputed }
 func disputed(f finding) bool { return f.Disputed }
 
 // renamed keeps the record of differing tables valid when DDL renames tables. If a table that
-// differs from the master's is renamed, all tables are marked as differing. The renamed table
-// cannot be marked alone, because only a normalized form of its new name is known; see foldName.
+// differs from the master's is renamed, all tables are marked as differing. Marking only the
+// renamed table would need its exact new name, but an alteration holds a normalized name; see
+// foldName.
 func (f *findings) renamed(list []alteration) {
 	for _, a := range list {
 		if a.from == (Table{}) {

@@ -20,7 +20,8 @@ import (
 // itself, because the row may have been written in another time zone. The result only has to be the
 // same as on the master.
 //
-// The first chunk of a table also compares layout.details and the stopword configuration.
+// The first chunk of a table also compares FULLTEXT parsers, the defaults of TIMESTAMP columns, and
+// the stopword configuration; see layout.details.
 //
 // The tokens of a FULLTEXT index cannot be compared. A full-text search does not use the snapshot,
 // and a server tokenizes recent rows again after a restart or a clone. The check instead compares
@@ -30,9 +31,9 @@ const indexRule = "indexes/1"
 
 // IndexSum is one member's result for the indexes of a chunk.
 type IndexSum struct {
-	// Searched is a checksum of the questions asked: the index names and the keys that were looked
-	// up. Found is a checksum of the answers. Two members' Found values are compared only if their
-	// Searched values are equal. Otherwise a differing row, which can be repaired, could be
+	// Searched is a checksum of the index names and the keys that were looked up. Found is a
+	// checksum of the results of those lookups. Two members' Found values are compared only if
+	// their Searched values are equal. Otherwise a differing row, which can be repaired, could be
 	// mistaken for a differing index.
 	Searched uint64 `json:"searched,string"`
 	Found    uint64 `json:"found,string"`

@@ -133,7 +133,8 @@ func differingIndexesAreFound(t *testing.T, conn *sql.Conn) {
 			t.Errorf("%s: got %q, want %q", c.columns, got, c.want)
 		}
 	}
-	// Test a table whose two copies were both written in a time zone other than UTC.
+	// Neither copy of this table is written in UTC: one uses the session time zone +08:00, and the
+	// other uses the server's default zone.
 	tablegen.Exec(t, conn, "SET GLOBAL time_zone = '+02:00'", "CREATE TABLE one.h ("+key+"ts TIMESTAMP, KEY x ((HOUR(ts))))", "CREATE TABLE two.h LIKE one.h",
 		zone, "INSERT INTO one.h VALUES (1, FROM_UNIXTIME(9))", "SET time_zone = DEFAULT", "INSERT INTO two.h VALUES (1, FROM_UNIXTIME(9))", Settings)
 	if got := compareIndexes(t, conn, "h"); got != "index x" {

@@ -14,8 +14,8 @@ type Difference struct {
 	Chunk int
 	Wrong []paxos.NodeID // ascending; never the master
 	Right []paxos.NodeID // ascending; the master and the members that match it
-	// Outvoted is set if two or more followers agree with each other but not with the master. They
-	// must be at least as many as the members in the field Right, which have the master's checksum.
+	// Outvoted is set if two or more followers share a checksum that differs from the master's, and
+	// they are at least as many as the members in Right.
 	Outvoted bool
 	// Names lists the accounts or objects that differ. It is set only if a member in Wrong and a
 	// member in Right have both reported a checksum for each object.

@@ -170,9 +170,9 @@ func canceledScanEnds(t *testing.T, h testDatabase) {
 	run(t, conn, "DROP TABLE scanned")
 }
 
-// lockedTableIsUnknown checks that the checksum of a locked table is unknown. The lock comes from
-// an ALTER TABLE that waits behind an open transaction, as happens on a follower that starts the
-// statement early.
+// lockedTableIsUnknown checks that the checksum of a locked table is unknown. The lock request
+// comes from an ALTER TABLE that waits behind an open transaction. This happens on a follower that
+// runs an ALTER TABLE concurrently with the master.
 func lockedTableIsUnknown(t *testing.T, h testDatabase) {
 	conn, ddl := h.client(t), h.client(t)
 	for _, q := range []string{"CREATE TABLE held SELECT 1 v", "CREATE TABLE idle SELECT 1 v", "BEGIN", "SELECT * FROM held"} {

@@ -19,10 +19,10 @@ import (
 const (
 	// roundArrivalTimeout is how long a member waits for an announced round to arrive in the log.
 	roundArrivalTimeout = 5 * time.Second
-	// holdReplication is the longest time for which the node stops sending transactions to its
-	// server, so that the server can be read at the exact log position of a comparison. Meanwhile
-	// the server applies the transactions that it has already received. The limit lets a server
-	// that lags by peers.NearLag reach that position. It is shorter than replica_net_timeout.
+	// holdReplication limits how long replication is paused for a comparison round. The node stops
+	// sending transactions at the round's log position, and waits until its server has applied
+	// those that it has already received. The limit is long enough for a server that lags by
+	// peers.NearLag, and is shorter than replica_net_timeout.
 	holdReplication = peers.NearLag + 2*time.Second
 	// repairBudget is how long a member may spend on repairs in one round. Replication is paused
 	// during that time.

@@ -48,7 +48,7 @@ type pass struct {
 	only     paxos.NodeID // the member whose new data is being verified; 0 means all verified members
 	rechecks paxos.NodeID // the member whose differing table is being compared again; 0 if this is not a recheck
 	accept   []string     // see api.AuditRequest.AcceptMaster
-	yielded  []Table      // tables in which the master's rows are authoritative, according to the members in the latest round; see ready.Explained
+	yielded  []Table      // tables in which the followers have reported that the master's rows are correct; see ready.Explained
 	rate     int          // rows per second that each member reads
 	// noRetry makes a failed comparison round fail the whole step, instead of being retried. It is
 	// set if the caller repeats the step itself.

@@ -77,9 +77,9 @@ func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 	return nil
 }
 
-// postpone records which members must repair chunks of the given batch later. These are the members
-// that differ in a chunk's table and missed the last attempt at the repair, and those that asked
-// for more time.
+// postpone records which members must repair chunks of the given batch later. A member's repair of
+// a chunk is postponed in two cases: the member asked to retry it later, or the member differs in
+// the chunk's table and missed the last attempt.
 func (p *pass) postpone(batch []Chunk, results []Result, by map[paxos.NodeID]*Verdict, why string) {
 	for node, v := range by {
 		at := slices.IndexFunc(results, func(r Result) bool { return r.Node == node })
@@ -252,8 +252,8 @@ func allLater(chunks []Chunk, why string) Result {
 	return res
 }
 
-// verdicts reports the outcome of the comparison: it records an event for each member whose rows
-// differ or were repaired. The members receive these events through the log.
+// verdicts reports the outcome of the pass for each member whose rows differed. If a member was
+// repaired or must be rebuilt, an event is recorded, which all members receive through the log.
 func (p *pass) verdicts() {
 	for _, v := range p.found {
 		p.report(v)

@@ -50,7 +50,7 @@ func loopbackAuditor(t *testing.T) *Auditor {
 	})
 }
 
-func TestChecksumVersionNegotiation(t *testing.T) {
+func TestRoundUsesNewestChecksumThatAllMembersSupport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := loopbackAuditor(t)
 		for i, want := range []table.Checksum{table.LatestChecksum, table.ChecksumCRC32} {
@@ -71,7 +71,7 @@ func TestChecksumVersionNegotiation(t *testing.T) {
 
 // A large table without a key is repaired even though its row checksums do not fit into one
 // message.
-func TestRepairOfALargeChunk(t *testing.T) {
+func TestRepairFetchesRowChecksumsInSeveralMessages(t *testing.T) {
 	t.Parallel()
 	conn, master := loggingServer(t)
 	tablegen.Exec(t, conn, "CREATE TABLE one.t WITH RECURSIVE n AS (SELECT 0 i UNION ALL SELECT i + 1 FROM n WHERE i < 629) "+

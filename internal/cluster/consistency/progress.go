@@ -82,9 +82,11 @@ func (a *Auditor) interrupted(ctx context.Context) *checkpoint {
 }
 
 // checkpoint returns the position from which an interrupted check can resume, and whether it is
-// safe to store that position. It is unsafe once the check has found a member that needs a rebuild
-// or a further repair. Such members are reported only when the check ends. A check that resumed
-// after their differing rows would therefore never report them.
+// safe to store that position.
+//
+// Storing is unsafe while p.found holds a member that needs a rebuild or a further repair, because
+// that member has not been reported yet. A resumed check would start after the differing rows, and
+// would never report the member.
 func (p *pass) checkpoint() (checkpoint, bool) {
 	c := checkpoint{At: time.Now(), Rounds: p.rounds, Nodes: p.nodes, Result: api.AuditResult{
 		Rows: p.res.Rows, Incomplete: p.res.Incomplete, Skipped: p.res.Skipped[:min(len(p.res.Skipped), checkpointSkipped)],

@@ -19,14 +19,15 @@ import (
 // progress, a new master resumes where the previous master stopped, and the rounds of several nodes
 // interleave.
 //
-// Differing rows are copied from the master. A regular audit of the other members then
-// follows immediately, to find the member that the wrong rows were cloned from.
+// Differing rows are copied from the master. A full check of all members then follows immediately,
+// because the member that served as the clone donor may have the same wrong rows.
 //
 // A cluster that replicates from an external server has no master. The leader then verifies new
-// data, and the regular audit follows once the leader serves as the master.
+// data, and the full check follows once the leader serves as the master.
 
-// proveFailures is how many times the master retries a failed round while it handles one
-// verification request.
+// proveFailures is how many times the master retries a failed round while it handles one request to
+// verify new data. In a full check, it also limits the retries of a chunk whose checksum is
+// unknown.
 const proveFailures = 3
 
 // proveLimit returns the timeout for one request to verify part of a member's new data. The request
@@ -139,9 +140,9 @@ func (a *Auditor) onProve(ctx context.Context, from paxos.NodeID, req ProveReque
 	return ans, nil
 }
 
-// listReuse sets how long the list of tables is cached: listReuse times as long as it took to build
-// the list. Without the cache, each step in verifying a member's data would list all tables, and
-// the total time would be quadratic in their number.
+// listReuse determines how long the list of tables is cached: the time that it took to build the
+// list, multiplied by listReuse. Without the cache, each step in verifying a member's data would
+// list all tables, and the total time would be quadratic in their number.
 const listReuse = 20
 
 // tableList is a recent list of all tables. It is never changed.

@@ -23,9 +23,8 @@ import (
 const (
 	recheckPoll     = 50 * time.Millisecond
 	recheckRetryMax = 2 * time.Second
-	// claimGrace is how long a comparison's claim on a table outlasts the pause between two of its
-	// steps. While the claim lasts, other requests to compare that table again must wait; see the
-	// type claims.
+	// claimGrace is how long a comparison keeps its claim on a table after its next step was due.
+	// While the claim lasts, other members' rechecks of that table must wait; see the type claims.
 	claimGrace = 3 * time.Second
 	// failedReportDelay is how long a check of all tables waits before it reports that a member
 	// needs a rebuild. The delay lets the check find further differences of that member first.
@@ -213,11 +212,13 @@ func (p *pass) exists(ctx context.Context, t Table) (bool, error) {
 // claims keeps the master from comparing the same table twice at the same time. It is safe for
 // concurrent use.
 //
-// A member with a differing table asks the master to compare that table again; this is called a
-// recheck. A recheck waits while its table or its member is claimed by another comparison. A
-// comparison that finds differences claims its current table, and any members that it is about to
-// report for a rebuild. A recheck also claims its own table. Members are therefore rechecked one at
-// a time, and the first of them returns to service sooner.
+// A recheck is a member's request to compare one of its differing tables again. It waits while
+// another comparison holds a claim on that table or member:
+//
+//   - A comparison that has found differences claims its current table.
+//   - A comparison claims each member that it is about to report for a rebuild.
+//   - A recheck claims its own table. Members are therefore rechecked one at a time, so that the
+//     first of them returns to service sooner.
 type claims struct {
 	mu      sync.Mutex
 	tables  map[Table]claim
@@ -247,7 +248,7 @@ func (c *claims) admit(p *pass, now time.Time) error {
 	return nil
 }
 
-// update renews or releases a pass's claims after each step. The table argument is the table in
+// update renews or releases a pass's claims after each step. The parameter began is the table in
 // which the step started.
 func (c *claims) update(p *pass, began Table, pause time.Duration, now time.Time) {
 	c.mu.Lock()

@@ -68,9 +68,9 @@ var ErrDiffered = errors.New("rows of this member differed from the master")
 // Record runs a consistency check and returns this member's checksums. If the timeout expires, it
 // returns the checksums recorded so far.
 //
-// Such partial recordings do not always cover the same tables. On a cluster that is large enough to
-// reach the timeout, a check is nearly always in progress already, and the recording starts
-// wherever that check has got to.
+// Successive partial recordings cover different tables. On a cluster that is large enough to reach
+// the timeout, a check is nearly always in progress already, and the recording starts at that
+// check's current position.
 func (a *Auditor) Record(ctx context.Context, timeout time.Duration) (*Recording, error) {
 	r := &Recording{rounds: map[string]recorded{}}
 	a.recording.Store(r)

@@ -60,7 +60,7 @@ var typeRows = []string{
 // A repair makes any set of rows match the master's and changes nothing else. The test covers
 // tables with and without a key, foreign keys, values that the current SQL mode rejects, and unique
 // values that are swapped between rows.
-func TestRepairOnRealServer(t *testing.T) {
+func TestRepairMakesRowsMatchMaster(t *testing.T) {
 	t.Parallel()
 	conn, other := server(t)
 	run(t, conn, "SET sql_mode = 'ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO', time_zone = '+00:00'")
@@ -184,7 +184,7 @@ func repairAll(t *testing.T, conn, other *sql.Conn) ([]Chunk, Result) {
 
 // Generated values can depend on session settings. A repair must try different settings until it
 // reproduces the master's values.
-func TestRepairOfComputedColumns(t *testing.T) {
+func TestRepairReproducesGeneratedValuesAndExpressions(t *testing.T) {
 	t.Parallel()
 	conn, other := server(t)
 	for _, schema := range []string{"one", "two"} {

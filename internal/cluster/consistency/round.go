@@ -124,9 +124,9 @@ func (p participants) toRead(chunks []Chunk) (members []paxos.NodeID, checksum t
 	return members, checksum
 }
 
-// prepareRound announces a comparison round to all members that store data, and returns those that
-// can take part. If the last argument is not 0, only the member with that ID is asked. A request
-// without a round ID announces nothing: it ends the previous round, and asks which features the
+// prepareRound announces a comparison round to the other live members that store data, and returns
+// those that can take part. If the parameter only is not 0, just that member is asked. A request
+// without a round ID starts no comparison: it ends the previous round, and asks which features the
 // members support.
 func (a *Auditor) prepareRound(ctx context.Context, req request, only paxos.NodeID) participants {
 	able := participants{ready: map[paxos.NodeID]ready{}}
@@ -182,10 +182,9 @@ func (a *Auditor) appendRound(ctx context.Context, own *localRound, r *Round) er
 // request identifies a round in a call to a member.
 type request struct {
 	ID string `json:"id"`
-	// Prove is true if the purpose of the round is to verify a member's new data, for example after
-	// a clone. Until its data is verified, a member takes part only in such rounds. Its checksums
-	// would be no independent evidence in other rounds, because a clone repeats any errors of the
-	// member from which it was copied.
+	// Prove is true if the round verifies a member's new data, for example after a clone. A member
+	// with unverified data takes part only in such rounds. In other rounds, its checksums would not
+	// be independent evidence, because a clone has the same errors as its donor.
 	Prove bool `json:"prove,omitempty"`
 	// Large announces a round with a large chunk.
 	Large bool `json:"large,omitempty"`
@@ -199,8 +198,9 @@ type ready struct {
 	// Extended means that the member can read every kind of chunk; see Chunk.extended.
 	Extended bool `json:"extended,omitempty"`
 	// Explained lists the tables in which this member differs, and in which the master's rows are
-	// known to be correct; see finding.Explained. A new master does not know what caused those
-	// differences. The list tells it that the repair may continue.
+	// known to be correct; see finding.Explained. The list lets a repair continue after a change of
+	// master. Without it, the new master would not know the cause of the differences, and could
+	// treat the tables as disputed.
 	Explained []Table `json:"explained,omitempty"`
 }
 

@@ -241,8 +241,8 @@ func sizeOf(names []Named) int {
 	return n
 }
 
-// differing compares two lists of named checksums, both sorted by name, and returns the names whose
-// entries differ.
+// differing returns the sorted names that are in only one of the two lists, or that have different
+// checksums in them.
 func differing(a, b []Named) []string {
 	sums := map[string]uint64{}
 	for _, n := range a {

@@ -61,7 +61,7 @@ var tables = []struct{ create, insert, change string }{
 
 // Each row of a table is in exactly one chunk. Tables with equal rows have equal checksums, and a
 // single changed row is detected.
-func TestChunkChecksumsOnRealServer(t *testing.T) {
+func TestChunkChecksumsDetectSingleChangedRow(t *testing.T) {
 	t.Parallel()
 	conn, other := server(t)
 	const rows = 5003
