@@ -83,9 +83,10 @@ type newcomer struct {
 	dead bool
 }
 
-// Admit returns an error if the node in the request cannot join the cluster. The node may be
-// replacing a member that failed moments ago and still appears alive. In that case, Admit waits
-// briefly to see whether that member's announcements stop.
+// Admit returns an error if the node in the request cannot join the cluster. A replacement node may
+// reuse the address of the member that it replaces, but only if that member is down. A member that
+// failed moments ago still appears alive, so Admit waits briefly to see whether its announcements
+// stop.
 func (s *Service) Admit(ctx context.Context, req api.AddRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, peers.AliveFor+time.Second)
 	defer cancel()
@@ -188,10 +189,10 @@ func replaced(ms paxos.Members, s *journal.Settings, who string) (paxos.NodeID, 
 	return 0, api.BadRequest("ambiguous_member", fmt.Sprintf("several members have the name %q", who), "specify the member by its ID")
 }
 
-// retire records in the log that the given members have left the cluster. From then on, their IDs
-// cannot be reused, and the cluster secret counts as compromised, because they still know it. If
-// retire fails, the caller removes the members anyway, and Keys.RunRegistration records their
-// departure later.
+// retire records in the log that the given members have left the cluster, and reports whether it
+// succeeded. From then on, their IDs cannot be reused, and the cluster secret counts as
+// compromised, because they still know it. A failure is only logged, and does not prevent the
+// removal of the members.
 func (s *Service) retire(ctx context.Context, gone ...paxos.NodeID) bool {
 	_, err := s.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		used := retired(now)

@@ -69,9 +69,10 @@ func hostOf(addr string) string {
 // directory cannot be used elsewhere. It fails if the directory belongs to a member at another
 // address.
 //
-// A directory from an earlier release has no recorded address. If automatic is true, the member's
-// address in the membership is checked instead. That check is skipped for a manually configured
-// membership, which may use another name for the same machine.
+// A directory from an earlier release has no recorded address. The parameter automatic is true if
+// the membership was created from the setting bootstrap.members. In that case, the member's address
+// in the membership is checked instead. Otherwise the check is skipped, because an operator may
+// have entered another name for the same machine.
 func Bind(dir string, ms paxos.Members, self paxos.NodeID, peer string, automatic bool) (Binding, error) {
 	b, err := ReadBinding(dir)
 	if err != nil || b.Peer == peer {

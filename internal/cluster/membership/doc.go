@@ -1,8 +1,8 @@
 // Package membership manages the members of the cluster. It creates a cluster from blank nodes,
 // admits, promotes and removes members, joins this node to its cluster, and manages tokens.
 //
-// Each change is a log entry, and the leader proposes one at a time. Every earlier step can be
-// interrupted and repeated.
+// Each membership change is a log entry, and the leader proposes one at a time. The steps that
+// prepare a change, such as inviting a new node, can be interrupted and repeated.
 //
 // Invariants:
 //

@@ -108,10 +108,10 @@ func (s *Service) finishInit(ctx context.Context, ms paxos.Members, members []ap
 	return s.firstUser(ctx, req, res)
 }
 
-// resumeInit resumes an init that was interrupted after the membership was written. Resuming is
-// necessary because the cluster is unusable until its first client account exists. The request must
-// list the same members as the interrupted init. The master rejects the request if any client
-// account exists.
+// resumeInit resumes an init that was interrupted after the membership was written, by creating the
+// first client account. Without that account, the cluster is unusable. The request must list the
+// same members as the interrupted init. The master rejects the request if any client account
+// exists.
 func (s *Service) resumeInit(ctx context.Context, ms paxos.Members, members []api.InitMember, req api.InitRequest) (api.InitResult, error) {
 	same := req.User != "" && len(members) == len(ms.List)
 	for i := 0; same && i < len(members); i++ {
@@ -166,8 +166,8 @@ func (s *Service) gather(ctx context.Context, members []api.InitMember) ([]paxos
 // rejectionPollInterval is the interval between checks for a rejected connection to a new node.
 const rejectionPollInterval = 50 * time.Millisecond
 
-// callNew sends a join request to a new node. It fails early if the connection is rejected for a
-// permanent reason.
+// callNew sends a join request to a new node. It fails early if the connection is rejected because
+// of a wrong cluster secret or an expired certificate.
 func (s *Service) callNew(ctx context.Context, id paxos.NodeID, req joinRequest, ans *joinAnswer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

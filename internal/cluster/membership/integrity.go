@@ -44,9 +44,9 @@ func conflictWith(v host.View, id paxos.NodeID) error {
 	return nil
 }
 
-// Fenced returns an error if this node's log has diverged from so many members' logs that the
-// remaining members cannot form a quorum. The node must then stop, to preserve the only remaining
-// copy of its version of the log.
+// Fenced returns an error if this node's log conflicts with the logs of so many members that the
+// other members, including this node, cannot form a quorum. The node must then stop, to preserve
+// its version of the log, of which it may have the only copy.
 func (r *Roster) Fenced() error {
 	v := r.o.Group.Leader()
 	votes := 0

@@ -94,10 +94,9 @@ func NewKeys(o KeysOptions) (*Keys, error) {
 	return k, nil
 }
 
-// current returns the members' public keys and the list of compromised secrets. This information
-// comes from the cluster settings in the log. After a restart, the log is read again from an
-// earlier position, so the copy in the trust file applies until reading has caught up with that
-// copy.
+// current returns the members' public keys and the list of compromised secrets, from the cluster
+// settings in the log. After a restart, the node reads the log again from an earlier position.
+// Until it has reached the position of the copy in the trust file, current returns that copy.
 func (k *Keys) current() *trust {
 	s, _ := k.o.Settings()
 	k.mu.Lock()

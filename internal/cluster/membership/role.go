@@ -75,10 +75,10 @@ func checkCanVote(id paxos.NodeID, m api.MemberStatus, alive bool) error {
 	return nil
 }
 
-// checkCaughtUp rejects the promotion of a data member if the member would slow down the cluster.
-// The member gets the duration peers.NearLag to receive and apply the log up to the current end.
-// Because the limit is a duration, the allowed backlog grows with the write rate, and heavy load
-// alone does not cause a rejection.
+// checkCaughtUp rejects the promotion of a data member that lags so much that it would slow down
+// the cluster. The member must receive and apply the log up to its current end within
+// peers.NearLag. The limit is a duration and not a number of transactions, so that a high write
+// rate alone does not cause a rejection.
 func (s *Service) checkCaughtUp(ctx context.Context, id paxos.NodeID) error {
 	near, cancel := context.WithTimeout(ctx, peers.NearLag)
 	defer cancel()

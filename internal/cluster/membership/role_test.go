@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestAllowedRoleChanges(t *testing.T) {
+func TestRoleChangeRejectsWitnessesAndDemotionOfLeader(t *testing.T) {
 	list := []paxos.Member{{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter}, {ID: 3, Role: paxos.Learner}, {ID: 4, Role: paxos.Witness}}
 	for _, c := range []struct {
 		id         paxos.NodeID

@@ -14,8 +14,9 @@ import (
 )
 
 // The cluster secret is rotated online. The operator installs the new and the old secret on each
-// node, in any order, and later removes the old one. Each node moves from its current secrets to
-// those in its files in steps, none of which disconnects it from a running node:
+// node, in any order, and later removes the old one. A node presents one secret to its peers, and
+// accepts up to two. It passes through the following states, so that it is never disconnected from
+// a running node:
 //
 //	presents old    accepts old
 //	presents old    accepts old and new   as soon as it has both

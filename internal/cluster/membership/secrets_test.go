@@ -11,7 +11,7 @@ import (
 
 // The operator may replace the secret files in any order and at any pace. Any two running nodes
 // always share a secret, and at the end the old secret is no longer accepted.
-func TestOnlineSecretRotation(t *testing.T) {
+func TestSecretRotationNeverDisconnectsRunningNodes(t *testing.T) {
 	base := testenv.Seed(t, 0)
 	for seed := base; seed < base+2000; seed++ {
 		r := rand.New(rand.NewPCG(seed, 1))

@@ -160,9 +160,9 @@ func (t *TokenService) admit(ctx context.Context, token identity.Token, node *ap
 	return t.o.Admit(ctx, *node)
 }
 
-// markRepeated replaces the error "token already used" if the node that presents the join token has
-// already been admitted. The usual error warns that someone else may have used the token. That
-// warning would mislead here, because the node is only repeating its own request.
+// markRepeated replaces the error "token_used" if a node is only repeating its own request, which
+// is the case if the node's key is already registered. The original error would be misleading,
+// because it warns that someone else may have used the join token.
 func markRepeated(err error, s *journal.Settings, node paxos.NodeID, key identity.PublicKey) error {
 	if refusal, ok := errors.AsType[*api.Error](err); !ok || refusal.Name != "token_used" || !key.Valid() || trustOf(s).keys[node] != key {
 		return err

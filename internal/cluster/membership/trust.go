@@ -91,9 +91,9 @@ func trustOf(s *journal.Settings) *trust {
 	return t
 }
 
-// proves reports whether a peer's credentials authenticate it as node id. If the node has a
-// registered key and the peer used a compromised cluster secret, the peer must also have used that
-// key.
+// proves reports whether a peer's credentials authenticate it as node id. A cluster secret is
+// normally sufficient. If that secret is compromised and the node has a registered key, the peer
+// must also have used that key.
 func (t *trust) proves(id paxos.NodeID, by identity.Proof) bool {
 	key, known := t.keys[id]
 	return !known || key.Proves(by) || !t.isCompromised(by.Secret)

@@ -52,7 +52,7 @@ func (s *testSettings) recordMissing(t *testing.T, ms paxos.Members, keys map[pa
 
 // At each stage in the life of a cluster, only the expected combinations of cluster secret and node
 // key are accepted. During the test, node 3 is removed, but keeps its data directory.
-func TestAuthenticationAfterMemberRemoval(t *testing.T) {
+func TestRemovedMemberCannotImpersonateCurrentMember(t *testing.T) {
 	var s testSettings
 	members := paxos.Members{Cluster: "A", List: []paxos.Member{{ID: 1}, {ID: 2}, {ID: 3}}}
 	type accepted struct{ peer, client bool }
