@@ -16,7 +16,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Statement serves api.GetStatement.
+// Statement returns the statistics of the statement with a given digest, summed over all members.
+// It serves api.GetStatement.
 func (r *Recorder) Statement(ctx context.Context, req api.StatementQuery) (api.StatementDetail, error) {
 	q := newTopQuery(req.TimeRange, time.Now())
 	if q.Digest = strings.ToLower(req.Digest); !digestPrefix.MatchString(q.Digest) && q.Digest != sqladmin.PreparedDigest {
@@ -70,8 +71,8 @@ func choose(found []api.Statement, schema string) (s api.Statement, otherSchemas
 // planTimeout limits the time in which one member finds and explains a sample.
 const planTimeout = 2 * callTimeout
 
-// Plan serves api.GetPlan. It asks the members in turn for a sample of the statement, beginning
-// with the master.
+// Plan returns the EXPLAIN output for a sample of a statement. It asks the members in turn for a
+// sample, beginning with the master. It serves api.GetPlan.
 func (r *Recorder) Plan(ctx context.Context, q api.PlanQuery) (api.StatementPlan, error) {
 	members, err := servers(ctx, r.o)
 	if err != nil {

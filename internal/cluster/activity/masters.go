@@ -18,9 +18,9 @@ import (
 const copiedMasters = 2
 
 // masterCopies holds local copies of the statement statistics of the current and the previous
-// master, the current one first. Each copy covers the last five minutes in which that member was
-// the master. A copy is used only while the member itself does not respond, so that its statements
-// are not counted twice.
+// master, the current one first. The copies keep these statistics available after the master has
+// failed. Each copy covers the last five minutes in which that member was the master. A copy is
+// used only while the member itself does not respond, so that its statements are not counted twice.
 type masterCopies []masterCopy
 
 type masterCopy struct {

@@ -110,8 +110,8 @@ func New(o Options) *Recorder {
 // Load returns this member's latest load, or nil before the first measurement.
 func (r *Recorder) Load() *api.Load { return r.load.Load() }
 
-// SplitReads returns the latest read counts of this member's splitting port, or nil if the port has
-// not served any read.
+// SplitReads returns the latest read counts of this member's read/write splitting port, or nil if
+// the port has not served any read.
 func (r *Recorder) SplitReads() *api.SplitReads { return r.split.Load() }
 
 // Run samples the load and the statement statistics until ctx ends.
@@ -187,7 +187,7 @@ func (r *Recorder) fetchHistory(ctx context.Context) {
 	}
 }
 
-// History serves api.GetLoadHistory.
+// History returns the load of all members in a time range. It serves api.GetLoadHistory.
 func (r *Recorder) History(span api.TimeRange) api.History {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -250,7 +250,8 @@ func (r *Recorder) ownTop(ctx context.Context, _ paxos.NodeID, q topQuery) (a to
 	return a, nil
 }
 
-// TopSQL serves api.GetTopSQL.
+// TopSQL returns the statements that took the most time on all members in a time range. It serves
+// api.GetTopSQL.
 func (r *Recorder) TopSQL(ctx context.Context, span api.TimeRange) api.TopSQL {
 	q := newTopQuery(span, time.Now())
 	all, incomplete := r.rank(ctx, q)
@@ -287,7 +288,8 @@ func (r *Recorder) rank(ctx context.Context, q topQuery) (all ranking, incomplet
 	return all, slices.Compact(incomplete)
 }
 
-// ActiveSessions serves api.ListActiveSessions.
+// ActiveSessions lists the sessions of all members, those that block others first. It serves
+// api.ListActiveSessions.
 func (r *Recorder) ActiveSessions(ctx context.Context, q api.SessionQuery) api.ActiveSessions {
 	replies, err := askServers[api.ActiveSessions](ctx, r.o, callSessions, q)
 	answers, failed := peers.Split(replies)

@@ -10,7 +10,8 @@ import (
 // shareWindow is the period that api.SplitReads.Recent covers.
 const shareWindow = time.Minute
 
-// readWindow derives the recent reads of this node's splitting port from cumulative counts.
+// readWindow computes how many reads this node's read/write splitting port has sent to each member
+// in the last shareWindow. Its input is cumulative counts.
 type readWindow struct {
 	base    map[uint64]uint64 // the counts of the last sample that has left the window
 	samples []readSample      // oldest first
@@ -39,8 +40,10 @@ func (w *readWindow) observe(now time.Time, reads map[uint64]uint64, followerRea
 	return s
 }
 
-// ReadShares computes api.Status.ReadShares. It ignores the announcements of unreachable members,
-// because they are out of date. It also ignores reads that were served by former members.
+// ReadShares returns each member's share of the recent reads on the read/write splitting ports of
+// all members; see api.Status.ReadShares. It ignores the counts that unreachable members have
+// announced, because they are out of date. It also ignores reads that were served by former
+// members.
 func ReadShares(members []api.MemberStatus) []api.ReadShare {
 	var shares []api.ReadShare
 	var total uint64

@@ -67,9 +67,9 @@ func sum(a, b measures) measures {
 	}, a.Latency.plus(b.Latency)}
 }
 
-// others returns the key of the catch-all entry that sums the statements that are not listed
-// individually. There is one such entry for system statements and one for all other statements; the
-// result is the one to which s belongs.
+// others returns the key of the aggregate entry to which s is added if s is not listed
+// individually. There are two such entries: one for system statements, and one for the
+// application's statements.
 func others(s api.Statement) api.Statement { return api.Statement{System: s.System} }
 
 // trimmed returns totals that list at most n statements individually. The remaining statements are
@@ -118,7 +118,8 @@ type reading struct {
 }
 
 // before returns the baseline for a digest: the counters that must be subtracted from its current
-// counters to get the growth since the last sample.
+// counters to get the growth since the last sample. In the first sample, a digest that is older
+// than this process is its own baseline, so that its executions are not counted twice.
 func (s *statements) before(d sqladmin.Digest) reading {
 	if s.last == nil && !s.started.IsZero() && d.FirstSeen < float64(s.started.UnixMicro())/1e6 {
 		return reading{Digest: d}
@@ -186,8 +187,9 @@ func identify(d sqladmin.Digest) api.Statement {
 	}
 	text := strings.ToValidUTF8(display.Prefix(d.Text, maxText), "")
 	s := api.Statement{Schema: d.Schema, Digest: d.Digest, Text: text, Truncated: truncated(text)}
-	// Recognize replicated statements by their text. Their default database is no help, because it
-	// is that of the client that issued them on the master.
+	// On a read-only server, recognize the statements of the replication applier by their text. The
+	// default database does not identify them, because the applier uses that of the client on the
+	// master.
 	applied := d.ReadOnly && appliedStatement.MatchString(text) && !temporaryTable.MatchString(text)
 	if applied || d.Schema == sqladmin.OwnSchema || d.Schema == "" && systemStatement.MatchString(text) || proxyStatement.MatchString(text) {
 		s.Schema, s.System = "", true
@@ -195,9 +197,9 @@ func identify(d sqladmin.Digest) api.Statement {
 	return s
 }
 
-// truncated reports whether a statement text appears to be truncated: it has the length maxText,
-// apart from an incomplete last character. The check needs only the text, so it also works for
-// statements from members that run an earlier release.
+// truncated reports whether a statement text appears to be truncated: it has maxText bytes, or up
+// to three fewer because an incomplete last character was removed. The check needs only the text,
+// so it also works for statements from members that run an earlier release.
 func truncated(text string) bool { return len(text) > maxText-utf8.UTFMax }
 
 // difference returns how much a digest's counters have grown. It subtracts modulo 2^64, because the

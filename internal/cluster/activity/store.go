@@ -19,10 +19,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The history is saved in rings of files, one ring for each series. A file holds a savedSteps as
-// JSON, compressed with gzip, whose checksum reveals damage. Files are replaced by renaming, and
-// are never synced, so that they do not compete with the log for the disk. After a power failure,
-// the latest files can therefore be old or damaged.
+// Each time series of the history is saved in a ring: a fixed set of files, of which the oldest is
+// overwritten. A file holds a savedSteps value as JSON. It is compressed with gzip, whose checksum
+// reveals damage. Files are replaced by renaming, and are never synced, so that they do not compete
+// with the log for the disk. After a power failure, the latest files can therefore be old or
+// damaged.
 const (
 	// maxFile limits the size of a file. Steps that do not fit are not saved. maxDecoded limits the
 	// JSON in a file.
