@@ -25,8 +25,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// An administrator's SET GLOBAL changes the cluster's settings. It may change the same settings as
-// the admin API role "operator".
+// A SET GLOBAL statement from an administrator is converted to a change of the cluster settings, so
+// that it applies to all members. It may change only the settings that the admin API role
+// "operator" may change.
 
 // MySQL's error codes for a refused change of a global variable.
 const (
@@ -234,8 +235,9 @@ func isTrue(value string) bool {
 }
 
 // tryOption asks the running server whether SET GLOBAL would accept the new value of an option. The
-// value will be stored in an option file, which accepts more than SET GLOBAL does. Without this
-// check, setting a variable that can be changed only at startup would make the followers restart.
+// check is needed because the value is stored in an option file, which also accepts read-only
+// variables. A SET GLOBAL of such a variable would then make the followers restart instead of
+// failing.
 func (sh *Shared) tryOption(ctx context.Context, key string, values map[string]string) error {
 	name, isOption := strings.CutPrefix(key, config.OptionKey(""))
 	if !isOption {

@@ -156,10 +156,12 @@ func (k optionKeeper) announcedOptions() (all []config.Common, complete bool) {
 	return all, complete
 }
 
-// agreed returns new values for the mysqld options that must be equal on all members, or nil if the
-// current values (now) stay. The list all holds each member's configured values, the master's
-// first. The values change only if all members are up and agree. If the cluster has no values yet,
-// the master's are used.
+// agreed decides whether to change the mysqld options that must be equal on all members. It returns
+// the new values, or nil to keep the current values (now).
+//
+// The list all holds each member's configured values, the master's first. The parameter complete is
+// true if all members are up. The values change only if all members are up and agree. If the
+// cluster has no values yet, the master's are used.
 func agreed(now config.Common, all []config.Common, complete bool) config.Common {
 	want := all[0]
 	if now == nil {

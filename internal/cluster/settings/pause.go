@@ -17,9 +17,11 @@ import (
 )
 
 // A pause disables failover for a limited time: no member other than the master stands for
-// election. The pause is stored in the log and expires automatically. Ending it early requires a
-// log entry, and therefore a leader, which the pause itself may keep from being elected. Every
-// reachable member is therefore first told directly to disregard the pause.
+// election. The pause is stored in the log and expires automatically.
+//
+// Ending a pause early requires a log entry, and therefore a leader. If the master has failed, the
+// pause itself prevents the election of that leader. Every reachable member is therefore first told
+// directly to disregard the pause.
 
 // pauseKey is the key of the setting that stores a failover pause.
 const pauseKey journal.Key[pause] = "switchover.pause"

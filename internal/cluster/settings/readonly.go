@@ -33,8 +33,8 @@ func MarkSuperseded(c *entry.Change, now *journal.Settings) error {
 	return supersededKey.Set(c, true)
 }
 
-// Supersede records in the log that another server has taken over from this cluster. It is the part
-// of MarkSuperseded that must run on the leader.
+// Supersede commits the change from MarkSuperseded, which records that another server has taken
+// over from this cluster. It works only on the leader.
 func (sh *Shared) Supersede(ctx context.Context, by string) error {
 	_, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		c := entry.Change{By: by}

@@ -130,7 +130,7 @@ func (sh *Shared) Run(ctx context.Context, loop *control.Control, follow func(*c
 	}
 }
 
-// CatchUp waits until the chosen log entries have been read, and configures mysqld with the
+// CatchUp waits until this node has read all chosen log entries, and configures mysqld with the
 // settings in them. Call it before each start of mysqld, because mysqld reads some options only at
 // startup. After catchUpTimeout, CatchUp uses the settings that it has read so far, and Problems
 // later reports any that are not in effect.

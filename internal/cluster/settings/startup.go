@@ -58,9 +58,10 @@ func (sh *Shared) awaitsPromotion() bool {
 	return !maps.Equal(sh.inForce(at), sh.configured(at.Settings))
 }
 
-// keepRunning handles a change of settings that would alter mysqld's startup options. The running
-// master cannot adopt them, and followers must keep the master's options. keepRunning therefore
-// extends the change so that it also stores the current options in RunningKey.
+// keepRunning keeps the current startup options of mysqld in force if the change c would alter
+// them. The master cannot adopt new startup options without a restart, and the followers must use
+// the same options as the master. keepRunning therefore extends c so that it also stores the
+// current options in RunningKey.
 func (sh *Shared) keepRunning(c *entry.Change) error {
 	if _, set := c.Set[string(RunningKey)]; set {
 		return nil
@@ -74,10 +75,10 @@ func (sh *Shared) keepRunning(c *entry.Change) error {
 	return RunningKey.Set(c, running)
 }
 
-// RecordRunning tells the followers which startup options the new master's mysqld really runs with,
-// by storing them in RunningKey. It stores nothing if the settings in the log already specify those
-// options. They can differ because the settings can change during a promotion. Call it before the
-// master's first transaction.
+// RecordRunning tells the followers which startup options the new master's mysqld runs with, by
+// storing them in RunningKey. This is needed if the settings changed during the promotion, after
+// mysqld had started. If the settings in the log already specify those options, it stores nothing.
+// Call it before the master's first transaction.
 func (sh *Shared) RecordRunning(ctx context.Context) error {
 	running := sh.o.Server.Options.Running()
 	if maps.Equal(running, sh.inForce(sh.o.Journal.Point())) {
