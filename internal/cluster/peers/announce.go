@@ -36,7 +36,7 @@ type Announcement struct {
 	// Boot identifies the sender's process. Seq increases with every announcement of that process.
 	Boot string `json:"boot"`
 	Seq  uint64 `json:"seq"`
-	Able bool   `json:"able"`
+	Able bool   `json:"able"`           // the sender can stand for election
 	Wary bool   `json:"wary,omitempty"` // the sender is deprioritized: it leads only if no other member can
 	// Unverified is set if the sender's data is new and not verified yet. Repairing is set if the
 	// sender is out of service until its rows have been repaired. Older releases omit both.
@@ -51,15 +51,15 @@ type Announcement struct {
 	// Outage is set if the sender has known a master before, but now knows of no member that
 	// accepts writes. Older releases omit it.
 	Outage *Outage `json:"outage,omitempty"`
-	// Counted is the log position up to which the sender's reported backlog includes transactions,
-	// or 0 if unknown.
+	// Counted is the log position against which the sender last measured its backlog of unapplied
+	// transactions, or 0 if unknown. Later transactions are not included in the reported backlog.
 	Counted paxos.Instance `json:"counted,omitempty"`
 	// Near is set if the sender's replication lag is at most NearLag.
 	Near bool `json:"near,omitempty"`
 	// Arriving is set if the sender is replicating, but is still joining, verifying new data or
 	// being repaired. The master throttles writes so that the sender can catch up.
 	Arriving bool `json:"arriving,omitempty"`
-	// Cluster and Log are the identities of the sender's cluster and log.
+	// Cluster is the ID of the sender's cluster.
 	Cluster string `json:"cluster"`
 	// Notices is set if the sender supports notice entries in the log.
 	Notices bool `json:"notices,omitempty"`
@@ -91,7 +91,8 @@ type Announcement struct {
 	// sessions to it.
 	TellsPlace bool `json:"tells_place,omitempty"`
 	// DrainNotices is set if the sender supports version 4 of the hop header, which precedes a
-	// session that one member forwards to another.
+	// session that one member forwards to another. In that version, the receiving member can ask
+	// the forwarding member to migrate the session.
 	DrainNotices bool `json:"drain_notices,omitempty"`
 	// ReadHops is set if the sender's read-only port accepts sessions that other members forward
 	// (which begin with a hop header), and obeys the settings of the section read_port.
@@ -129,7 +130,7 @@ type Announcement struct {
 	// Options holds the sender's local values of the mysqld options that all members have in
 	// common; see config.Common.
 	Options map[string]string `json:"options,omitempty"`
-	Log     string            `json:"log"`
+	Log     string            `json:"log"` // identity of the sender's log
 	Member  api.MemberStatus  `json:"member"`
 }
 

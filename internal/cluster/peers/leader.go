@@ -41,8 +41,8 @@ func (p *Peers) CallLeader(ctx context.Context, method string, req, res any) err
 }
 
 // CallMaster calls a method on the master, and waits briefly if there is no master; see
-// retryUntilLeader. The node ID argument names a member to exclude: if that member is the master,
-// the call is skipped.
+// retryUntilLeader. If the master is the member given by the parameter unless, CallMaster makes no
+// call and returns nil.
 func (p *Peers) CallMaster(ctx context.Context, unless paxos.NodeID, method string, req, res any) error {
 	return retryUntilLeader(ctx, func() error {
 		master := p.Master() // based on announcements, so the master may have failed since

@@ -106,9 +106,9 @@ func lastedSince(s transport.PeerStatus, t time.Time) bool {
 	return s.Connected && !s.Since.After(t) || s.Accepted && !s.AcceptedSince.After(t)
 }
 
-// LostAt estimates when a node failed, given the time of its last announcement. The node must have
-// failed before its next announcement was due, so that time is the result. If the connection
-// changed state sooner, the time of that change is the result instead.
+// LostAt estimates when a node failed, given the time of its last announcement. It returns the time
+// at which the next announcement was due. If the connection to the node changed state between those
+// two times, it returns the time of that change instead.
 func (p *Peers) LostAt(id paxos.NodeID, announced time.Time) time.Time {
 	due := announced.Add(announceEvery)
 	if changed := p.link(id).Since; changed.After(announced) && changed.Before(due) {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestElectionDelayOfRestartedPeer(t *testing.T) {
+func TestElectionDelayIsAnnouncedOrDefaultsToOneLease(t *testing.T) {
 	const lease = 10 * time.Second
 	table, now := NewTable(), time.Unix(0, 0)
 	for i, c := range []struct {
