@@ -10,11 +10,13 @@ import (
 // is barely more than a network round trip.
 const approachNear = 20 * time.Millisecond
 
-// Approach throttles writes so that a member can catch up while clients continue to write. As a
-// result, clients need not wait for the member when writes are later stopped. Until the member has
-// caught up, writes are limited to half of the member's apply rate. While that rate is unknown,
-// writes are limited to a quarter of the previous write rate. Each call of the callback must block
-// until the member has applied everything that was in the log when the call began.
+// Approach throttles writes so that the target of a switchover can catch up while clients continue
+// to write. This shortens the time for which the switchover later stops writes. Writes are limited
+// to half of the member's apply rate. While that rate is unknown, they are limited to a quarter of
+// the previous write rate.
+//
+// Each call of executed must block until the member has applied everything that was in the log when
+// the call began.
 //
 // Approach returns when the member has caught up or is unreachable, or when ctx is canceled. It
 // returns false if ctx ended before the member had applied its initial backlog.

@@ -12,18 +12,20 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A master writes with many threads, and a follower may apply more slowly. After a failover,
-// clients wait until the best follower has applied its backlog. The master therefore limits its
-// sustained write rate to that follower's apply rate, once the follower lags by flow.max_lag. The
-// master enforces the limit by slightly delaying each transaction before the transaction enters the
-// log. A follower's lag is the time that it would need to apply its backlog at its measured rate.
+// Throttling limits how long a failover takes. A master writes with many threads, and a follower
+// may apply more slowly. After a failover, clients wait until the new master has applied its
+// backlog. A follower's lag is the time that it would need for this at its measured apply rate. The
+// best follower is the one with the lowest lag among those that could become the master.
 //
-// A member with new data, such as a fresh clone, has a larger backlog than the other followers. It
-// does not count as the best follower while it is far behind. Under sustained load it would never
-// catch up, because the master admits at least as much as a comparable follower can apply. Until
-// the member has caught up, the master therefore keeps its write rate slightly below the member's
-// apply rate. This extra throttling is skipped if the write rate would fall below half of the best
-// follower's apply rate.
+// As the best follower's lag approaches flow.max_lag, the master limits its sustained write rate to
+// that follower's apply rate. It does so by slightly delaying each transaction before the
+// transaction enters the log.
+//
+// A member with new data, such as a fresh clone, starts far behind, and does not count as the best
+// follower until it has caught up. Under sustained load that would never happen, because the master
+// writes as fast as a comparable follower can apply. The master therefore keeps its write rate
+// slightly below that member's apply rate until the member has caught up. This extra throttling is
+// skipped if the write rate would fall below half of the best follower's apply rate.
 
 const (
 	flowEvery = 200 * time.Millisecond // the interval at which the followers' progress is evaluated
@@ -36,8 +38,9 @@ const (
 	flowBurst = 20 * time.Millisecond
 	// minRate is the lowest rate limit, in bytes per second.
 	minRate = 64 << 10
-	// Both ratios are fractions of the lag limit. Under saturating load, the lag converges to
-	// targetLagRatio. While the lag is below unthrottledLagRatio, no write is delayed.
+	// targetLagRatio and unthrottledLagRatio are fractions of the lag limit, flow.max_lag. Under
+	// saturating load, the lag converges to targetLagRatio. While the lag is below
+	// unthrottledLagRatio, no write is delayed.
 	targetLagRatio, unthrottledLagRatio = 0.8, 0.1
 	// minRateFactor and maxRateFactor bound the rate limit, as multiples of the follower's apply
 	// rate.
@@ -61,14 +64,13 @@ const (
 	// capacityTTL is how long a follower's measured maximum apply rate stays valid after the
 	// follower is no longer saturated.
 	capacityTTL = 10 * time.Second
-	// Lag is computed from periodic samples of the log's position and size (marks). The constant
-	// flowMarks is the number of samples within a period as long as the lag limit. The constant
-	// flowPast is the number of such periods for which samples are kept. A follower's measured lag
-	// cannot exceed that time span.
+	// Lag is computed from periodic samples of the log's position and size; see mark. A sample is
+	// taken at most every (lag limit / flowMarks), and is kept for (lag limit * flowPast). A
+	// follower's measured lag cannot exceed that retention period.
 	flowMarks, flowPast = 32, 12
 )
 
-// mark records the end of the log at some time.
+// mark is a sample of the log's last position and total size at a point in time.
 type mark struct {
 	at      time.Time
 	through paxos.Instance
@@ -273,9 +275,9 @@ func (f *flow) updateFollower(m *follower, s progress, limit time.Duration) {
 	case backlog > 0: // the capacity is unknown, so assume that the follower applies as fast as the master wrote
 		m.lag = max(0, s.at.Sub(f.timeAt(s.applied)))
 	}
-	// A follower counts as caught up once it has reached the oldest sample of the log that is still
-	// kept, provided that its lag is within the limit. Early in this master's term, before any
-	// sample has expired, the lag is not considered.
+	// A follower counts as caught up once it has applied the log up to the oldest retained sample,
+	// and its lag is within the limit. Early in this master's term, before any sample has expired,
+	// the first condition is sufficient.
 	m.near = m.near || s.applied >= f.marks[0].through && (!f.dropped || m.lag <= limit)
 }
 

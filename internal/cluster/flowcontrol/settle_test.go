@@ -14,7 +14,7 @@ import (
 // mysqld commits a group of transactions only when all of them are acknowledged. A consistency
 // check pauses new log entries. If the pause begins in the middle of a group, commits must not
 // stall.
-func TestPausingCommitsDoesNotSplitGroupCommit(t *testing.T) {
+func TestPausingCommitsDoesNotStallGroupCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := New(t.Context(), Options{Log: new(proposals)})
 		var acknowledged atomic.Int32
