@@ -1,6 +1,6 @@
-// Package accounts manages the accounts in this node's server: client accounts, which the master
-// changes for all members, and the node's own accounts, whose passwords are rotated through the
-// log.
+// Package accounts manages the MySQL accounts in this node's server. Client accounts are changed on
+// the master, and the changes replicate to all members. The passwords of the node's own accounts
+// are rotated through the replicated log.
 package accounts
 
 import (
@@ -29,7 +29,8 @@ type Role interface {
 	RenewSource(ctx context.Context, password string) error
 }
 
-// Source is the server's replication source; see relay.Source.
+// Source is the replication source in the agent, from which the local server replicates; see
+// relay.Source. During a rotation, it accepts both the old and the new password.
 type Source interface {
 	SetPassword(password string)
 	ForgetOld()

@@ -39,8 +39,9 @@ type converter struct {
 	pause    time.Time
 }
 
-// step tries to convert the grants that earlier releases created; see converter. It tries again
-// only if the log has advanced, or if the members' support for the conversion has changed. The
+// step makes one attempt to convert the grants, if an attempt is due. After an attempt that could
+// not finish the conversion, the next is due when the log has advanced, or when the members'
+// support for the conversion has changed. After an error, it is due after grantsRetryDelay. The
 // parameter through is the current log position.
 func (c *converter) step(ctx context.Context, a *Keeper, through paxos.Instance) {
 	if !a.o.Master() {

@@ -44,8 +44,9 @@ const (
 // Rotated returns the log position of the last rotation that this node has completed.
 func (a *Keeper) Rotated() paxos.Instance { return paxos.Instance(a.done.Load()) }
 
-// Run performs the rotations of the agent's MySQL passwords until ctx is canceled. On the master,
-// it also converts the grants that earlier releases created.
+// Run performs the rotations of the agent's MySQL passwords until ctx is canceled. A rotation has
+// two steps: Run sets the new passwords, and discards the old passwords after oldPasswordGrace. On
+// the master, Run also converts the grants that earlier releases created.
 func (a *Keeper) Run(ctx context.Context) {
 	var due journal.Setting
 	var forget time.Time
@@ -99,7 +100,7 @@ func (a *Keeper) accountSecret(nonce string) string {
 	return hex.EncodeToString(key)[:account.SecretSize]
 }
 
-// changeAccounts calls f while the server's role is locked.
+// changeAccounts calls f, and keeps the server from changing between master and follower meanwhile.
 func (a *Keeper) changeAccounts(ctx context.Context, f func(context.Context) error) error {
 	release, ok := a.o.Role.Keep()
 	if !ok {
@@ -117,8 +118,8 @@ func (a *Keeper) RotateAccounts(ctx context.Context, req api.RotateRequest) (api
 	return res, a.o.Peers.CallLeader(ctx, callRotate, req, &res)
 }
 
-// onRotate starts a rotation and returns when all live members have completed it. Members that are
-// down complete the rotation when they come back.
+// onRotate starts a rotation, and returns when all live members have completed it, or after
+// rotateTimeout. Members that are down complete the rotation when they come back.
 func (a *Keeper) onRotate(ctx context.Context, _ paxos.NodeID, req api.RotateRequest) (api.RotateResult, error) {
 	s, err := RotationKey.Store(ctx, a.o.Change, req.By, rand.Text())
 	if err != nil {
