@@ -177,8 +177,9 @@ func (w *waiter) report(p api.Problem, failures error) {
 	w.log.Warn("waiting for a cluster", args...)
 }
 
-// prepare records in the data directory how the node will join or create a cluster. If a crash
-// interrupts this, datadir.Settle discards the incomplete record, and the node decides again.
+// prepare records in the data directory how the node will join or create a cluster. If the node
+// crashes before it has created its log, datadir.Settle reports no ID at the next start, and the
+// node decides again.
 func (w *waiter) prepare(ctx context.Context, p Plan) error {
 	cfg := w.cfg
 	cfg.Node.ID = p.ID

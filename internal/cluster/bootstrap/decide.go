@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// reports holds the responses to one survey of the hosts, by host name. The hosts respond at
-// different times, so the responses are not a consistent snapshot.
+// reports holds the responses to one survey, by host name. A survey asks every host for its state.
+// The hosts respond at different times, so the responses are not a consistent snapshot.
 type reports map[string]api.Discovery
 
 // leaders returns the reports that come from leaders, in the order of the given host list.
@@ -145,7 +145,7 @@ func superseded(self api.Discovery, now reports) bool {
 }
 
 // admission is a membership change for one host. It adds the host's new node as a learner, and
-// removes the host's previous member.
+// removes the member that ran on that host before, if there is one.
 type admission struct {
 	host         string
 	id, replaces paxos.NodeID
@@ -167,8 +167,8 @@ func admissions(leader api.Discovery, now reports) []admission {
 }
 
 // surplus returns the next member that the leader must remove, or 0 if there is none. A member is
-// removed if its host is not on the committed host list. Removals begin only when all listed hosts
-// have joined and are responding. The leader removes itself last.
+// removed if its host is missing from the list that 'phxsql member set' has committed. Removals
+// begin only when all listed hosts have joined and are responding. The leader removes itself last.
 func surplus(leader api.Discovery, now reports) paxos.NodeID {
 	for _, h := range leader.Hosts {
 		m, ok := memberOn(leader.Leader, h)

@@ -1,6 +1,6 @@
 // Package bootstrap manages the membership automatically, for nodes that know only each other's
-// host names. The nodes create the cluster, join it, replace their previous identities, and adapt
-// to changes of the host list.
+// host names. The nodes create the cluster, join it, rejoin under a new ID after the loss of a
+// disk, and adapt to changes of the host list.
 //
 // A node without an ID runs Await before it opens a log or its peer port. A running node runs a
 // Manager. Both collect reports from the listed hosts, and use the pure functions in decide.go to
@@ -8,10 +8,11 @@
 //
 // Invariants:
 //
-//   - Only the first listed host creates a cluster. There must have been an instant at which all
-//     listed hosts were empty and had the same list. A host that does not respond may hold a
-//     cluster, so the wait has no timeout. Hosts that an existing member reports also count as
-//     listed. A host that was once a member does not count as empty (see trace.go).
+//   - Only the first listed host creates a cluster, and only after an instant at which all listed
+//     hosts were empty and had the same list. It waits indefinitely for a host that does not
+//     respond, because that host may hold a cluster.
+//   - For that decision, the hosts of an existing cluster count as listed once a member has
+//     reported them. A host that was once a member does not count as empty (see trace.go).
 //   - Every other node derives its ID from the report of a leader, and enters the cluster as a learner
 //     with that new ID. An ID that has voted is never reused with a different log.
 //   - Only a leader changes the membership, so nothing changes without a quorum.

@@ -66,8 +66,8 @@ type Options struct {
 	Password func() (string, error)
 	// Reload, if not nil, reads the configuration that a restart would use.
 	Reload func() (config.Config, error)
-	// Paused reports whether the settings must be ignored for now. That is the case if this cluster
-	// is a fork (a copy of another cluster) that still has the original cluster's settings.
+	// Paused reports whether the replicated settings must be ignored for now. They are ignored
+	// while a fork (a copy of another cluster) still has the original cluster's settings.
 	Paused func() bool
 	Logger *slog.Logger
 }
@@ -102,9 +102,9 @@ func (m *Manager) Discovery() (api.Discovery, error) { return m.report(), m.chec
 
 func (m *Manager) report() api.Discovery {
 	leading := m.o.Leading()
-	// The order of the next two reads matters: first the settings, which list the retired node IDs,
-	// and then the member list. With this order, a retired ID that is missing from the member list
-	// is certain never to become a member again.
+	// Read the settings, which list the retired node IDs, before the member list. The member list
+	// is then at least as recent as the settings. A retired ID that is missing from the member list
+	// can therefore never become a member again.
 	s, _ := m.o.Settings()
 	view := m.o.Group.Leader()
 	_, joining := m.o.PendingJoin.Get()
@@ -191,8 +191,8 @@ func (m *Manager) Problem() (api.Problem, bool) {
 	return api.Problem{}, false
 }
 
-// Risks returns a warning for each setting that would make this node act incorrectly after the loss
-// of its disk.
+// Risks returns a warning for each bootstrap setting that would be harmful if this node lost its
+// disk. For example, an outdated bootstrap.members could keep the node from finding its cluster.
 func (m *Manager) Risks() []api.Problem {
 	if ps := m.risks.Load(); ps != nil {
 		return *ps
@@ -276,8 +276,8 @@ func (m *Manager) step(ctx context.Context, c *api.Client) error {
 	return ErrSuperseded
 }
 
-// tidy cleans up the data directory once the node has finished joining, by removing files that are
-// no longer needed.
+// tidy cleans up the data directory once the node has finished joining. It removes the marker of a
+// cluster creation, and any data that the node had under its previous ID.
 func (m *Manager) tidy(self api.Discovery) error {
 	if m.tidied || self.Joining {
 		return nil

@@ -284,8 +284,8 @@ func (w *world) heal() {
 		w.counts["converged"]++
 		for _, h := range w.hosts {
 			if n := w.node(h); !n.member() || n.disk.joining || len(c.state.Members) != len(w.hosts) {
-				// A node that chose to join an earlier cluster, which has since been lost, is not
-				// expected to join the newer cluster. Exempt it from this check.
+				// Exempt a node that chose to join an earlier cluster that has since been lost.
+				// Such a node never joins the newer cluster.
 				if n.disk.cluster == c || n.disk.cluster == nil && len(c.state.Members) <= len(w.hosts) {
 					w.t.Fatalf("%s has %+v, and the members are %+v", h, n.disk, c.state.Members)
 				}

@@ -13,7 +13,7 @@ import (
 
 // tracePath returns the path of the trace file, which records that a host has been a member of a
 // cluster. The file must survive the loss of the data directory. It is therefore stored next to the
-// cluster secret, which any node that can start still has.
+// cluster secret, without which the node cannot start.
 func tracePath(cfg *config.Config, host string) string {
 	return cfg.Cluster.SecretFile + "." + host + ".member"
 }
@@ -32,10 +32,12 @@ func writeTrace(cfg *config.Config, host, cluster string) error {
 	return datadir.WriteFile(tracePath(cfg, host), []byte(cluster+"\n"))
 }
 
-// risks returns a warning for each bootstrap setting that would make this member act incorrectly
-// after the loss of its disk. The parameter committed is true if self.Hosts comes from the
-// replicated log. The parameter traceErr is the error, if any, from writing the file that records
-// this host's membership outside its data directory.
+// risks returns a warning for each bootstrap setting that would be harmful if this member lost its
+// disk. The member could then fail to find its cluster, or could create a new, empty cluster.
+//
+// The parameter committed is true if self.Hosts comes from the replicated log. The parameter
+// traceErr is the result of writeTrace, which records this host's membership outside its data
+// directory.
 func risks(cfg *config.Config, self api.Discovery, committed bool, traceErr error) []api.Problem {
 	var ps []api.Problem
 	b, listed := cfg.Bootstrap, cfg.Bootstrap.Hosts()
