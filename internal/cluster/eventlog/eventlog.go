@@ -1,10 +1,10 @@
 // Package eventlog replicates the cluster's history of events; see package events. Each event goes
 // from the node where it occurred to the replicated log, and from there to every node's disk, so
-// that all members report the same history. The package also keeps the contents of a master's
-// removed binary log until the outcome of its transactions is known.
+// that all members report the same history. The package also saves a former master's last binary
+// log, in order to report later which of its transactions were rolled back; see Salvage.
 //
-// Events that occur while there is no leader are queued on disk. Nothing else depends on events: an
-// event that cannot be written is reported and dropped.
+// Events that occur while there is no leader are queued on disk. A failure to write an event to
+// disk is logged, and does not stop the node.
 package eventlog
 
 import (
@@ -86,7 +86,7 @@ type Log struct {
 	present  masterState // the last epoch in which this process was the master
 	past     masterState // the last epoch in which the node's previous process was the master
 	machine  string
-	fetched  paxos.Instance // where the local log started when older events were last fetched from the leader
+	fetched  paxos.Instance // the first position of the local log at the last successful fetch; see the method fetch
 }
 
 // receivedNotice is an encoded event from the log.
@@ -248,10 +248,12 @@ func (l *Log) store(list []events.Event) {
 	}
 }
 
-// Readable reports whether events may be written to the replicated log. They are written as entries
-// of the type "notice", which older releases cannot read. The result is true if all members have
-// announced support for that type. It is also true if the log already contains a notice, because a
-// member with an older release could not have read past it.
+// Readable reports whether all members can read notices, the log entries that carry events. Older
+// releases cannot, so no event is written to the replicated log until the result is true.
+//
+// The result is true if all members have announced support for notices. It is also true if the log
+// already contains an event, because another event then does no further harm: a member with an
+// older release cannot read past the first one.
 func (l *Log) Readable() bool {
 	l.mu.Lock()
 	known := l.book.LastInstance() != 0
@@ -285,7 +287,8 @@ func (l *Log) publish(ctx context.Context) {
 }
 
 // fetch asks the leader for the events that precede the start of the local log. These events are
-// missing on a new node, and on a node whose log was repositioned.
+// missing on a new node, and on a node whose log was repositioned to start after its server's last
+// transaction.
 func (l *Log) fetch(ctx context.Context) {
 	first := l.o.Group.First()
 	l.mu.Lock()
@@ -316,9 +319,9 @@ func (l *Log) fetch(ctx context.Context) {
 }
 
 // Verdict returns the latest event that reports a difference between this node's rows and the
-// master's rows. It returns false if the node has been rebuilt since that event. It also returns
-// false if the node has been the master since that event, because clients have already seen the
-// node's rows.
+// master's rows. The second result is true if that report still applies. A report no longer applies
+// once the node has been rebuilt. It also ceases to apply once the node has been the master,
+// because clients have then seen the node's rows.
 func (l *Log) Verdict() (events.Event, bool) {
 	var found events.Event
 	open := false

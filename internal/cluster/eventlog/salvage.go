@@ -14,8 +14,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Salvage keeps the binary logs that crash recovery removes, and determines the outcome of their
-// transactions. It is safe for concurrent use.
+// Salvage reports which transactions of a former master were rolled back. Crash recovery removes
+// the server's binary log, so Salvage saves that file first, and later compares its transactions
+// with the replicated log. It is safe for concurrent use.
 type Salvage struct {
 	events  *Log
 	acked   func() semisync.Position // returns the last position that the semi-sync replica has acknowledged; zero if unknown
@@ -49,10 +50,12 @@ func (s *Salvage) Keep(file string) error {
 
 // Judge determines which transactions in the saved binary logs of a former master were committed.
 // Such a transaction is committed only if it entered the replicated log before the next master's
-// epoch began. Judge therefore does nothing until that epoch is known.
+// epoch began. Judge therefore does nothing until newest, the latest epoch in the log, is later
+// than this node's last epoch as the master. The parameters log and engine are the GTID sets of the
+// replicated log and of the local server.
 //
-// It must run before this server becomes the master again, because the server would then reuse the
-// GTIDs of the rolled-back transactions.
+// Judge must be called before this server becomes the master again, because the server would then
+// reuse the GTIDs of the rolled-back transactions.
 func (s *Salvage) Judge(newest uint64, through paxos.Instance, log, engine *gtid.Set) {
 	if !s.waiting.Load() || newest <= s.events.lastEpoch() {
 		return
