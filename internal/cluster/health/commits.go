@@ -15,17 +15,17 @@ type Commits interface {
 	Serves() bool
 	// Committing returns how many sessions are waiting in their commit.
 	Committing(ctx context.Context) (int, error)
-	// Progress returns how many bytes of transactions the server has sent, and how many log values
-	// are in flight to the other members.
+	// Progress returns how many bytes of transactions the agent has received from the server, and
+	// how many log values are in flight to the other members.
 	Progress() (bytes uint64, inFlight int)
 	// PID returns the server's process ID.
 	PID() int
 }
 
 // WatchCommits detects commits that are stalled inside the server, until ctx is canceled. Commits
-// count as stalled if sessions are waiting to commit while nothing progresses: the server sends no
-// transactions, no log value is in flight, and the server is not writing to disk as it would for a
-// large transaction.
+// count as stalled if sessions are waiting to commit and there is no sign of progress. Each of
+// these is such a sign: the server sends transactions to the agent, a log value is in flight, or
+// the server writes as much data as it would for a large transaction.
 func (c *Canaries) WatchCommits(ctx context.Context, of Commits, log *slog.Logger) {
 	var got, wrote uint64
 	for range retry.Every(ctx, commitEvery) {

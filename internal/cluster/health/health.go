@@ -182,8 +182,8 @@ func probeFile(path string) *decide.Problem {
 	}
 }
 
-// checkFreeSpace returns a problem if a disk is almost full. The problem clears only when the free
-// space is 25% above the configured minimum.
+// checkFreeSpace returns a problem if a disk is almost full. To avoid flapping, the problem clears
+// only when the free space is 25% above the configured minimum.
 func (c *Canaries) checkFreeSpace(dirs ...string) *decide.Problem {
 	need := c.minFree
 	if c.lowSpace.Load() != nil {
