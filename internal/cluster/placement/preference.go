@@ -132,8 +132,8 @@ func (p *Preference) Run(ctx context.Context) {
 }
 
 // checkPin reports whether an operator has explicitly chosen this node as the master; see pinKey.
-// Call it only on the master. If the stored choice names another member, checkPin deletes it.
-// Otherwise that obsolete choice would take effect again when that member is next elected.
+// Call it only on the master. It also deletes an obsolete pin, such as one that names another
+// member. If that pin were kept, it would take effect again when that member is next elected.
 func (p *Preference) checkPin(ctx context.Context) bool {
 	if s, _ := p.o.Journal.Settings(); !pinKey.IsSet(s) || pinned(s) == p.o.Self {
 		return pinKey.IsSet(s)

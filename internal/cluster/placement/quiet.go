@@ -29,7 +29,7 @@ type quietPeriod struct {
 	epoch    uint64
 	members  []member
 	since    time.Time
-	failures int // in this epoch
+	failures int // failed switchovers in this epoch
 }
 
 // interrupt resets the measurement. The next call of the target method starts a new quiet period.

@@ -1,5 +1,6 @@
-// Package placement deals with where the members and the master are. It reports zones whose loss
-// would stop the cluster, and switches over to the operator's preferred member or zone.
+// Package placement checks how the members are spread over zones, and keeps the master where the
+// operator prefers it. It reports zones whose loss would stop the cluster, and switches over to the
+// preferred member or zone.
 //
 // Zones have no effect on quorums. The master changes only by an ordinary switchover.
 package placement
@@ -38,8 +39,8 @@ func ZoneProblems(members []api.MemberStatus) []api.Problem {
 }
 
 // PreferenceProblems returns a problem if the preferred zone has no member that could be the
-// master. It reports nothing while this node has never heard from some voter, because that voter
-// could be in the preferred zone.
+// master. It reports the problem only after this node has heard from every voter, because a voter
+// with an unknown zone could be in the preferred zone.
 func PreferenceProblems(members []api.MemberStatus, zone string) []api.Problem {
 	if zone == "" || slices.ContainsFunc(members, func(m api.MemberStatus) bool {
 		return api.RoleOf(m.Role) == paxos.Voter && (m.Zone == zone || m.Heard < 0)
