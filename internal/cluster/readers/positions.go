@@ -49,9 +49,11 @@ func (p positions) merge(list []api.KeptReader) {
 }
 
 // observe updates p with the positions of the binary log readers that are connected to this member.
+//
 // Only a reader's newest connection counts, because a dead connection may linger on another member.
-// To tell which is newest, observe gives each new connection a higher sequence number. The map
-// connections remembers those numbers between calls.
+// To tell which is newest, observe gives each new connection a higher sequence number. It also
+// renumbers an older connection that is still open after the newest has been inactive for
+// activeFor. The map connections remembers the numbers between calls.
 func (p positions) observe(self paxos.NodeID, now time.Time, live []binlogserver.Reader, connections map[connection]int64) {
 	for name, old := range p {
 		for _, r := range live {

@@ -99,7 +99,8 @@ func (k *Kept) Run(ctx context.Context) {
 	}
 }
 
-// poll updates the positions from all sources.
+// poll updates the positions from the registrations, the other members' announcements and the
+// readers that are connected to this node.
 func (k *Kept) poll(now time.Time) {
 	live, first := k.o.Live(), k.firstAnywhere(now)
 	k.mu.Lock()
@@ -115,8 +116,10 @@ func (k *Kept) poll(now time.Time) {
 }
 
 // detectLost marks a reader as lost if all members have trimmed the log entries that the reader
-// needs next. The first argument is the oldest log position that any member has. A reader that was
-// lost before this node started is not reported again. The caller holds mu.
+// needs next. A reader that was lost before this node started is not reported again.
+//
+// The parameter first is the oldest log position that any member has. The parameter known is true
+// once this node has had time to receive all members' announcements. The caller holds mu.
 func (k *Kept) detectLost(first paxos.Instance, known bool) {
 	maps.DeleteFunc(k.lost, func(name string, _ bool) bool { _, ok := k.positions[name]; return !ok })
 	if !known {
@@ -192,9 +195,9 @@ func (k *Kept) Known() []api.KeptReader {
 }
 
 // Needs returns, for each registered reader, the log position through which the log may be trimmed.
-// The argument is a margin in bytes: that much of the log is kept before the last position sent to
-// the reader. The margin is needed because clients checkpoint their position only occasionally.
-// Readers whose position has already been trimmed are omitted.
+// That position lies margin bytes before the last position sent to the reader. A reader saves its
+// position only occasionally, so after a restart it may ask for entries that it has already
+// received. Readers whose position has already been trimmed are omitted.
 func (k *Kept) Needs(margin uint64) map[string]paxos.Instance {
 	k.mu.Lock()
 	defer k.mu.Unlock()
