@@ -37,7 +37,8 @@ func (r *Restarter) installed(ctx context.Context) (next, latest string, err err
 	return in.Version.Release(), upgrade.Version.Release(), err
 }
 
-// AllowSeries serves api.AllowSeries. It can be called on any member.
+// AllowSeries permits a member to upgrade to a later MySQL series at its next restart. It can be
+// called on any member.
 func (r *Restarter) AllowSeries(ctx context.Context, req api.SeriesRequest) (api.SeriesRequest, error) {
 	return req, r.o.Peers.Call(ctx, req.Member, callAllowSeries, req, nil)
 }

@@ -22,7 +22,7 @@ const (
 	callRestart     = "member_restart" // takes a restartRequest; sent to the leader, which restarts one member at a time
 	callRestartSelf = "restart_self"   // tells a member to restart itself; no argument or result
 	callNextEngine  = "next_engine"    // returns the called member's api.MemberEngine; no argument
-	callAllowSeries = "allow_series"   // takes an api.SeriesRequest; sent to the member that may upgrade
+	callAllowSeries = "allow_series"   // takes an api.SeriesRequest; permits the called member to upgrade MySQL
 )
 
 type restartRequest struct {
