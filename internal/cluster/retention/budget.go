@@ -7,8 +7,8 @@ import (
 // Sizes in bytes.
 const (
 	// maxAutoLimit caps the automatic size limit of the log, which is otherwise a quarter of the
-	// volume. The cap bounds the time that a returning member spends replaying the log instead of
-	// cloning.
+	// volume. A member that returns after downtime replays the log as long as the entries exist,
+	// and is cloned only otherwise. The cap therefore bounds the replay time.
 	maxAutoLimit = 32 << 30
 	// unknownLimit is the size limit of the log if the size of the volume is unknown.
 	unknownLimit = 8 << 30
@@ -45,8 +45,8 @@ func budgetFor(c config.Log, u usage) budget {
 		reserve := reserveOf(u.size)
 		available := u.log + u.free - reserve
 		b.limit = min(b.limit, max(available, 2*segment))
-		// Limit the retained history so that a second copy of the data still fits on the volume. A
-		// rebuild, a full backup and a test restore each need that space.
+		// Limit what log.keep_for retains, so that a second copy of the data still fits on the
+		// volume. A rebuild, a full backup and a test restore each need that space.
 		history = min(b.limit/2, available-reserve, u.size-2*u.data-u.data/10-reserve)
 		b.urgent = u.log > b.limit/4*3 && u.free < 4*reserve
 	}
@@ -71,9 +71,9 @@ func configuredLimit(c config.Log, volume int64) int64 {
 	return limit
 }
 
-// inValues converts an amount of disk space to the bytes of log payload that fit in it, using the
-// log's current ratio of payload to disk usage. One segment is left out of the disk usage, because
-// the oldest segment may hold mostly purged entries.
+// inValues returns how many bytes of log values fit in the given amount of disk space, at the log's
+// current ratio of values to disk usage. One segment is left out of the disk usage, because the
+// oldest segment may hold mostly purged entries.
 func (u usage) inValues(disk int64) int64 {
 	if used := u.log - segment; used > u.values {
 		return int64(float64(disk) * float64(u.values) / float64(used))

@@ -43,14 +43,14 @@ const (
 
 // Retention determines which part of the log is still needed, and trims the rest.
 //
-// The log is trimmed through the position that is durable in the mysqld of every member, except for
-// the entries that log.keep and log.keep_for retain; see budget. An executed transaction counts as
-// durable only if it was executed before the server's last forced flush. Entries that registered
-// readers or backups need are also retained.
+// Normally, an entry is trimmed once its transactions are durable in the mysqld of every member. A
+// transaction counts as durable once the server has flushed its redo log after executing it.
+// Entries are kept longer if log.keep or log.keep_for applies (see budget), or if a registered
+// binary log reader or a backup needs them.
 //
-// If the log exceeds log.limit, it is trimmed through the position that is durable on a majority of
-// members with verified data. Even then, entries that the local server or a clone in progress needs
-// are retained.
+// If the log exceeds log.limit, an entry is trimmed as soon as its transactions are durable on a
+// majority of the voters. Members whose data is not verified yet do not count toward that majority.
+// Even then, entries that the local server or a clone in progress needs are retained.
 type Retention struct {
 	o Options
 
@@ -174,8 +174,9 @@ func (r *Retention) measure() usage {
 	return u
 }
 
-// expired returns the last log position that is old enough to be trimmed, according to the setting
-// log.keep_for.
+// expired returns the last log position that the setting log.keep_for allows to be trimmed. Entries
+// that are too recent for that setting are included if they exceed the space for history in the
+// budget.
 func (r *Retention) expired(b budget) paxos.Instance {
 	chosen, period := r.o.Group.Chosen(), r.o.Limits().Period()
 	if period == 0 {
@@ -213,8 +214,8 @@ func (r *Retention) purgeBinlogs(ctx context.Context, b budget) {
 }
 
 // storeSnapshot stores a snapshot of the journal, so that the node's next start can skip the older
-// part of the log. The snapshot is stored only after the cluster events in that older part have
-// been saved; see Options.Saved.
+// part of the log. It does nothing until the cluster events in that older part have been copied to
+// the events file, because the next start would not read them again; see Options.Saved.
 func (r *Retention) storeSnapshot() {
 	s := r.o.Journal.Snapshots.ToStore()
 	if s == r.stored || s.Next()-1 > r.o.Saved() {
@@ -297,11 +298,13 @@ func (r *Retention) trim(u usage, b budget) {
 }
 
 // alarmed reports whether to warn that the log is near its size limit and cannot be trimmed. The
-// parameter was is the previous result. The parameter more is true if the log has entries beyond
-// the retention settings, and now is true if some of them can be trimmed now.
+// parameter was is the previous result. The parameter more is true if log.keep and log.keep_for
+// would allow some entries to be trimmed. The parameter now is true if some of those entries can be
+// trimmed now.
 //
-// The warning starts when members or readers still need all of those entries. A small trim does not
-// end it. It ends when the log is well below its limit, or has no such entries left.
+// The warning starts when the log exceeds three quarters of its limit, and members or readers still
+// need all of those entries. A small trim does not end the warning. It ends when the log is back
+// within three quarters of its limit, or has no such entries left.
 func alarmed(was bool, size, limit int64, more, now bool) bool {
 	return more && size > limit/4*3 && (was || !now)
 }
@@ -313,7 +316,8 @@ type memberPosition struct {
 	engine  bool // the member votes and has a mysqld
 	witness bool // the member votes and has no mysqld
 	copying bool // the member is alive and is receiving a clone, so it needs the later entries
-	// unverified is set if the member's data does not count as a reliable copy yet.
+	// unverified is set while the member is being rebuilt or its data is being verified. Its data
+	// then does not count as a reliable copy.
 	unverified bool
 	held       paxos.Instance
 

@@ -9,10 +9,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Log entries are not purged while the log holds their only safe copy, even if it exceeds its size
-// limit; see forcedTrimPosition. The log could then fill the disks. The master refuses writes
-// before that happens on so many members that no quorum remains. It must act early, because the
-// remedies need disk space too: XA COMMIT, a membership change, and the purge itself.
+// The log can exceed its size limit and fill the disks, because an entry is never purged while the
+// log holds its only safe copy; see forcedTrimPosition. To keep a quorum working, the master
+// refuses writes when too many members are about to run out of space. It must act before the disks
+// are full, because the remedies need disk space too: XA COMMIT, a membership change, and the purge
+// itself.
 
 // fillsDisk is the name of the problem that a member reports to tell the master that it is running
 // out of disk space.
