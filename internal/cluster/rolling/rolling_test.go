@@ -18,7 +18,7 @@ func healthy() api.Status {
 	}}
 }
 
-func TestRollingRestartOrderAndPreconditions(t *testing.T) {
+func TestRollingRestartNeedsHealthyClusterAndRestartsMasterLast(t *testing.T) {
 	st := healthy()
 	todo, err := restartOrder(st)
 	if err != nil {
@@ -46,7 +46,7 @@ func TestRollingRestartOrderAndPreconditions(t *testing.T) {
 }
 
 // The plan selects the members to restart, or refuses the upgrade before any restart.
-func TestRollingUpgradePlanning(t *testing.T) {
+func TestUpgradePlanSelectsMembersOrRefusesUpgrade(t *testing.T) {
 	st := api.Status{Members: []api.MemberStatus{
 		{ID: 1, Name: "a", State: api.StateMaster, Master: true, Alive: true},
 		{ID: 2, Name: "b", State: api.StateFollower, Alive: true}, {ID: 3, Name: "w", State: api.StateWitness, Alive: true},

@@ -40,9 +40,9 @@ func (u *Upgrade) Run(ctx context.Context, c *api.Client) error {
 	r := restarter{Options: u.Options, client: c, only: map[paxos.NodeID]bool{}, series: map[paxos.NodeID]string{}}
 	for _, e := range todo {
 		r.only[e.Member] = true
-		// A member needs explicit permission to move to a new MySQL series. The exception is a
-		// member of an older PhxSQL release, which reports no Latest and upgrades without
-		// permission.
+		// A member needs explicit permission to move to a new MySQL series. Skip that step for a
+		// member of an older PhxSQL release, which upgrades without permission. Such a member
+		// leaves the field Latest empty.
 		if e.Latest != "" && install.NewerSeries(e.Next, e.Running) {
 			r.series[e.Member] = install.Series(e.Next)
 		}
@@ -108,9 +108,9 @@ func (u *Upgrade) plan(st api.Status, engines []api.MemberEngine) ([]api.MemberE
 	return slices.DeleteFunc(engines, func(e api.MemberEngine) bool { return e.Running == e.Next }), nil
 }
 
-// selectLatest makes each member upgrade to a later MySQL series, if one is installed on it. Patch
-// upgrades come first: if any member has one pending, selectLatest changes nothing, unless
-// --new-series was given.
+// selectLatest sets each member's upgrade target to the latest MySQL series that is installed on
+// its machine. Without --new-series, patch upgrades come first: selectLatest then changes nothing
+// while any member has an upgrade pending.
 func (u *Upgrade) selectLatest(engines []api.MemberEngine) {
 	if !u.NewSeries && slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return e.Next != e.Running }) {
 		return
