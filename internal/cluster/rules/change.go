@@ -15,13 +15,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// changed is the leader's response to a change.
+// changed is the leader's response to a change of a rule: the rule, and the log position of the
+// change.
 type changed struct {
 	Rule api.Rule       `json:"rule"`
 	At   paxos.Instance `json:"at"`
 }
 
-// Add serves api.AddRule.
+// Add creates or replaces a rule for the whole cluster. It serves api.AddRule.
 func (r *Rules) Add(ctx context.Context, req api.RuleRequest) (api.RuleResult, error) {
 	if err := r.normalize(ctx, &req.Rule); err != nil {
 		return api.RuleResult{}, err
@@ -29,12 +30,12 @@ func (r *Rules) Add(ctx context.Context, req api.RuleRequest) (api.RuleResult, e
 	return r.request(ctx, callAdd, req)
 }
 
-// SetMode serves api.SetRuleMode.
+// SetMode sets whether a rule is enforced or only counts its matches. It serves api.SetRuleMode.
 func (r *Rules) SetMode(ctx context.Context, req api.RuleModeRequest) (api.RuleResult, error) {
 	return r.request(ctx, callMode, req)
 }
 
-// Remove serves api.RemoveRule.
+// Remove deletes a rule. It serves api.RemoveRule.
 func (r *Rules) Remove(ctx context.Context, req api.RuleTarget) (api.RuleResult, error) {
 	return r.request(ctx, callRemove, req)
 }

@@ -1,5 +1,6 @@
-// Package rules keeps the operator's limits on statements in the replicated settings, and passes them to
-// this node's proxy. Changing a rule needs a quorum, but no mysqld, so it works under any load.
+// Package rules stores rules in the replicated settings, and passes them to this node's proxy. A
+// rule is a limit that an operator sets on matching statements, such as a maximum rate. Changing a
+// rule needs a quorum but does not involve mysqld, so it works even if mysqld is overloaded.
 package rules
 
 import (
@@ -47,7 +48,7 @@ type Options struct {
 	Proxy   *proxy.Proxy
 	// PassesTLS is set if this node's proxy cannot see the statements of clients that use TLS.
 	PassesTLS bool
-	// Statement finds a statement of top SQL by the beginning of its digest.
+	// Statement looks up a statement in the top SQL statistics by a prefix of its digest.
 	Statement func(ctx context.Context, digest string) (api.Statement, error)
 }
 
@@ -111,7 +112,7 @@ func (r *Rules) apply() <-chan struct{} {
 	return changed
 }
 
-// report is one member's part of api.RuleList.
+// report holds one member's counters for the rules, and any reasons why they are incomplete.
 type report struct {
 	Counts     map[string]api.RuleCounts `json:"counts"`
 	Incomplete []string                  `json:"incomplete,omitempty"`
@@ -151,7 +152,7 @@ func (r *Rules) collect(ctx context.Context, through paxos.Instance) (reports []
 	return reports, incomplete
 }
 
-// List serves api.ListRules.
+// List returns all rules, with their counters summed over the members. It serves api.ListRules.
 func (r *Rules) List(ctx context.Context) (api.RuleList, error) {
 	s, _ := r.o.Journal.Settings()
 	rules, list := maps.Collect(Keys.All(s)), api.RuleList{Rules: []api.RuleStatus{}}
