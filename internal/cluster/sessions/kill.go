@@ -9,7 +9,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// These peer calls implement proxy.Members.
+// These peer calls carry out KILL statements across members, on behalf of the proxy; see
+// proxy.Members.
 const (
 	callExpectKill = "client_expect_kill" // takes a proxy.Kill and returns []proxy.Client
 	callKnown      = "client_known"       // the form of callExpectKill in earlier releases; takes only the ID
@@ -38,7 +39,8 @@ func (c *Clients) handleKills() {
 // Members implements proxy.Members with peer calls.
 type Members struct{ Peers *peers.Peers }
 
-// ExpectKill implements proxy.Members.
+// ExpectKill announces a KILL to the other live members, and returns the matching clients that they
+// report. It implements proxy.Members.
 func (m Members) ExpectKill(ctx context.Context, k proxy.Kill) (all []proxy.Client) {
 	var mu sync.Mutex
 	m.Peers.EachAlive(func(id paxos.NodeID) {
@@ -65,12 +67,12 @@ func (m Members) HeldIDs(ctx context.Context, add func(member uint64, ids []uint
 	})
 }
 
-// Kill implements proxy.Members.
+// Kill runs a KILL on the server of the given member. It implements proxy.Members.
 func (m Members) Kill(ctx context.Context, member uint64, k proxy.Kill) error {
 	return m.Peers.Call(ctx, paxos.NodeID(member), callKill, k, nil)
 }
 
-// At implements proxy.Members.
+// At returns the ID of the member with the given address, or 0. It implements proxy.Members.
 func (m Members) At(addr string) uint64 {
 	id, _ := m.Peers.MemberAt(addr)
 	return uint64(id)

@@ -105,7 +105,7 @@ func (c *Clients) end(ctx context.Context, req api.EndSessionRequest) (api.EndSe
 		return api.EndSessionResult{}, api.NotFound("no_such_session", fmt.Sprintf("member %d has no client session %d", req.Server, req.ID),
 			"it may have ended; 'phxsql sessions' lists the sessions")
 	}
-	if all[i].Port == "rw" { // only these sessions migrate
+	if all[i].Port == "rw" { // only these sessions survive a change of master, so only their statements could be retried
 		c.proxy.AnnounceKill(ctx, proxy.Kill{ID: req.ID})
 	}
 	return api.EndSessionResult{Session: all[i]}, c.db.Sessions.End(ctx, uint64(req.ID))
