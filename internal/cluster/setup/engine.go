@@ -19,8 +19,9 @@ import (
 )
 
 // findSpecifiedEngine finds or downloads MySQL early, so that a failure occurs before setup has
-// written anything. If a joining node has no installation specified, this step is deferred until
-// the cluster's MySQL series is known.
+// written the configuration. A joining node skips this step unless --engine, --series or --tarball
+// is given, because it must first learn the cluster's MySQL series. A joining witness always skips
+// it.
 func (s *setup) findSpecifiedEngine(ctx context.Context) error {
 	if s.members == nil && (s.Join.Role == "witness" || s.Engine+s.Series+s.Tarball == "") {
 		return nil

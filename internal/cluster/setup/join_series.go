@@ -15,7 +15,8 @@ import (
 const seedTimeout = 5 * time.Second
 
 // clusterSeries returns the MySQL series that the members run, the earliest first. The list is
-// empty if the seeds do not respond; the leader checks the series again when it admits the node.
+// empty if the seeds do not respond. That is safe, because the leader checks the series again when
+// it admits the node.
 func (o *Join) clusterSeries(ctx context.Context, cfg *config.Config) []string {
 	cred, err := cfg.CommandCredentials()
 	if err != nil {

@@ -33,9 +33,9 @@ func ownerFrom(u *user.User) (Owner, error) {
 }
 
 // ServiceOwner returns the user that runs a node, which is normally the owner of the data
-// directory. If that directory is missing or belongs to root, the user is derived from the
-// configuration file's group, which setup assigns. The result is the user with the same name as
-// that group, or root if there is no such user.
+// directory. If that directory is missing or belongs to root, ServiceOwner uses the group that
+// setup has assigned to the configuration file. For example, a file that belongs to root:phxsql
+// gives the user phxsql. If there is no such user, the result is root.
 func ServiceOwner(configFile, dataDir string) Owner {
 	if o := FileOwner(dataDir); o.uid != 0 {
 		return o
@@ -64,8 +64,8 @@ func BecomeOwner(dir string) error {
 	return FileOwner(dir).Become()
 }
 
-// Become switches a root process to user o, and sets HOME to the directory that holds o's MySQL
-// downloads.
+// Become switches a root process to user o. It also sets HOME to o's home directory, where o's
+// MySQL downloads are stored.
 func (o Owner) Become() error {
 	if !o.NeedsSwitch() {
 		return nil
