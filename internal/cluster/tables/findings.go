@@ -41,7 +41,7 @@ func (c *counter) describe(name api.TableName) (api.AutoIncrement, bool) {
 	}, true
 }
 
-// finding is what a report can say about one table.
+// finding holds the results of inspecting one table.
 type finding struct {
 	api.TableSize
 	bytes     uint64

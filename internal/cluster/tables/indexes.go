@@ -26,10 +26,10 @@ type keyPart struct {
 // required reports whether the index must be kept even if another index covers it. That applies to
 // the primary key, to InnoDB's FTS_DOC_ID_INDEX, and to an index that a foreign key references.
 //
-// A foreign key can depend on the primary key columns that InnoDB implicitly appends to the
-// referenced index. A longer index has those columns at other positions, so it is no replacement.
-// The index in the child table is not required, because any index that begins with the foreign
-// key's columns will do.
+// A referenced index is required because a foreign key can depend on the primary key columns that
+// InnoDB implicitly appends to it. For example, with PRIMARY KEY (c), KEY (a) can be the parent key
+// for (a, c), but the longer KEY (a, b) cannot. The index in the child table is not required,
+// because any index that begins with the foreign key's columns will do.
 func (x *index) required() bool {
 	return x.name == "PRIMARY" || x.referenced || strings.EqualFold(x.name, "FTS_DOC_ID_INDEX")
 }
@@ -47,7 +47,7 @@ func (x *index) covers(y *index) bool {
 	switch {
 	case !x.visible, x.kind != y.kind, len(x.parts) <= last:
 		return false
-	case x.kind == "FULLTEXT": // information_schema does not show the parser, in which the two can differ
+	case x.kind == "FULLTEXT": // the two indexes may use different full-text parsers, which information_schema does not show
 		return false
 	case y.unique, x.multiValued():
 		return (x.unique || !y.unique) && slices.Equal(x.parts, y.parts)

@@ -132,8 +132,8 @@ func (b batch) each(ctx context.Context, query string, into []any, f func(*inspe
 	})
 }
 
-// keep removes from the batch all tables that are not in the given set. The set holds the tables
-// that a query has returned.
+// keep removes from the batch all tables that a query did not return, because they have been
+// dropped or renamed. The parameter seen holds the tables that the query did return.
 func (b batch) keep(seen map[*inspected]bool) {
 	maps.DeleteFunc(b.byName, func(_ api.TableName, t *inspected) bool { return !seen[t] })
 }
@@ -144,8 +144,8 @@ func (b batch) readColumns(ctx context.Context) error {
 	var unsigned sql.NullBool
 	seen := map[*inspected]bool{}
 	defer b.keep(seen)
-	// In a table without a primary key, column_key is also PRI for a unique key on NOT NULL
-	// columns.
+	// A table also counts as having a key if it has a unique key on NOT NULL columns. Without a
+	// primary key, column_key is PRI for those columns.
 	return b.each(ctx, `SELECT table_schema, table_name, MAX(column_key = 'PRI'), MAX(IF(INSTR(extra, 'auto_increment'), column_name, NULL)),
 			MAX(IF(INSTR(extra, 'auto_increment'), data_type, NULL)), MAX(IF(INSTR(extra, 'auto_increment'), INSTR(column_type, 'unsigned') > 0, NULL))
 		FROM information_schema.columns WHERE table_schema IN (%s) AND table_name IN (%s) GROUP BY 1, 2`,

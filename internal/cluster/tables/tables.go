@@ -50,9 +50,10 @@ func New(o Options) *Reporter {
 	return r
 }
 
-// Report serves api.GetTables. It inspects the master, because only the master's AUTO_INCREMENT
-// counters include the values that rolled-back and ignored inserts have used up. Without a master
-// that supports the report, it inspects this node's server.
+// Report returns the table report for api.GetTables. It inspects the master, because only the
+// master's AUTO_INCREMENT counters include the values that rolled-back and ignored inserts have
+// used up. If no master is reachable, or the master's release lacks the report, it inspects this
+// node's server.
 func (r *Reporter) Report(ctx context.Context, q api.TableQuery) (res api.TableReport, err error) {
 	why := "there is no master"
 	if master := r.o.Peers.Master(); master != 0 && r.o.Peers.Reaches(master) {

@@ -80,7 +80,7 @@ func names(list []api.TableSize) (all []string) {
 	return all
 }
 
-func TestTableReportOnRealServer(t *testing.T) {
+func TestTableReportMatchesRealServer(t *testing.T) {
 	s := startServer(t)
 	for _, part := range []struct {
 		name string
@@ -215,9 +215,9 @@ func specialIndexes(t *testing.T, s server) {
 	s.dropAll(t, list)
 }
 
-// abilities lists what a generated index provides: a lookup for each leftmost prefix of its key
-// parts, and its unique constraint, if any. An index is redundant if and only if the other visible
-// indexes provide all of its abilities.
+// abilities lists what an index of a random test table provides: a lookup for each leftmost prefix
+// of its key parts, and its unique constraint, if any. An index is redundant if and only if the
+// other visible indexes provide all of its abilities.
 func abilities(unique bool, parts []string) (list []string) {
 	for i, part := range parts {
 		list = append(list, strings.Join(parts[:i+1], ","))
@@ -366,7 +366,7 @@ func afterRestart(t *testing.T, s server) {
 	after := s.report(t, "cold")
 	same := func(a, b api.AutoIncrement) bool {
 		return a == b || a.Table == b.Table && a.Next == "100" && b.Next == "99"
-	} // see api.AutoIncrement.Next
+	} // for a table that it has not opened yet, MySQL can report the last used value instead of the next
 	if !slices.EqualFunc(before.AutoIncrement, after.AutoIncrement, same) || len(after.AutoIncrement) != 3 || after.Bytes != before.Bytes {
 		t.Errorf("before: %v, %d bytes\nafter:  %v, %d bytes", before.AutoIncrement, before.Bytes, after.AutoIncrement, after.Bytes)
 	}
