@@ -1,18 +1,20 @@
 // Package virtualip keeps the cluster's virtual IP address on one member.
 //
-// The holder has a lease from a majority of the voters. That lease is independent of the leader's,
-// so that the address and its sessions stay where they are during a failover. It is not stored: a
-// voter that starts grants nothing until its earlier grants must have expired.
+// The member that has the address, called the holder, needs a lease from a majority of the voters.
+// That lease is independent of the leader's lease, so that the address and its sessions stay where
+// they are during a failover. Voters do not store their grants on disk. Instead, a voter that
+// starts grants nothing until any grant from before its start must have expired.
 //
-// The data does not depend on this package, because every member routes its clients to the master.
+// The safety of the data does not depend on this package: whichever member has the address routes
+// its clients to the master.
 //
 // Invariants:
 //
 //   - A voter grants the lease to one member at a time.
 //   - A member adds or renews the address only just after a majority has granted the lease, and
 //     with a lifetime that is shorter than the grants.
-//   - A member does not add the address while another machine responds to it. This covers a former
-//     holder whose kernel is late in removing the address.
+//   - A member does not add the address while another machine answers ARP or neighbor discovery
+//     for it. This covers a former holder whose kernel is late in removing the address.
 //   - A holder that can serve its clients keeps the address while it is in use.
 //   - A former holder ends the sessions on the address, which would otherwise keep their locks.
 package virtualip

@@ -17,14 +17,14 @@ import (
 const (
 	renewEvery   = 250 * time.Millisecond
 	inspectEvery = 500 * time.Millisecond // how often a member checks that it can hold the address
-	// The holder announces the address to the network at each of its first renewals, because an
-	// announcement can be lost. firstAnnouncements is the number of those renewals. Afterward, the
-	// holder repeats the announcement at the interval announceEvery, and then also probes whether
-	// another machine has the address.
+	// firstAnnouncements and announceEvery control how the holder announces the address to the
+	// network. An announcement can be lost, so the holder sends one at each of its first
+	// firstAnnouncements renewals. Later it sends one at the interval announceEvery, and each time
+	// also probes whether another machine has the address.
 	firstAnnouncements = 8
 	announceEvery      = 10 * time.Second
-	// failureBackoff is how long a member does not ask for the lease after it has failed to add or
-	// announce the address.
+	// failureBackoff is how long a member waits before it asks for the lease again, after it has
+	// failed to add or announce the address.
 	failureBackoff = 10 * time.Second
 	// unroutedLimit is how long the holder keeps the address if it cannot reach the master, but
 	// another member can.
@@ -131,7 +131,7 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// Leave ends Run, and returns when the address has been passed on. The node continues to vote.
+// Leave ends Run, and returns when this node has given up the address. The node continues to vote.
 // Leave must not be called concurrently with itself.
 func (k *Keeper) Leave() {
 	select {
@@ -174,7 +174,7 @@ func (k *Keeper) step(ctx context.Context) time.Time {
 	}
 	k.term = &term{link: k.link}
 	k.hold(ctx, v, now)
-	return now // renew at once, so that the others learn of the new holder
+	return now // renew at once, because the renewal tells the other members who holds the address
 }
 
 // configure switches to a newly configured virtual IP address. The zero value means that none is
@@ -330,8 +330,10 @@ func (k *Keeper) renew(v View) error {
 }
 
 // resign gives up the virtual IP address: it removes the address, disconnects the client sessions
-// that use it, and releases the lease. If the reason is only that the lease has expired, this node
-// may still get the address back. It then keeps the sessions until another member has the address.
+// that use it, and releases the lease.
+//
+// If the lease has merely expired, resign only removes the address. This node may get the address
+// back, so it keeps the sessions until another member has the address.
 func (k *Keeper) resign(ctx context.Context, v View, reason string) {
 	t := k.term
 	k.term = nil

@@ -152,7 +152,7 @@ func (p *process) call(ctx context.Context, to paxos.NodeID, r Request) (Respons
 			time.Sleep(lag + time.Millisecond*time.Duration(1+r.Seq%7))
 			res, _ := target.keeper.Vote(ctx, p.id, r)
 			p.s.with(func() {
-				if !target.dead { // drop a killed Keeper's vote, because its shutdown code has released the lease while its address remains
+				if !target.dead { // a killed process cannot vote; its Keeper has shut down and released the lease, although the address remains
 					done <- res
 				}
 			})
@@ -255,9 +255,9 @@ func TestAddressMovesWithinTwoSeconds(t *testing.T) {
 	}
 }
 
-// The holder's last renewal reaches the voters at different times, so their grants expire at
-// different times. The successor's first request for the lease is therefore refused. The failed
-// members do not respond to that request at all.
+// If the holder's last renewal reaches the voters at different times, their grants expire at
+// different times, and one voter refuses the successor's first request for the lease. The successor
+// must then retry promptly, although the failed members never respond to that request.
 func TestAddressMovesWithinTwoSecondsIfGrantsEndAtDifferentTimes(t *testing.T) {
 	for _, n := range []paxos.NodeID{3, 5} {
 		for lag := 20 * time.Millisecond; lag <= renewEvery; lag += 10 * time.Millisecond {

@@ -55,8 +55,8 @@ func (k *Keeper) ask(ctx context.Context, v View, r Request) bool {
 	return k.askAwaiting(ctx, v, r, func(paxos.NodeID) bool { return true })
 }
 
-// askAwaiting is like ask, but can give up sooner. Once a voter has refused the request, it waits
-// only for the members for which the callback awaited returns true.
+// askAwaiting is like ask, but can give up sooner. Once a voter has refused the request,
+// askAwaiting waits only for the members for which the callback awaited returns true.
 func (k *Keeper) askAwaiting(ctx context.Context, v View, r Request, awaited func(paxos.NodeID) bool) bool {
 	k.seq++
 	r.Boot, r.Seq, r.Address = k.o.Boot, k.seq, k.address
@@ -134,10 +134,10 @@ func (k *Keeper) turn(v View) time.Time {
 // time, so that two candidates do not keep splitting the votes. The delay is shorter than stagger,
 // so a candidate that merely asked too early retries before the next candidate's turn.
 //
-// Once a voter has refused, campaign waits only for members that have responded recently. A failed
-// member appears connected for some seconds, and while this node waited for it, this node's own
-// vote would be unavailable to other candidates. The exception is a lease that the previous holder
-// has reserved for this node: campaign then waits for all members.
+// A failed attempt must end quickly, because this node's own vote is unavailable to other
+// candidates meanwhile. A member that has crashed still appears connected for some seconds. Once a
+// voter has refused, campaign therefore waits only for members that have responded recently. It
+// still waits for all members if the previous holder has reserved the lease for this node.
 func (k *Keeper) campaign(ctx context.Context, v View) bool {
 	k.mu.Lock()
 	reserved := k.voter.grantee == k.o.Self

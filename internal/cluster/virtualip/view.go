@@ -18,7 +18,7 @@ type View struct {
 	Reaches func(paxos.NodeID) bool
 	// Lease is the duration of the leader's lease.
 	Lease time.Duration
-	// Routed is set if this node's read-write port has a server for its clients.
+	// Routed is set if this node's read-write port can route its clients to a master.
 	Routed bool
 	// Stopping is set once this node has begun to shut down.
 	Stopping bool
@@ -28,9 +28,9 @@ type View struct {
 // The margin is needed because the kernel removes an expired address slightly late.
 const expiryMargin = 300 * time.Millisecond
 
-// lifetime returns how long the kernel keeps the address without a renewal. It is the leader's
-// lease duration, rounded up because the kernel counts whole seconds. An operator who configures a
-// longer lease wants to tolerate longer pauses, so the address should last longer too.
+// lifetime returns how long the kernel keeps the address without a renewal. It follows the duration
+// of the leader's lease, so that a cluster that is configured to tolerate longer pauses also keeps
+// its address through them. It is rounded up, because the kernel counts whole seconds.
 func (v View) lifetime() time.Duration {
 	return max(time.Second, (v.Lease + time.Second - 1).Truncate(time.Second))
 }

@@ -46,7 +46,7 @@ type voter struct {
 	holder    paxos.NodeID
 	address   netip.Addr
 	heldUntil time.Time
-	latest    map[paxos.NodeID]Request // by sender
+	latest    map[paxos.NodeID]Request // the latest request of each sender
 }
 
 // vote handles a request for the address that this member has configured, and reports whether it
