@@ -26,11 +26,11 @@ const (
 	// restFactor is the length of the pause after a refresh, as a multiple of the time that the
 	// refresh took. It bounds the overhead, whatever the buffer pool size and disk speed.
 	restFactor = 20
-	// fillingPercent decides whether a follower's buffer pool is still filling up. If loading the
-	// master's list of cached pages grows the pool by more than this percentage, the follower skips
-	// the usual pause before the next load. The master's list may have been incomplete, because the
-	// master may be filling its own pool too. The extra load is cheap, because each page is read
-	// from disk only once.
+	// fillingPercent is the growth at which a follower's buffer pool counts as still filling up. If
+	// loading the master's list of cached pages grows the pool by more than this percentage, the
+	// follower skips the pause before the next load. The master may be filling its own pool too, so
+	// its next list may have more pages. The extra load is cheap, because pages that are already
+	// cached are not read again.
 	fillingPercent = 1
 )
 
@@ -63,7 +63,7 @@ type Warmer struct {
 	saved atomic.Pointer[snapshot] // snapshot of the local pool; nil while this node loads the master's snapshots
 
 	latest   sqladmin.PageSet // the pages listed by the last save; nil before the first save
-	turnover uint64           // the local pool's turnover counter at the last save
+	turnover uint64           // Pool.Turnover at the last save; it changes whenever a page enters the pool
 	settled  bool             // no page entered the pool between the last two saves
 	loaded   string           // version of the master's snapshot that was loaded last
 	filling  bool             // the last refresh made the local pool grow
@@ -103,9 +103,9 @@ func (w *Warmer) refresh(ctx context.Context) error {
 	return w.save(ctx)
 }
 
-// save lists the cached pages. Only the pages that were also in the previous list are offered to
-// followers. The reason is that short-lived pages are common if the data is larger than the buffer
-// pool, and loading them would only keep the followers' disks busy.
+// save lists the cached pages, and publishes a snapshot for the followers. The snapshot has only
+// the pages that were also in the previous list. If the data is larger than the buffer pool, many
+// pages are cached only briefly, and loading them would only keep the followers' disks busy.
 func (w *Warmer) save(ctx context.Context) error {
 	turnover, err := w.o.Pool.Turnover(ctx)
 	if err != nil || w.settled && turnover == w.turnover {
