@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// Blank reports whether the log in a data directory is missing or empty. If so, the node has made
-// no Paxos promise.
+// Blank reports whether the log in a data directory is missing or empty. If so, the node has never
+// voted in Paxos, so its ID can still be changed safely.
 func Blank(dir string) (bool, error) {
 	if !HasLog(dir) {
 		return true, nil

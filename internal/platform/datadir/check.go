@@ -7,9 +7,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// CheckClaim returns an error if the node could not start with the given data directory. It changes
-// nothing. If the node uses automatic membership, CheckClaim makes the same checks as Settle.
-// Otherwise it makes the same checks as Claim.
+// CheckClaim returns an error if the node could not start with the given data directory, for
+// example because the directory belongs to another node. It changes nothing. The parameter
+// automatic is true if the node uses automatic membership (bootstrap.members). Such a node can also
+// start from an incomplete restore, or from a directory that is marked by Discard.
 func CheckClaim(dir string, node paxos.NodeID, automatic bool) error {
 	if !automatic {
 		if err := checkRestored(dir); err != nil {

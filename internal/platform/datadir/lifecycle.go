@@ -18,9 +18,10 @@ const (
 	formerName   = ".former"   // subdirectory with the content that the node had under its previous ID
 )
 
-// Settle prepares a data directory for a start, and returns the node ID to use with it, or 0 if the
-// node must choose a new ID. If Discard was called or the replicated log is missing, Settle moves
-// the directory's content to a hidden subdirectory, and returns 0.
+// Settle prepares the data directory of a node with automatic membership for a start. It returns
+// the node's ID, or 0 if the node must choose a new ID. If Discard was called or the replicated log
+// is missing, Settle moves the directory's content to a hidden subdirectory, and returns 0. It also
+// returns 0 after an interrupted restore or cluster creation.
 func Settle(dir string) (paxos.NodeID, error) {
 	id, err := Owner(dir)
 	switch {

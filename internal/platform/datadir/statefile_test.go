@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestLoadDistinguishesCausesOfFailure(t *testing.T) {
+func TestLoadDistinguishesMissingCorruptAndUnreadableFiles(t *testing.T) {
 	type state struct{ A, B int }
 	dir := t.TempDir()
 	path := filepath.Join(dir, "state.json")
