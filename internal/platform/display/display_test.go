@@ -28,7 +28,7 @@ func TestClipRunesCountsCharacters(t *testing.T) {
 	}
 }
 
-func TestByteSizeFormatting(t *testing.T) {
+func TestSizeIsFormattedInBinaryUnits(t *testing.T) {
 	for n, want := range map[int64]string{0: "0 B", 1023: "1023 B", 1536: "1.5 KiB", 10 << 20: "10 MiB", 1 << 50: "1024 TiB"} {
 		if got := Size(n); got != want {
 			t.Errorf("%d: %q, want %q", n, got, want)
