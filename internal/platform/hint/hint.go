@@ -2,9 +2,11 @@
 // separate line.
 //
 // Add attaches a hint, and Of returns it. An error type with fields of its own can implement
-// ErrorHint instead. An attached hint is not part of the error's text. A message that can reach the
-// user as text alone, such as a MySQL error, a log record or a problem in the cluster status,
-// therefore ends with "(hint: ...)" instead. Cut separates that hint from the reason.
+// ErrorHint instead.
+//
+// An attached hint is not part of the error's text, so it is lost where only the text reaches the
+// user: in a MySQL error, a log record or a problem in the cluster status. Such messages end with
+// "(hint: ...)" instead. Cut separates that suffix from the reason.
 package hint
 
 import (
