@@ -5,8 +5,8 @@
 //
 //   - The kernel removes the address unless it is renewed, so it never outlives a process that was
 //     killed or is frozen.
-//   - The address has a host prefix and is deprecated. It adds no route, and is not chosen as the
-//     source of outgoing connections.
+//   - The address has the prefix /32 or /128, so it adds no route. It is marked as deprecated (its
+//     preferred lifetime is zero), so it is not chosen as the source of outgoing connections.
 //   - Find refuses an address that another program has configured on this machine.
 package hostaddr
 
@@ -181,7 +181,7 @@ func (a Address) InUse() bool {
 	return false
 }
 
-// Listen listens on a TCP address that this machine does not need to have yet.
+// Listen listens on a TCP address, even if this machine does not have the IP address yet.
 func Listen(ctx context.Context, addr netip.AddrPort) (net.Listener, error) {
 	c := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
 		var set error

@@ -81,8 +81,9 @@ func (a Address) awaitOwner(fd int) (net.HardwareAddr, error) {
 	}
 }
 
-// isLocal reports whether a hardware address is one of this machine's. If a machine has two
-// interfaces in one network, each responds to the requests of the other.
+// isLocal reports whether a hardware address is one of this machine's. A probe must ignore such
+// responses: if a machine has two interfaces in one network, each responds to the requests of the
+// other.
 func isLocal(mac net.HardwareAddr) bool {
 	list, _ := net.Interfaces() // after an error, the address counts as another machine's
 	return slices.ContainsFunc(list, func(i net.Interface) bool { return bytes.Equal(i.HardwareAddr, mac) })
@@ -144,7 +145,8 @@ func (a Address) arpRequest(sender netip.Addr) []byte {
 	return slices.Concat([]byte(arpHeader), []byte{0, 1}, a.mac[:], sender.AsSlice(), make([]byte, 6), a.ip.AsSlice())
 }
 
-// The constants of neighbor discovery (RFC 4861). The kernel computes the checksum of a message:
+// These are the constants of IPv6 neighbor discovery (RFC 4861). A message has the following
+// fields, with their sizes in bytes. The kernel fills in the checksum.
 //
 //	| type 1 | code 1 | checksum 2 | flags 4 | target IP 16 | option type 1 | option length 1 | MAC 6 |
 const (
@@ -161,7 +163,8 @@ func (a Address) neighborMessage(kind, flags, option byte) []byte {
 	return slices.Concat([]byte{kind, 0, 0, 0, flags, 0, 0, 0}, a.ip.AsSlice(), []byte{option, 1}, a.mac[:])
 }
 
-// solicitedNode returns the multicast group that a machine with the given address has joined.
+// solicitedNode returns the solicited-node multicast group of an IPv6 address. Any machine that has
+// the address is a member of that group.
 func solicitedNode(ip netip.Addr) netip.Addr {
 	b := ip.As16()
 	return netip.AddrFrom16([16]byte{0: 0xff, 1: 0x02, 11: 0x01, 12: 0xff, 13: b[13], 14: b[14], 15: b[15]})
