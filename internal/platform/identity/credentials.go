@@ -173,8 +173,8 @@ func (c *Credentials) certificate() (*tls.Certificate, error) {
 }
 
 // CertificateFor returns a client certificate that the requesting server accepts, if possible. It
-// is meant for programs that connect on behalf of a node during a secret rotation. The server might
-// be at a different step of the rotation, and therefore trust a different CA.
+// is meant for programs that connect on behalf of a node. During a secret rotation, the server may
+// trust only the CA of the second secret. CertificateFor then issues a certificate from that CA.
 func (c *Credentials) CertificateFor(info *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	cert, err := c.certificate()
 	if err != nil || info.SupportsCertificate(cert) == nil {

@@ -2,10 +2,10 @@
 // cluster secret. It provides mutual TLS configurations, and keys for other purposes.
 //
 // Every node derives the same certificate authority from the secret (HKDF-SHA256, RFC 5869, then
-// Ed25519). Each node issues its own certificates, which contain its node ID and expire after 90
-// days, and renews them in time. Anyone with the secret can issue a certificate for any node. Each
-// node therefore also has its own private key, by which package membership distinguishes a current
-// member from a removed member.
+// Ed25519). Each node issues and renews its own certificates, which contain its node ID and by
+// default expire after 90 days. Anyone with the secret, including a removed member, can issue a
+// certificate for any node. Each node therefore also has its own private key, by which package
+// membership distinguishes a current member from a removed member.
 //
 // An external authority could replace the derived authority, because users of this package request
 // only configurations and a peer's node ID, never the secret. The package stores no user accounts

@@ -159,8 +159,8 @@ func ProofOf(cs *tls.ConnectionState) Proof {
 	return Proof{key, strings.TrimPrefix(chain[len(chain)-1].Subject.CommonName, authorityName(""))}
 }
 
-// Proves reports whether p is the public key with which a peer has authenticated, according to the
-// Proof from that peer's TLS handshake.
+// Proves reports whether a peer has authenticated with the public key p. The Proof comes from that
+// peer's TLS handshake.
 func (p PublicKey) Proves(by Proof) bool {
 	sign, _, err := p.parts()
 	return err == nil && sign.Equal(by.Key)
