@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// During a secret rotation, a member with the old secret and a member with the new secret can
-// forward clients to each other. Clients verify both members with one CA file.
+// During a secret rotation, members that are at most one step apart can forward clients to each
+// other. A client can verify them with the CA file of either member.
 func TestPortsAcceptOldAndNewSecretDuringRotation(t *testing.T) {
 	old := Source{derive, "old"}
 	fresh := Source{func(l string) []byte { return derive("new " + l) }, "new"}

@@ -63,8 +63,8 @@ type Options struct {
 	// change.
 	Cert, Key, ClientCA string
 	// Made is the directory with the certificates that mysqld generated itself under an earlier
-	// PhxSQL release (server-cert.pem, server-key.pem, ca.pem). The client ports keep using those
-	// certificates as long as the files exist.
+	// PhxSQL release (server-cert.pem, server-key.pem, ca.pem). Unless Cert is set, the client
+	// ports keep using those certificates as long as the files exist.
 	Made string
 	// Lowest and Highest are the allowed TLS versions. Zero means 1.2 for Lowest, and no limit for
 	// Highest.
@@ -278,8 +278,11 @@ func renewed(c **tls.Certificate, now time.Time, issue func() (*tls.Certificate,
 
 // Client returns the certificate that a client presented to this node or to the member that
 // forwards it. It returns nil if the client presented no certificate, and an error for an untrusted
-// certificate. Certificates from the inner (member-to-member) CA are accepted only on connections
-// from a forwarding member, because a removed member could still issue such a certificate.
+// certificate.
+//
+// Certificates from the inner (member-to-member) CA are accepted only if forwarded is true, which
+// means that the peer has already authenticated as a member. Such a certificate alone does not
+// prove membership, because a removed member could still issue one.
 func (p *Ports) Client(cs tls.ConnectionState, forwarded bool) (*x509.Certificate, error) {
 	if len(cs.PeerCertificates) == 0 {
 		return nil, nil
@@ -355,7 +358,8 @@ func (p *Ports) ToMember(client *x509.Certificate) (*tls.Config, error) {
 }
 
 // issueProxyCert issues a certificate with the same subject and issuer as the client's certificate.
-// A member presents the new certificate on behalf of that client.
+// A member presents the new certificate on behalf of that client. To reproduce the issuer, it first
+// creates an intermediate CA with the issuer's name.
 func (a *authority) issueProxyCert(client *x509.Certificate, now time.Time) (*tls.Certificate, error) {
 	issuer, err := a.issue(&x509.Certificate{RawSubject: client.RawIssuer, IsCA: true, KeyUsage: x509.KeyUsageCertSign}, nil, now)
 	if err != nil {
