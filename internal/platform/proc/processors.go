@@ -1,9 +1,10 @@
 // Package proc reads process statistics from /proc and limits the CPU overhead of the Go runtime.
 //
-// Adapt adjusts GOMAXPROCS to the load. As long as the Go runtime has an idle processor, it wakes a
-// thread for each goroutine that becomes runnable. The steps of a commit are sequential, so these
-// wakeups gain nothing, but they take an eighth of the CPU time of a lightly loaded agent. Changing
-// GOMAXPROCS briefly stops all goroutines, so Adapt changes it infrequently.
+// Adapt saves CPU time by lowering GOMAXPROCS to 1 while the load is low. With an idle processor,
+// the Go runtime wakes a thread for each goroutine that becomes runnable. These wakeups take an
+// eighth of the CPU time of a lightly loaded agent. They gain nothing, because the steps of a
+// commit are sequential. Changing GOMAXPROCS briefly stops all goroutines, so Adapt changes it
+// infrequently.
 package proc
 
 import (

@@ -18,13 +18,13 @@ const (
 // Relax re-executes this program, located at the given path, with a timer slack of agentSlack. It
 // does nothing if the slack is already that large.
 //
-// While a goroutine runs, the runtime's sysmon thread checks every 20 µs whether a system call is
-// holding a processor. These checks take a sixth of the CPU time of an agent with few commits, and
-// a larger timer slack saves most of that time. The agent does not need frequent checks, because
-// its only long system calls are log syncs, which release their processor explicitly (see package
-// vfs).
+// The purpose is to save CPU time. While a goroutine runs, the runtime's sysmon thread checks every
+// 20 µs whether a system call is holding a processor. These checks take a sixth of the CPU time of
+// an agent with few commits, and a larger timer slack makes them much rarer. The agent does not
+// need frequent checks, because its only long system calls are log syncs, which release their
+// processor explicitly (see package vfs).
 //
-// The slack must be set before the program starts, because sysmon starts before any program code
+// Re-executing is the only way to change sysmon's slack: sysmon starts before any program code
 // runs, and a thread can change only its own slack.
 func Relax(program string) error {
 	slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)

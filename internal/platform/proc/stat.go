@@ -28,8 +28,9 @@ func StatOf(pid int) (Stat, error) {
 // frequency.
 const tick = 10 * time.Millisecond
 
-// parseStat reads the parent PID, the user and system times and the resident pages, which are fields
-// 4, 14, 15 and 24. Field 2 is a name in parentheses that can contain any character.
+// parseStat reads the parent PID, the user and system times and the resident pages, which are
+// fields 4, 14, 15 and 24. It counts the fields from the last closing parenthesis, because field 2
+// is a name in parentheses that can contain any character.
 func parseStat(b []byte) (Stat, error) {
 	f := bytes.Fields(b[bytes.LastIndexByte(b, ')')+1:])
 	if len(f) < 22 {
