@@ -7,8 +7,9 @@ import (
 )
 
 // Every returns an iterator that yields once per period until ctx ends. Ticks come at period
-// boundaries, that is, at multiples of the period. All timers of an idle process therefore wake the
-// process at the same time. Ticks that are missed because of slow work are dropped.
+// boundaries, which are the wall-clock times that are multiples of the period. Periodic tasks thus
+// fire together, and an idle process wakes up less often. Ticks that are missed because of slow
+// work are dropped.
 func Every(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {
 		t := NewTicker(period)
@@ -44,9 +45,9 @@ func NewTicker(period time.Duration) Ticker { return Ticker{time.NewTimer(UntilT
 // Again schedules a tick at the next period boundary.
 func (t Ticker) Again() { t.Reset(UntilTick(t.period)) }
 
-// A timer can fire slightly before its period boundary, because the monotonic clock and the wall
-// clock drift apart. To avoid a second tick for the same boundary, UntilTick skips a boundary that
-// is at most 1/16 of a period away.
+// early prevents two ticks for the same period boundary: UntilTick skips a boundary that is at most
+// period/early away. This is needed because the monotonic clock and the wall clock drift apart, so
+// a timer can fire slightly before its boundary.
 const early = 16
 
 // UntilTick returns the time until the next period boundary. Boundaries are at multiples of the period,
