@@ -70,7 +70,7 @@ func (f *File) rotate() error {
 	}
 	old := f.f
 	if err := f.open(); err != nil {
-		return err // the new file could not be opened, so keep writing to the old file
+		return err // the old file stays open, and the next Write tries to rotate again
 	}
 	return old.Close()
 }

@@ -9,8 +9,8 @@ import (
 )
 
 // These constants limit the rate of repeated log records. Two records count as equal if they differ
-// only in numbers, such as ports and log positions. Node IDs are an exception: records with
-// different node IDs are not equal.
+// only in numbers, such as ports and log positions. The node IDs in the attributes "node", "member"
+// and "peer" are an exception: records that differ in them are counted separately.
 const (
 	repeatWindow = 10 * time.Minute
 	repeatInfo   = 100  // maximum number of equal Info records per window
@@ -18,9 +18,9 @@ const (
 	repeatKeys   = 1000 // distinct records tracked; beyond that, all counts are reset
 )
 
-// repeats is a log handler that rate-limits repeated records. The last record before a suppression
-// states when the suppression will end. The first record after it states how many records were
-// suppressed.
+// repeats is a log handler that rate-limits repeated records. The last record that is logged before
+// the limit takes effect says when the suppression will end. The first record after the suppression
+// says how many records were suppressed.
 type repeats struct {
 	out   slog.Handler
 	seen  *seenRecords
