@@ -52,8 +52,8 @@ func local(tz, etc, zones string) (string, bool) {
 	return search(zones, data)
 }
 
-// InTables reports whether MySQL's time zone tables will contain this name. Names in those tables
-// are case-insensitive.
+// InTables reports whether MySQL's time zone tables will contain this name once they are filled
+// from Load. Names in those tables are case-insensitive. If Load fails, InTables reports true.
 func InTables(name string) bool {
 	if Known(name) {
 		return true

@@ -189,7 +189,8 @@ func (b *builder) add(name string, loc *time.Location) {
 	b.db.Zones[i].Names = append(b.db.Zones[i].Names, name)
 }
 
-// convert lists the transitions of a location that precede a year, up to a limit.
+// convert returns a location as a Zone, with its transitions from 1970 until the start of the given
+// year. It lists at most limit transitions.
 func convert(loc *time.Location, year, limit int) Zone {
 	var z Zone
 	for t := time.Unix(0, 0).In(loc); ; {
@@ -211,9 +212,9 @@ func convert(loc *time.Location, year, limit int) Zone {
 		if end.IsZero() || end.Year() >= year || len(z.Transitions) == limit {
 			return z
 		}
-		// Work around a quirk of time.Time.ZoneBounds, which also ends a period at the end of some
-		// years. On the last day of a leap year, it can return a period that has already ended.
-		// Advance by one day in that case.
+		// Make sure that the loop advances. time.Time.ZoneBounds also ends a period at the end of
+		// some years. On the last day of a leap year, it can return a period that has already
+		// ended. Skip one day in that case.
 		if !end.After(t) {
 			end = t.Add(24 * time.Hour)
 		}
