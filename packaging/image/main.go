@@ -73,7 +73,7 @@ func write(program, engine, version, arch, out string) error {
 		return fmt.Errorf("set configuration: %w", err)
 	}
 	tags := map[name.Tag]v1.Image{}
-	release, _, _ := strings.Cut(version, "+") // without the commit; the chart's default tag
+	release, _, _ := strings.Cut(version, "+") // the version without its commit suffix, which is the Helm chart's default image tag
 	for _, text := range slices.Compact([]string{version, release, "latest"}) {
 		tag, err := name.NewTag("phxsql:" + strings.NewReplacer("+", "-", "~", "-").Replace(text))
 		if err != nil {
