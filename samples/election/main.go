@@ -1,5 +1,5 @@
-// Command election uses a group only for leader election. At most one node is master at any time:
-// the one that holds the lease.
+// Command election uses a Paxos group only for leader election. At most one node is master at any
+// time: the one that holds the lease.
 //
 //	go run ./samples/election            three nodes in this process; the master periodically hands over
 //	go run ./samples/election -node 1    node 1 only; start 2 and 3 in other terminals, and kill the master
