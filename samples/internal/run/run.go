@@ -19,7 +19,7 @@ import (
 	"github.com/phxsql/phxsql/paxos/node"
 )
 
-// Group is the only group of the samples.
+// Group is the ID of the only Paxos group that the samples use.
 const Group paxos.Group = 1
 
 // Flags are the flags common to all samples.
