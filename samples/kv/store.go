@@ -20,8 +20,8 @@ type change struct {
 	Key    string `json:"key"`
 	Value  string `json:"value,omitempty"`
 	Delete bool   `json:"delete,omitempty"`
-	// If holds the value that the key must have for the change to apply. An empty string means that
-	// the key must not exist.
+	// If holds the value that the key must have for the change to apply. A key that does not exist
+	// counts as having the empty value.
 	If *string `json:"if,omitempty"`
 }
 
@@ -124,7 +124,8 @@ func (s *store) Checkpoint() error {
 	return nil
 }
 
-// Snapshot implements node.Snapshotter. It refers to the file of the newest checkpoint.
+// Snapshot implements node.Snapshotter. It returns the position of the newest checkpoint, and the
+// URL from which other nodes can fetch that checkpoint's file.
 func (s *store) Snapshot() (paxos.Instance, []byte, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
