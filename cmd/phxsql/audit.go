@@ -82,7 +82,8 @@ func renderAudit(w io.Writer, res api.AuditResult) {
 const (
 	auditProgressEvery = 5 * time.Second
 	// auditResumable is the usual time that a consistency check needs to store its first
-	// checkpoint. An interrupted check can resume from that checkpoint.
+	// checkpoint. If a check fails after this time, the command tells the user that the master will
+	// resume the check from its checkpoint.
 	auditResumable = 15 * time.Second
 )
 

@@ -80,7 +80,7 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 	}
 	noEngine := false
 	errs := []error{checkMachine(), c.CheckEngine(ctx)}
-	if running { // check the MySQL series only before a restart; skipping the check otherwise lets an operator downgrade MySQL and start the node manually
+	if running { // only a restart checks the MySQL series, so that an operator can still downgrade MySQL and start the node manually
 		errs = append(errs, c.CheckSeries(ctx))
 	}
 	for _, err := range errs {

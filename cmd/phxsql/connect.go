@@ -67,8 +67,8 @@ func apiCommand[T any](cmd *cobra.Command, out io.Writer, request func(ctx conte
 	return apiCommandOn(new(target), cmd, out, request, text)
 }
 
-// apiCommandOn is like apiCommand, but the caller supplies the target t. The caller can therefore
-// also read the flags that select the cluster.
+// apiCommandOn is like apiCommand, but stores the connection flags, such as --config and --addr, in
+// t. It is for commands that need to read those flags themselves.
 func apiCommandOn[T any](t *target, cmd *cobra.Command, out io.Writer,
 	request func(ctx context.Context, c *api.Client, args []string) (T, error), text func(io.Writer, T) error) *cobra.Command {
 	var output format
@@ -103,8 +103,8 @@ func operatorName() string {
 	return display.Prefix(name, 200)
 }
 
-// ownerOf returns a note, for use in a hint, that names the owner of the file in a path error. It
-// returns "" if the owner is unknown.
+// ownerOf returns text for a hint that names the owner of the file that err refers to, such as "
+// (/etc/phxsql belongs to phxsql)". It returns "" if the owner is unknown.
 func ownerOf(err error) string {
 	var pe *fs.PathError
 	if !errors.As(err, &pe) {
@@ -113,7 +113,7 @@ func ownerOf(err error) string {
 	for path := pe.Path; ; path = filepath.Dir(path) {
 		fi, err := os.Stat(path)
 		if err != nil && path != filepath.Dir(path) {
-			continue // try the parent directory instead, because the user may lack permission to look inside that directory
+			continue // the parent directory may deny access to its contents, so report the parent's owner instead
 		}
 		if err != nil {
 			return ""

@@ -17,7 +17,7 @@ import (
 const (
 	repository  = "../../"
 	chineseDocs = "docs/zh-CN"
-	pointerDocs = "docs/operating" // the paths that messages of earlier releases name
+	pointerDocs = "docs/operating" // holds only links to moved pages, whose old paths appear in messages of earlier releases
 )
 
 // notCommands lists text that begins with "phxsql" in the manual, but is a name or an identifier.

@@ -79,8 +79,8 @@ has a MySQL installation, root runs the program as that user.`,
 	return g
 }
 
-// localNode returns the configuration of this machine's node, with the flags applied. If no
-// configuration is readable, the result has no data directory.
+// localNode returns the configuration of this machine's node, with --basedir applied. If no
+// configuration can be loaded, it returns an empty one whose data directory is /dev/null.
 func (o *engineOptions) localNode() *config.Config {
 	c, err := config.LoadNode(cmp.Or(os.Getenv(config.FileVariable), config.PackagedFile))
 	if err != nil {
@@ -140,8 +140,9 @@ func (o *engineOptions) fetch(ctx context.Context, io stdio) error {
 	return err
 }
 
-// exec runs a program of the MySQL installation, such as mysql. If the service user owns the
-// program, exec does not run it as root, because the service user could have replaced the program.
+// exec runs a program of the MySQL installation, such as mysql. If root finds no installation, exec
+// switches to the service user and searches again. The program then runs as the service user and
+// not as root, because the service user could have replaced the program.
 func (o *engineOptions) exec(ctx context.Context, args []string, io stdio) error {
 	if len(args) == 0 {
 		return hint.Usage("no program is specified", "for example: phxsql engine exec -- mysql --help")

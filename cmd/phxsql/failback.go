@@ -27,9 +27,9 @@ func failbackCommand(io stdio) *cobra.Command {
 	return cmd
 }
 
-// withFormerSource sets up cmd to call f with two arguments: a client for the cluster, and the
-// former source server. That is the server from which the cluster was migrated; the flag --to gives
-// its address.
+// withFormerSource makes cmd connect to the cluster and to the former source server, and then call
+// f with both. The former source server is the server from which the cluster was migrated. The flag
+// --to gives its address.
 func withFormerSource(cmd *cobra.Command, io stdio, f func(context.Context, *api.Client, *failback.Server) error) *cobra.Command {
 	var t target
 	to := sourceFlags{tls: "preferred"}

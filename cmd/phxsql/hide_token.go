@@ -14,8 +14,9 @@ import (
 // the process of "phxsql join" keeps running as the node. To hide the token, the command
 // immediately re-executes itself, and passes the token through a pipe.
 
-// withoutToken returns the arguments of a join command, with --token replaced by "--token-file" and
-// the given path. The result found is true if the arguments contain exactly one token.
+// withoutToken replaces "--token TOKEN" in the arguments of a join command with "--token-file
+// PATH". It returns the new arguments and the token. The result found is false if the command is
+// not a join, if --token does not occur exactly once, or if --token-file is already present.
 func withoutToken(args []string, path string) (rest []string, token string, found bool) {
 	if !slices.Contains(args, "join") {
 		return nil, "", false

@@ -81,7 +81,7 @@ func (o *importOptions) command(io stdio, cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// maxWorkers is the highest allowed value of --workers. No server benefits from that many workers.
+// maxWorkers is the highest allowed value of --workers. It is more than any server benefits from.
 const maxWorkers = 64
 
 func (o *importOptions) run(ctx context.Context, io stdio) (err error) {

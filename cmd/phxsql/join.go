@@ -57,9 +57,9 @@ root runs the node as the service user.`,
 
 func (o *joinOptions) run(ctx context.Context, io stdio) error {
 	if program, err := os.Executable(); err == nil && !o.prepare {
-		// proc.Relax, which sets the timer slack, may re-execute this command. Call it now, before
-		// the single-use join token is spent. Ignore an error here, because the serve function
-		// reports it later.
+		// Set the timer slack now, because proc.Relax does that by re-executing this command. A
+		// later re-execution would repeat the join after the single-use token has been spent. An
+		// error is ignored here: the function serve calls proc.Relax again and logs the error.
 		_ = proc.Relax(program)
 	}
 	cfg, err := o.Prepare(ctx)

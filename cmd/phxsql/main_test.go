@@ -88,7 +88,8 @@ func hung() Status {
 	return st
 }
 
-// The status of a partitioned node points the operator to a member that is still serving.
+// If the queried node is partitioned, 'phxsql status' also queries the other members, and tells the
+// operator which of them is still serving.
 func TestStatusOfPartitionedNodeQueriesOtherMembers(t *testing.T) {
 	st := partitioned()
 	st.Partition.AdminAddrs = []string{"db1:3309", "db2:3309", "db3:3309"}
@@ -115,7 +116,7 @@ func TestStatusOfPartitionedNodeQueriesOtherMembers(t *testing.T) {
 	}
 }
 
-func TestStatusExitCode(t *testing.T) {
+func TestStatusExitCodeReportsUnhealthyCluster(t *testing.T) {
 	for want, st := range map[int]Status{exitDone: healthy(), exitUnhealthy: failing()} {
 		code, _, errOut := phxsql(t, "", "status", "--exit-code", "--config", node(t, &fakeNode{status: st}))
 		if code != want || errOut != "" {
@@ -336,7 +337,7 @@ func TestInitCommand(t *testing.T) {
 	}
 }
 
-func TestUsageErrors(t *testing.T) {
+func TestInvalidCommandLinesGiveUsageErrors(t *testing.T) {
 	cfg := node(t, &fakeNode{})
 	var b strings.Builder
 	for _, args := range [][]string{

@@ -15,8 +15,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// writeLog writes a small log with a membership entry, an epoch entry and three values. The
-// position of the second value is written twice. The third value is not known to be chosen.
+// writeLog writes a log of five entries: a membership entry, an epoch entry and three transactions.
+// Position 4 is written twice, the second time with a higher ballot. Only positions 1 to 4 are
+// recorded as chosen.
 func writeLog(t *testing.T, dataDir string) {
 	t.Helper()
 	l, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(dataDir, "log")})
@@ -53,7 +54,7 @@ func writeLog(t *testing.T, dataDir string) {
 	}
 }
 
-func TestOfflineDump(t *testing.T) {
+func TestLogDumpReadsDataDirectoryWithoutNode(t *testing.T) {
 	dir := t.TempDir()
 	writeLog(t, dir)
 	code, out, errOut := phxsql(t, "", "log", "dump", "--dir", dir)

@@ -54,9 +54,8 @@ func printJSON(w io.Writer, v any) error {
 	return e.Encode(v)
 }
 
-// printStream prints a stream of items, which the last argument generates. In JSON format, it
-// prints one object per line. In text format, it prints each item with the given formatting
-// function. The output is buffered.
+// printStream prints each item that produce emits, through a buffer. In JSON format, it prints one
+// object per line. In text format, it calls the function text for each item.
 func printStream[T any](w io.Writer, f format, text func(io.Writer, T) error, produce func(func(T) error) error) error {
 	buf := bufio.NewWriter(w)
 	enc := json.NewEncoder(buf)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestPasswordFileEncodingsAndWhitespace(t *testing.T) {
+func TestPasswordFileIsDecodedAndTrimmed(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "password")
 	for saved, want := range map[string]string{
 		"\ufeffa b\r\n": "a b", "a b \t\n\n": "a b", "\xff\xfea\x00 \x00b\x00": "a b",

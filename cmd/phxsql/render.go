@@ -84,7 +84,7 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 	for _, m := range st.Members {
 		if m.Backup != nil && m.Alive {
 			fmt.Fprintf(w, "\n%s\n", backupLine(st, *m.Backup))
-			break // print only one line, because two members can briefly report backups when one takes over that task from the other
+			break // print only one line: while the backup task moves to another member, both members can report it
 		}
 	}
 	renderMemberNotices(w, st)

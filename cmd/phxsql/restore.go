@@ -210,7 +210,8 @@ func parseGTID(text string) (gtid.GTID, error) {
 	return gtid.GTID{}, hint.Usage(fmt.Sprintf("%q is not a single GTID", text), "use UUID:NUMBER, as shown by @@gtid_executed and 'phxsql log dump'")
 }
 
-// node returns the path of the restored node's configuration file. With --dir, it creates the file.
+// node returns the path of the restored node's configuration file. With --dir, it creates that file
+// and a cluster secret, unless an earlier attempt has left the file there.
 func (o *restoreOptions) node() (string, error) {
 	if (o.dir == "") == (o.config == "") {
 		return "", hint.Usage("the location of the restored node is not specified",

@@ -77,8 +77,9 @@ type restoreTarget interface {
 	Close() error
 }
 
-// loader validates the flags and the target cluster, and prepares the restore of a table or a
-// database. It returns nil if the flags request the restore of a whole cluster.
+// loader prepares the restore of a table or a database: it validates the flags, checks the running
+// cluster, and changes o.dir to the subdirectory tempDirName. It returns nil if the flags request
+// the restore of a whole cluster.
 func (o *restoreOptions) loader(ctx context.Context, io stdio) (*partialRestore, error) {
 	t := &o.table
 	if !t.given() {

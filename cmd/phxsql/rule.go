@@ -88,8 +88,9 @@ the rule takes effect, running queries above its limit are ended; running writes
 	}, renderRule)
 }
 
-// checkRuleFlags rejects flags that are set to an empty or zero value. The request would omit such
-// a value, so an unset shell variable could make a rule match more than intended.
+// checkRuleFlags rejects flags that are set to an empty or zero value, because the request would
+// treat them as omitted. For example, --user "$NAME" with an unset shell variable would make the
+// rule match all users.
 func checkRuleFlags(cmd *cobra.Command, _ []string) error {
 	f := cmd.Flags()
 	if f.Changed("digest") && f.Changed("statement") {

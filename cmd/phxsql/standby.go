@@ -6,8 +6,8 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/importer"
 )
 
-// standbyCommand returns the commands for a standby cluster. They run an import from another
-// cluster, but use the terms of disaster recovery.
+// standbyCommand returns the commands for a standby cluster. A standby cluster imports continuously
+// from another cluster, so these commands are aliases of 'import' and 'import finish'.
 func standbyCommand(io stdio) *cobra.Command {
 	return group("standby", "Create and promote a standby cluster for disaster recovery", standbyCreateCommand(io), standbyPromoteCommand(io))
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/apiserver"
 )
 
-// The standby commands must have the same flags as the import commands. The one exception is the
-// choice of whether to replicate, because a standby cluster always does.
-func TestStandbyCommandsHaveFlagsOfImport(t *testing.T) {
+// The standby commands must have the same flags as the import commands. The one exception is
+// --copy-only, because a standby cluster always replicates.
+func TestStandbyCommandsHaveSameFlagsAsImport(t *testing.T) {
 	flags := func(command string) string {
 		cmd, _, err := newRoot(stdio{}).Find(strings.Fields(command))
 		if err != nil {

@@ -56,9 +56,9 @@ func (o *statusOptions) run(ctx context.Context, c *api.Client, w io.Writer) err
 // members.
 const unreachableQueryTimeout = 1500 * time.Millisecond
 
-// queryUnreachable supplements the status of a partitioned node, by asking the unreachable members
-// directly whether they are serving. The command may reach those members even though the node
-// cannot, because the command may use a different network.
+// queryUnreachable returns extra lines for the status of a partitioned node. It asks the other
+// members directly whether they are serving. The command may reach members that the node cannot
+// reach, because the command may use a different network.
 func queryUnreachable(ctx context.Context, st api.Status, ask func(context.Context, string) (api.Status, error)) []string {
 	if st.Partition == nil || len(st.Partition.AdminAddrs) == 0 {
 		return nil

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestParseTimestampZones(t *testing.T) {
+func TestParseTimestampAcceptsOnlyUnambiguousTimes(t *testing.T) {
 	london, err := time.LoadLocation("Europe/London")
 	if err != nil {
 		t.Skip("no time zones on this machine")

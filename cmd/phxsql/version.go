@@ -22,7 +22,7 @@ var release string
 var version = ""
 
 // buildVersion returns the release, followed by the commit if it is known. The version is for
-// display only. Members do not infer each other's features from it, but announce them separately.
+// display only: members announce which features they support, and never infer that from a version.
 func buildVersion() string {
 	if version != "" {
 		return version
