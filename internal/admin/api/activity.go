@@ -139,9 +139,9 @@ type ActiveSession struct {
 	BlockedBy []uint32 `json:"blocked_by,omitempty"`
 	// Blocks is the number of sessions that this session is blocking.
 	Blocks int `json:"blocks,omitempty"`
-	// Suspect is true if this session's transaction might be blocking other sessions. The field is
-	// used only when so many sessions are waiting for locks that the node does not determine the
-	// exact blockers.
+	// Suspect is true if this session's transaction might be blocking other sessions. The node
+	// normally identifies the exact blockers; see BlockedBy. It sets Suspect instead when too many
+	// sessions are waiting for locks.
 	Suspect bool `json:"suspect,omitempty"`
 	// Progress is the completed fraction of a running ALTER TABLE, from 0 to 1.
 	Progress *float64 `json:"progress,omitempty"`

@@ -67,8 +67,8 @@ type BackupVerification struct {
 }
 
 // BackupRestorable reports whether the latest backup can be restored: backups are running, the end
-// of the archived log is restorable, and the last trial restore has not failed. The second result
-// is false if the answer is unknown, because no live member has examined the target.
+// of the archived log is restorable, and the last trial restore has not failed. The result known is
+// false if no live member reports either a restorable point in time or a failure.
 func (s *Status) BackupRestorable() (restorable, known bool) {
 	for _, m := range s.Members {
 		b := m.Backup
@@ -102,7 +102,7 @@ func (s *Status) LatestRestorePoint() time.Time {
 	for _, m := range s.Members {
 		switch b := m.Backup; {
 		case b == nil:
-		case b.Unrestorable != "" && m.Alive: // trust this live member, and ignore older reports from members that used to write the backups
+		case b.Unrestorable != "" && m.Alive: // this member's report is current, so ignore later times reported by former backup writers
 			return b.At
 		case b.At.After(at):
 			at = b.At

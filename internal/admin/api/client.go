@@ -84,8 +84,8 @@ func (c *Client) AddFallbacks(addrs ...string) {
 	}
 }
 
-// At returns a client like c that connects only to addr. The two clients share their connections,
-// so closing either client closes both.
+// At returns a copy of c that connects only to addr. The two clients share one connection pool, so
+// calling Close on either drops the idle connections of both.
 func (c *Client) At(addr string) *Client {
 	other := *c
 	other.addrs = []string{addr}

@@ -18,8 +18,8 @@ type CallerInfo struct {
 }
 
 // ForBrowsers extends a ServerTLS configuration to support browsers, which cannot verify the node's
-// Ed25519 certificate. The node instead presents browsers with the certificate of its MySQL client
-// ports. Browsers can authenticate only with tokens.
+// Ed25519 certificate. A client that does not offer Ed25519 signatures gets the certificate of the
+// MySQL client ports instead, taken from ports. Such a client can authenticate only with a token.
 func ForBrowsers(cfg, ports *tls.Config) *tls.Config {
 	members := cfg.GetConfigForClient
 	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {

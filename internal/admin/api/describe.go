@@ -10,10 +10,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Describer converts log entries to readable form. It also marks an entry as void (without effect)
-// if it was written in an epoch other than the one that is current at its log position. To track
-// the current epoch, a Describer must receive the entries in order and without gaps. The zero
-// Describer has seen no epoch yet.
+// Describer converts log entries to readable form. It also marks void entries: those that a deposed
+// master wrote, and that therefore have no effect. An entry is void if its epoch differs from the
+// latest epoch that began before it in the log. A Describer must therefore receive the entries in
+// order and without gaps. The zero Describer has seen no epoch yet.
 type Describer struct {
 	epoch uint64
 	begun bool // the start of an epoch has been seen

@@ -29,8 +29,8 @@ type Discovery struct {
 	// Known lists the hosts of all members that the node knows of, including hosts that are not in
 	// Hosts.
 	Known []string `json:"known,omitempty"`
-	// Former is set if this host was a cluster member before it lost its data. It holds that
-	// cluster's ID. FormerFile is the file that records the former membership.
+	// Former is the ID of the cluster that this host belonged to before it lost its data, if any.
+	// FormerFile is the file that records the former membership.
 	Former     string `json:"former,omitempty"`
 	FormerFile string `json:"trace,omitempty"`
 	// Empty is true if the node has no ID, and no record of having belonged to a cluster.

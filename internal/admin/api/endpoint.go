@@ -75,9 +75,10 @@ type queryRequest[Request any] interface {
 	check() error
 }
 
-// bodyRequest is a pointer to a request that is sent as a JSON body. The request type may have two
-// optional methods. The method params adds query parameters; see queryRequest. The method role
-// demands a higher access level; see typedRoute.RoleFor.
+// bodyRequest is a pointer to a request that is sent as a JSON body. The request type may also have
+// these methods:
+//   - params, to send some fields as query parameters, as in queryRequest.
+//   - role, to require a higher access level than the route does; see typedRoute.RoleFor.
 type bodyRequest[Request any] interface {
 	*Request
 	check() error
@@ -87,7 +88,7 @@ type bodyRequest[Request any] interface {
 }
 
 // declare adds a route to the API. The required role is a separate argument, so that it cannot be
-// omitted by mistake. A route without a role would accept unauthenticated callers.
+// omitted by mistake: the zero value of Route.Role would admit unauthenticated callers.
 func declare(method, path string, role Access, timeout time.Duration, r Route) *Route {
 	r.Method, r.Path, r.Role, r.Timeout = method, path, role, timeout
 	routes = append(routes, &r)

@@ -73,7 +73,8 @@ type FollowStatus struct {
 	// Unapplied is the number of transactions in the log that the leader's server has not applied
 	// yet.
 	Unapplied uint64 `json:"unapplied,omitempty"`
-	// Paused is the transaction at which the import waits for the operator.
+	// Paused describes the transaction that the cluster cannot apply, while the import is paused.
+	// An operator must retry, skip or replace that transaction.
 	Paused *FollowPause `json:"paused,omitempty"`
 	// Notices is a list of warnings about accounts and scheduled events that need attention before
 	// the cut-over.
@@ -189,9 +190,9 @@ func (c *FollowCompared) SetDifferences(list []RowDifference) {
 	}
 }
 
-// AllDifferences returns a copy of the Differences field. Earlier releases send only the Differ
-// field, so its sentences are converted instead. Each whole sentence is treated as row data,
-// because row keys can appear anywhere in it.
+// AllDifferences returns a copy of Differences. If the status comes from an earlier release, which
+// sends only Differ, it converts each sentence of Differ to a RowDifference. The whole sentence
+// goes into Keys and is thus treated as row data, because row keys can appear anywhere in it.
 func (c *FollowCompared) AllDifferences() []RowDifference {
 	list := append([]RowDifference(nil), c.Differences...)
 	for _, text := range c.Differ[min(len(list), len(c.Differ)):] {
@@ -221,8 +222,8 @@ type FollowFinish struct {
 	// Force performs the cut-over even if rows differ. It also allows a cut-over without contacting
 	// the source server, in case that server is lost or was made read-only by other means.
 	Force bool `json:"force,omitempty"`
-	// Accept is a list of safety checks that the cut-over skips, by name. It also names the objects,
-	// as schema.name, that may be missing, different or not compared.
+	// Accept lists the names of the safety checks to skip, such as NotCompared. It can also list
+	// objects, as schema.name, that are allowed to be missing, different or not compared.
 	Accept []string `json:"accept,omitempty"`
 	By     string   `json:"by,omitempty"`
 }
@@ -242,7 +243,7 @@ type FollowResult struct {
 	// transactions from before replication began.
 	GTIDs string `json:"gtids"`
 	// SourceFile and SourcePosition are the end of the source's own binary log at the cut-over, if
-	// it is known. Only the response to a FormerSource request has them.
+	// it is known. They are set only in the response of SetFormerSource.
 	SourceFile     string `json:"source_file,omitempty"`
 	SourcePosition uint64 `json:"source_position,omitempty"`
 	// Lost describes what may be missing after a cut-over without the source server.

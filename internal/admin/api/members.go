@@ -16,7 +16,7 @@ type AddRequest struct {
 	// Role is the node's role once it has caught up: voter, witness or learner.
 	Role string `json:"role"`
 	// Replace is the name or ID of the member to replace. That member is removed once the new node
-	// has taken over the member's role.
+	// has taken over its role.
 	Replace string `json:"replace,omitempty"`
 	// Key is the node's public key. It is not part of the JSON body: it is sent only as a query
 	// parameter, when a join token is redeemed; see RedeemRequest.

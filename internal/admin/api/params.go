@@ -26,9 +26,9 @@ func paramsOf(req any) []param {
 	return nil
 }
 
-// paramNames returns the names of a request's query parameters. The request must be a throwaway
-// value, because its fields are overwritten. The function panics if a parameter has an unsupported
-// type, so that the mistake is found when the route is declared.
+// paramNames returns the names of a request's query parameters. It also parses a dummy value for
+// each parameter, so that an unsupported field type causes a panic as soon as the route is
+// declared. This overwrites the fields of req, so req must be a throwaway value.
 func paramNames(req any) (names []string) {
 	for _, p := range paramsOf(req) {
 		p.parse([]string{"0"})

@@ -10,8 +10,9 @@ import (
 )
 
 // Partition reports that a node cannot reach a majority of the voters, or cannot reach the leader
-// that the other members follow. Either the node is partitioned, or those members are down. The
-// node then knows neither the master nor the state of the unreachable members.
+// that the other members follow. The cause is either a network partition or the failure of those
+// members. The node then does not know which member is the master, or what state the unreachable
+// members are in.
 type Partition struct {
 	// Since is when the node last heard from a majority or from the leader, by the node's own
 	// clock. It is absent if the node has had no such contact since it started.

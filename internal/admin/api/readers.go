@@ -89,6 +89,7 @@ type ReaderList struct {
 	Kept []KeptReader `json:"kept"`
 	// Incomplete describes the members whose readers are not known, with the reasons.
 	Incomplete []string `json:"silent,omitempty"`
-	// Notes describe changes that readers do not receive.
+	// Notes warn about data changes that are not in the binary log, and that readers therefore do
+	// not receive.
 	Notes []string `json:"notes,omitempty"`
 }

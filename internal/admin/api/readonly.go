@@ -35,9 +35,9 @@ type ReadOnlyResult struct {
 	// File and Position are the end of the last transaction in the cluster's binary log.
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
-	// DisabledEvents is the list of scheduled events that are disabled on the master. A replica
-	// needs this list, because the replicated event definitions do not show which events the master
-	// has enabled.
+	// DisabledEvents lists the scheduled events that are disabled on the master. In a failback, the
+	// former source server needs this list to enable all other events, because its replicated event
+	// definitions do not show which events were enabled.
 	DisabledEvents []EventName `json:"disabled_events,omitempty"`
 }
 

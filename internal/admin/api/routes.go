@@ -187,8 +187,9 @@ var (
 	// AllowSeries permits a member to upgrade its data to a later MySQL series at its next start.
 	AllowSeries = post[SeriesRequest, SeriesRequest]("/v1/members/series", AccessOperate, changeTimeout,
 		Route{Summary: "Allow a member's upgrade to a later MySQL series", LogMessage: "upgrade to a later series requested"})
-	// Discover returns a node's report for automatic membership. It accepts any certificate that is
-	// derived from the cluster secret, but does not accept tokens.
+	// Discover returns a node's description of itself, for automatic membership. Although the route
+	// is declared as AccessOpen, its handler requires a certificate that is derived from the
+	// cluster secret. It does not accept tokens.
 	Discover = get[DiscoveryQuery, Discovery]("/v1/discovery", AccessOpen, noTimeout,
 		Route{Summary: "Internal: what a node with automatic membership holds; requires a cluster certificate"})
 	// OpenClone connects another member to the node's mysqld; see DialClone.
@@ -256,9 +257,9 @@ var (
 	// GetFollowStatus returns the state of an import, without waiting for other nodes.
 	GetFollowStatus = resource[FollowStatus]("/v1/follow", AccessLook, statusTimeout,
 		Route{Summary: "The state of an import"})
-	// CheckFollow tests whether the leader can read the current end of a source server's binary log,
-	// and changes nothing. If the test fails, the result has the field Problem set. Its other fields
-	// are always empty.
+	// CheckFollow tests whether the leader can read the current end of a source server's binary
+	// log. It changes nothing. The result uses only the field Problem, which is set if the test
+	// fails.
 	CheckFollow = post[FollowCheck, FollowStatus]("/v1/follow/check", AccessMembers, changeTimeout,
 		Route{Summary: "Test the leader's connection to a source server", LogMessage: "import check requested"})
 	// StartFollow starts replication from a source server. It returns once the leader is reading

@@ -91,7 +91,8 @@ const (
 
 var (
 	ruleName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,47}$`)
-	// accountHost matches the usual hosts of account names. A user name itself can be an email address.
+	// accountHost detects a user name that was mistakenly given with a host, such as app@% or
+	// app@localhost. It matches only typical hosts, because a user name can be an email address.
 	accountHost = regexp.MustCompile(`@(['"\x60].*|.*%.*|localhost|[0-9.]+)$`)
 )
 
@@ -216,7 +217,7 @@ type RuleStatus struct {
 	Counts  RuleCounts `json:"counts"`
 }
 
-// RuleList lists the rules by name.
+// RuleList lists the rules, sorted by name.
 type RuleList struct {
 	Rules []RuleStatus `json:"rules"`
 	// Incomplete describes the members whose counts are missing, or that do not apply the rules to all

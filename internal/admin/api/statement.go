@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// NoSchema stands for the executions of a statement that had no default database.
+// NoSchema is the schema name that is used for a statement that ran without a default database.
 const NoSchema = "-"
 
 // StatementQuery selects a statement of TopSQL and a time range.

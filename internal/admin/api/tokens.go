@@ -25,8 +25,8 @@ type TokenRequest struct {
 
 var tokenName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$`)
 
-// check validates the request. It also replaces the role's name with the older equivalent (see
-// StoredRole), which members of all releases know.
+// check validates the request. It also converts the role to its stored name, such as "look" for
+// "viewer", because members of earlier releases know only that name.
 func (r *TokenRequest) check() error {
 	r.Role = StoredRole(r.Role)
 	switch {
@@ -105,7 +105,7 @@ type RedeemRequest struct {
 }
 
 // params returns the query parameters, which describe the joining node. It allocates r.For to hold
-// their values. If they turn out to contain no node ID, RedeemRequest.check resets r.For to nil.
+// their values. If the query has no node ID, check later resets r.For to nil.
 func (r *RedeemRequest) params() []param {
 	if r.For == nil {
 		r.For = &AddRequest{}

@@ -228,9 +228,9 @@ type Flow struct {
 	Lag Seconds `json:"lag_seconds"`
 	// Rate is the master's write limit in bytes per second; 0 is no limit.
 	Rate int64 `json:"rate"`
-	// For is the member for whose sake commits are throttled, if that member has just received new
-	// data and must catch up. For is 0 in the ordinary case, in which commits are throttled for the
-	// follower with the least lag.
+	// For is the member that the master is waiting for, if that member is catching up after
+	// receiving new data. For is 0 in the ordinary case, in which the master waits for the follower
+	// with the least lag.
 	For paxos.NodeID `json:"for,omitempty"`
 	// Waited is the total time for which throttling has delayed commits since the node started.
 	Waited Seconds `json:"waited_seconds"`
@@ -334,7 +334,8 @@ type LogEntry struct {
 	Instance paxos.Instance `json:"instance"`
 	// Ballot is the ballot under which this node accepted the entry, as round.node.
 	Ballot string `json:"ballot"`
-	// Kind is noop, membership, epoch, transactions, chunk, or unreadable.
+	// Kind is noop, membership, epoch, transactions, chunk, settings, event, audit, alter, or
+	// unreadable.
 	Kind string `json:"kind"`
 	// Bytes is the length of the entry's data.
 	Bytes int `json:"bytes"`
@@ -343,9 +344,9 @@ type LogEntry struct {
 	Node  paxos.NodeID `json:"node,omitempty"`
 	// ServerUUID identifies the master, in an entry that begins an epoch.
 	ServerUUID string `json:"server_uuid,omitempty"`
-	// Void is true if the entry has no effect, because its author had already been replaced as the
-	// master. The field is omitted if that cannot be determined, for example if the requested log
-	// range does not include the entry that began the current epoch.
+	// Void is true if the entry has no effect, because it was written by a deposed master. The
+	// field is omitted if that cannot be determined, for example if the requested log range does
+	// not include the entry that began the current epoch.
 	Void         *bool    `json:"void,omitempty"`
 	Transactions []LogTxn `json:"transactions,omitempty"`
 	// Last is true if this entry is the last chunk of its transaction.
