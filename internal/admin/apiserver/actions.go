@@ -20,9 +20,13 @@ const maxActions = 1000
 // Action is one line of the action log, which records who changed the cluster.
 type Action struct {
 	Time time.Time `json:"time"` // when the request arrived
-	// Client is the remote address. Certificate identifies the credential: it is the owner of the
-	// client's certificate, the text "join token", "token" followed by the token's name, or
-	// "account" followed by a MySQL user name. By is the caller's self-reported identity.
+	// Client is the remote address.
+	//
+	// Certificate identifies the credential, which need not be a certificate. It is the common name
+	// of the client's certificate, "join token", "token NAME", or "account USER" for a MySQL
+	// account.
+	//
+	// By is the caller's self-reported identity.
 	Client      string `json:"client"`
 	Certificate string `json:"certificate"`
 	By          string `json:"by,omitempty"`

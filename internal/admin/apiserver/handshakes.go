@@ -16,9 +16,9 @@ const (
 	handshakeClients      = 64          // maximum number of tracked clients; at this limit, all clients are forgotten
 )
 
-// handshakeLog receives the error log of net/http. It logs a warning if either side refuses the
-// other's certificate. That means that the client belongs to another cluster, or has connected to
-// the wrong node. Everything else, such as a client that disconnects, is logged at debug level.
+// handshakeLog receives the error log of net/http. It logs a warning if either side of a TLS
+// handshake refuses the other's certificate. The usual causes are a client of another cluster, and
+// a wrong clock. Everything else, such as a client that disconnects, is logged at debug level.
 type handshakeLog struct {
 	log *slog.Logger
 
@@ -45,9 +45,8 @@ func (h *handshakeLog) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// shouldWarn reports whether a warning about the client should be logged. It returns false if the
-// last warning about that client is recent. When it returns true, it records the time of the new
-// warning.
+// shouldWarn limits the warnings about each client host to one per handshakeWarnInterval. It
+// reports whether a warning is due, and if so, records the time of that warning.
 func (h *handshakeLog) shouldWarn(client string, now time.Time) bool {
 	host, _, err := net.SplitHostPort(client)
 	if err != nil {

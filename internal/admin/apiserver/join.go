@@ -22,7 +22,7 @@ func HandleJoin(redeem func(context.Context, api.RedeemRequest) (api.RedeemResul
 			switch {
 			case err == nil:
 				s.log.Info("token accepted", telemetry.KeyClient, r.RemoteAddr)
-			case api.ToError(err).Name == api.TokenRepeated: // a repeated token is expected, because the join command re-executes itself
+			case api.ToError(err).Name == api.TokenRepeated: // harmless: a node that has already been admitted has repeated its own request
 				s.log.Info("token presented again", telemetry.KeyClient, r.RemoteAddr)
 			default:
 				s.log.Warn("token refused", telemetry.KeyClient, r.RemoteAddr, telemetry.KeyError, err, telemetry.KeyHint, hint.Of(err))

@@ -68,7 +68,8 @@ func (l *sharedListener) add(c *sharedConn) *sharedConn {
 	return list[slices.IndexFunc(list, func(c *sharedConn) bool { return !c.busy.Load() })]
 }
 
-// trackRequests is the ConnState hook of the HTTP server.
+// trackRequests records whether a connection is serving a request, so that sharedListener closes
+// only idle connections. It is the ConnState hook of the HTTP server.
 func trackRequests(c net.Conn, state http.ConnState) {
 	if secure, ok := c.(*tls.Conn); ok {
 		c = secure.NetConn()

@@ -116,7 +116,7 @@ func redactByType(pointer any) (done bool) {
 		redactUnless(false, v)
 	case *api.Problem:
 		redactUnless(slices.Contains(publicProblems, v.Name), &v.Reason)
-	case *api.Error: // an error with a 4xx status describes only the request, so its reason is kept
+	case *api.Error: // keep the reason of an error with a 4xx status, because it describes only the request
 		redactUnless(v.Status < http.StatusInternalServerError || slices.Contains(publicProblems, v.Name), &v.Reason)
 		return true
 	case *events.Event:

@@ -14,8 +14,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// planted returns a value of type T with all optional parts filled in. Each string holds the name
-// of its own field.
+// planted returns a value of type T in which every pointer, slice and string is filled in. Each
+// string names its own field, as in "[Session.User]", so that a test can see which fields a
+// response exposes.
 func planted[T any]() (v T) {
 	plant(reflect.ValueOf(&v).Elem(), "")
 	return v
@@ -41,8 +42,8 @@ func plant(v reflect.Value, name string) {
 	}
 }
 
-// plantedHandlers returns handlers whose responses have every field filled in; see the function
-// planted. Every caller gets the same response object, as can happen on a real node.
+// plantedHandlers returns handlers whose responses contain recognizable text in the fields that can
+// hold row data. Every caller gets the same response object, as can happen on a real node.
 func plantedHandlers() []Handler {
 	follow := planted[api.FollowStatus]()
 	follow.Compared.Differ = append(follow.Compared.Differ, "[earlier release]")

@@ -77,9 +77,9 @@ func respondWith[Request, Response any](e api.Endpoint[Request, Response], res R
 	return Handle(e, func(context.Context, Request) (Response, error) { return res, nil })
 }
 
-// newServer returns a server that serves every route. It prefers the handlers in o.Handlers, and
-// then the fake node's handlers. All remaining routes return an empty response. The server accepts
-// the name of a role as a token for that role.
+// newServer returns a server that serves every route. A route uses its handler in o.Handlers if
+// there is one, and otherwise a fake handler or an empty response. The server accepts the name of a
+// role as a token for that role.
 func newServer(n *fakeNode, o Options) *Server {
 	if o.Status == nil {
 		o.Status = n.Status
@@ -239,7 +239,7 @@ func TestInitRejectsInvalidRequests(t *testing.T) {
 	}
 }
 
-func TestLogStream(t *testing.T) {
+func TestLogStreamDeliversAllEntries(t *testing.T) {
 	n := &fakeNode{}
 	void := true
 	for i := range 3000 {
@@ -260,7 +260,7 @@ func TestLogStream(t *testing.T) {
 	}
 }
 
-func TestLogStreamErrors(t *testing.T) {
+func TestLogStreamErrorsReachCaller(t *testing.T) {
 	n := &fakeNode{dumpErr: api.Refused("trimmed", "instance 1 is gone", "start at 7")}
 	c := client(t, serve(t, n, Options{}))
 	nothing := func(api.LogEntry) error { return nil }

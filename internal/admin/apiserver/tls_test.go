@@ -11,7 +11,8 @@ import (
 )
 
 // Commands read the secret files each time they run. During a rotation of the cluster secret, the
-// files may be newer or older than the secret that the nodes use. The commands must still succeed.
+// files may be one step ahead of or behind the secret that a node uses. The commands must still
+// succeed. In this test, "o" is the old secret and "n" is the new one.
 func TestCommandsWorkDuringSecretRotation(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, first, second string) *identity.Secret {
