@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestNextFullBackup(t *testing.T) {
+func TestNextFullBackupFollowsSchedule(t *testing.T) {
 	for _, c := range []struct {
 		time       string
 		hours      int

@@ -101,9 +101,9 @@ func (c *Config) checkBootstrap(k *checker) {
 	k.add(err == nil, "bootstrap.restore_at", fmt.Sprintf("%q is not a time", b.RestoreAt), "use RFC 3339, such as 2026-12-18T10:42:07Z")
 }
 
-// adoptListedName fills in two defaults from bootstrap.members. The default for advertise.host is
-// this machine's entry in that list, found by comparing host names. The default for node.name is
-// advertise.host without its domain.
+// adoptListedName derives defaults for advertise.host and node.name from bootstrap.members. For
+// example, if the machine's host name is db1 and the list contains db1.example.com, then
+// advertise.host defaults to db1.example.com, and node.name to db1.
 func (c *Config) adoptListedName() {
 	machine, _ := os.Hostname() // an error is reported later, by Config.Advertised
 	hosts := c.Bootstrap.Hosts()

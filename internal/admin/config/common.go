@@ -76,8 +76,10 @@ func (c Config) WithCommon(common Common) Config {
 // OptionKey returns the cluster-wide key of a mysqld option.
 func OptionKey(name string) string { return optionPrefix + name }
 
-// optionKey extracts the name of the mysqld option from a cluster-wide key such as
-// engine.options.sql_mode. The result ok is false for other keys.
+// optionKey extracts the name of the mysqld option from a key such as engine.options.sql_mode. The
+// result ok reports whether the key names an option that can be set cluster-wide. It is false if
+// the name is not in its canonical spelling, or if the option is machine-specific or fixed at
+// initialization.
 func optionKey(key string) (option string, ok bool) {
 	name, found := strings.CutPrefix(key, optionPrefix)
 	if !found {
@@ -105,8 +107,9 @@ func IsOption(key string) bool {
 	return option || key == zoneKey
 }
 
-// IsCommon reports whether a key sets an option that must be the same on all members. A new value
-// in the members' configuration files takes effect only when all files agree.
+// IsCommon reports whether a key sets a common option: an option that must be the same on all
+// members. If such an option is changed in the configuration files, the new value takes effect only
+// when the files of all members agree.
 func IsCommon(key string) bool {
 	name, option := optionKey(key)
 	_, common := mysqld.CommonOption(name)

@@ -215,8 +215,8 @@ type Log struct {
 
 // Proxy limits the client ports.
 type Proxy struct {
-	// MaxConnections limits the number of clients on each of the two ports. Further clients get
-	// MySQL's error 1040.
+	// MaxConnections limits the number of clients on each client port. Further clients get MySQL's
+	// error 1040.
 	MaxConnections int `toml:"max_connections" scope:"cluster"`
 	// ConnectTimeout is how long a new client waits for a master before it gets
 	// an error.
@@ -390,8 +390,8 @@ func (c *Config) SocketPath() string {
 func (c *Config) Advertised() (Addresses, error) {
 	var err error
 	host := c.Advertise.Host
-	// With bootstrap.members, the node's listen address may differ from its entry in that list. In
-	// that case, the node advertises the host name from the list.
+	// With bootstrap.members, the node must advertise the host under which it is listed. For
+	// example, a node that listens on 10.0.0.1 and is listed as db1 advertises db1.
 	hosts, bound := c.Bootstrap.Hosts(), hostOf(c.Listen.Peer)
 	named := slices.Contains(hosts, host) && !slices.Contains(hosts, bound)
 	pick := func(listen, whole string) string {

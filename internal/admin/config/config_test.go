@@ -136,7 +136,7 @@ func TestLoadRefusesHugeFile(t *testing.T) {
 	}
 }
 
-func TestAdvertisedAddresses(t *testing.T) {
+func TestAdvertisedAddressesReplaceWildcardHosts(t *testing.T) {
 	c := Default()
 	c.Advertise.Host = "db1"
 	c.Listen.RO = "10.0.0.1:3307"

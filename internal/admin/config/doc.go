@@ -1,8 +1,9 @@
 // Package config reads a node's configuration: one nested TOML file, in which durations and sizes
 // have units.
 //
-// It neither applies settings nor changes anything: Parse is a pure function of the file's
-// contents, and Check only inspects the machine.
+// It does not apply settings. Parse is a pure function of the file's contents, and checks such as
+// Config.CheckMachine only inspect the machine. The only file that the package writes records which
+// MySQL series the node may run; see Config.RecordSeries.
 //
 // Invariants:
 //   - An unknown key is an error, which suggests the key that was probably meant.

@@ -47,9 +47,9 @@ func bufferPoolWithin(limit Size) Size {
 	return max((limit-reserved)/3*2/step, 1) * step
 }
 
-// environment applies environment variables to a configuration. It skips variables whose names
-// contain no configuration section, such as PHXSQL_CONFIG. An empty variable counts as unset,
-// unless it sets a mysqld option.
+// environment applies environment variables to a configuration. It skips variables that do not have
+// the form PHXSQL_SECTION_KEY with a known section, such as PHXSQL_CONFIG. An empty variable counts
+// as unset, unless it sets a mysqld option.
 func (b *binder) environment(environ []string, c *Config) {
 	tables, _ := fieldsOf(reflect.ValueOf(c).Elem())
 	for _, variable := range environ {

@@ -58,8 +58,9 @@ func Ineffective(c *Config, environ []string) Faults {
 	return append(k.faults, Discouraged(values)...)
 }
 
-// Discouraged returns a fault for each setting that has a discouraged value. Such a value is
-// refused in a new change, but is tolerated if it is already in effect.
+// Discouraged returns a fault for each setting that has a discouraged value, such as a backup
+// target with access keys in its endpoint. Such a value is refused in a new change, but is
+// tolerated if it is already in effect.
 func Discouraged(values map[string]string) (faults Faults) {
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if name, isOption := strings.CutPrefix(key, optionPrefix); isOption {
@@ -100,9 +101,9 @@ func ignoredVariables(environ []string) (faults Faults) {
 	return faults
 }
 
-// suggestVariable returns a hint for a misspelled environment variable. The hint names the most
-// similar known variable, even if the misspelled name omits the configuration section. The argument
-// is the variable's name without the PHXSQL_ prefix.
+// suggestVariable returns a hint that names the known environment variable most similar to a
+// misspelled one. The argument is the misspelled name without the PHXSQL_ prefix. It may also lack
+// the section: for DATA_DIR, the hint suggests PHXSQL_NODE_DATA_DIR.
 func suggestVariable(given string) string {
 	best, least := "", len(given)/4+2
 	consider := func(name string, d int) {

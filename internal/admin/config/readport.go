@@ -28,9 +28,9 @@ const (
 	ForwardMaster = "master" // as with ForwardStale, and also while the node is the master
 )
 
-// minMaxStaleness is the lowest allowed value of ReadPort.MaxStaleness. The read-only port starts
-// forwarding to another member at half of that setting, and even a healthy follower's measured
-// staleness reaches about 1.5 seconds. A much lower value would make healthy followers forward.
+// minMaxStaleness is the lowest allowed value of ReadPort.MaxStaleness. It keeps healthy followers
+// from forwarding their sessions to other members. Forwarding starts when the staleness reaches
+// half of MaxStaleness, and even a healthy follower measures up to about 1.5 seconds.
 const minMaxStaleness = 5 * time.Second
 
 func (r *ReadPort) check(k *checker) {

@@ -48,8 +48,8 @@ func (c *Config) sharedField(key string) reflect.Value {
 	return reflect.ValueOf(c).Elem().FieldByIndex(shared[key])
 }
 
-// SharedKeys returns the sorted keys that can be set cluster-wide, except for mysqld options; see
-// CommonKeys.
+// SharedKeys returns the keys that can be set cluster-wide, sorted. It omits the keys of mysqld
+// options (engine.options.*).
 func SharedKeys() []string { return slices.Sorted(maps.Keys(shared)) }
 
 // IsShared reports whether a key can be set cluster-wide.

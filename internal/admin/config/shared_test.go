@@ -67,9 +67,10 @@ func TestAllInvalidClusterSettingsAreReported(t *testing.T) {
 	}
 }
 
-// Some mysqld options must be the same on all members. For these, the cluster's value overrides the
-// node's file, however the file spells the option's name. The exceptions are options that are fixed
-// when the data directory is initialized. Those, and all other options, keep their local values.
+// Some mysqld options, such as sql_mode, must be the same on all members. The cluster's value of
+// such an option overrides the node's file, regardless of how the file spells the option's name.
+// The node keeps its own value only if the option is fixed when the data directory is initialized,
+// like lower_case_table_names.
 func TestClusterWideMySQLOptionsOverrideConfigFile(t *testing.T) {
 	file := Default()
 	file.Engine.Options = map[string]string{"SQL-mode": "ANSI", "long_query_time": "1", "lower_case_table_names": "1"}
