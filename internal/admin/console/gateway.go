@@ -76,8 +76,9 @@ func (g *Gateway) Serve(ctx context.Context) error {
 	return nil
 }
 
-// sameSite rejects cross-origin writes. It also rejects requests for a non-loopback host name,
-// which another site could use for DNS rebinding.
+// sameSite protects the gateway from other websites that are open in the browser. It rejects
+// cross-origin requests that change state. It also rejects requests whose Host header is not a
+// loopback address or localhost, which prevents DNS rebinding attacks.
 func sameSite(next http.Handler) http.Handler {
 	return http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host, _, err := net.SplitHostPort(r.Host)

@@ -54,7 +54,7 @@ func startGateway(t *testing.T, lifetime time.Duration) (request func(method, pa
 	}, code
 }
 
-func TestConsoleGatewayAccessControl(t *testing.T) {
+func TestGatewayForwardsOnlyAuthorizedRequests(t *testing.T) {
 	request, code := startGateway(t, time.Hour)
 	var session struct{ Key string }
 	if _, body := request("POST", signInPath, code); json.Unmarshal([]byte(body), &session) != nil || session.Key == "" {

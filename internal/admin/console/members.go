@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// members selects the member to which the gateway forwards requests. It prefers the member that
-// responded last, unless that member is partitioned.
+// members selects the member to which the gateway forwards requests. It keeps using the same member
+// for as long as that member responds and can reach a quorum.
 type members struct {
 	client *api.Client
 
