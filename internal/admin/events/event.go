@@ -106,7 +106,7 @@ const (
 	CauseNotRunning     Cause = "not_running"     // as seen by other members: the master refused connections
 	CauseUnreachable    Cause = "unreachable"     // as seen by other members: the master was unreachable
 	CauseFirst          Cause = "first"           // there was no master before
-	CauseUnknown        Cause = "not_known"       // the new master has seen no other leader since its agent started, or since it was last the master
+	CauseUnknown        Cause = "not_known"       // the new master saw no previous leader fail: its agent has just started, or it was re-elected
 	CauseNamedSuccessor Cause = "gave_leadership" // as seen by other members: the old master named its successor
 )
 
@@ -130,8 +130,8 @@ type Discard struct {
 	// Through is the last log position that the node knew when it compared its binary log with the
 	// replicated log.
 	Through paxos.Instance `json:"through"`
-	// InEngine and BeforeAck are safety checks: a nonzero value means that a transaction was rolled
-	// back although its commit had been acknowledged.
+	// InEngine and BeforeAck are safety checks, and must be 0. A nonzero value means that a
+	// rolled-back transaction may have been acknowledged to its client.
 	//
 	// InEngine counts the rolled-back transactions that the server's data still contains. It is
 	// valid only if EngineKnown is set. BeforeAck counts the rolled-back transactions that precede
@@ -185,9 +185,9 @@ type Event struct {
 	Audit   *Audit        `json:"audit,omitempty"`
 	// Sessions holds the numbers of migrated and closed client sessions, in a SessionsMoved event.
 	Sessions *SessionOutcomes `json:"sessions,omitempty"`
-	// LastEpoch is used in MasterStarted events. It is the last epoch in which the previous master
-	// was seen to accept writes. If LastEpoch is set, the field Took covers the whole outage since
-	// that epoch. Otherwise Took covers only this node's election and promotion.
+	// LastEpoch is used in MasterStarted events. It is the last epoch in which this node saw a
+	// master accept writes. If LastEpoch is set, Took covers the whole outage since those writes
+	// stopped. Otherwise Took covers only this node's election and promotion.
 	LastEpoch uint64 `json:"last_epoch,omitempty"`
 	// Applied is used in Rebuilt events whose cause is CauseDiverged. The node had applied the log
 	// at least through this position when its replication stopped. It is 0 if unknown.

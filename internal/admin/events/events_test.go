@@ -74,8 +74,10 @@ func addEvents(t *testing.T, book *Buffer, next *paxos.Instance, d *datadriven.T
 	return b.String()
 }
 
-// parse reads KIND id=X node=N epoch=N last_epoch=N peer=N cause=X at=SECONDS alive=SECONDS took=D
-// phase=NAME:D discard=COUNT:GTIDS:CHOSEN:THROUGH[:WRONG] reason=the rest.
+// parse reads an event from a line of this form, in which the reason is the rest of the line:
+//
+//	KIND id=X node=N epoch=N last_epoch=N peer=N cause=X at=SECONDS alive=SECONDS took=D
+//	phase=NAME:D discard=COUNT/GTIDS/CHOSEN/THROUGH/IN_ENGINE reason=TEXT
 func parse(t *testing.T, line string) Event {
 	head, reason, _ := strings.Cut(line, " reason=")
 	words := strings.Fields(head)

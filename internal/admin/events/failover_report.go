@@ -81,8 +81,9 @@ func FailoverReports(list []Event) (reports []FailoverReport, rest []Event) {
 	return reports, rest
 }
 
-// buildReport builds the report on one promotion. The report includes the events of all epochs
-// since the previous master's epoch.
+// buildReport builds the report for the MasterStarted event began. The parameter previous is the
+// preceding MasterStarted event. The report draws on the events from the previous master's epoch up
+// to the new epoch, and their IDs are added to used.
 func buildReport(began, previous Event, list []Event, used map[string]bool) FailoverReport {
 	began = afterPreviousMaster(began, previous)
 	a := FailoverReport{
@@ -121,11 +122,10 @@ func buildReport(began, previous Event, list []Event, used map[string]bool) Fail
 	return a
 }
 
-// afterPreviousMaster returns a MasterStarted event with a corrected Peer field, which names the
-// previous master. The correct value comes from the preceding MasterStarted event.
-//
-// Peer can be wrong if the new master never observed the previous master. In that case, Peer names
-// the leader of the preceding epoch, and that leader may never have accepted writes.
+// afterPreviousMaster corrects a MasterStarted event whose node never observed the previous master.
+// The event's Peer field should name the previous master, but then names an earlier master, or a
+// leader that may never have accepted writes. The correct node is taken from previous, the
+// preceding MasterStarted event.
 func afterPreviousMaster(began, previous Event) Event {
 	if began.LastEpoch >= previous.Epoch || began.Peer == 0 {
 		return began
@@ -146,9 +146,9 @@ func resumed(ended Event, list []Event) bool {
 	})
 }
 
-// useMeasuredOutage fills in the report's duration when the new master has measured the whole
-// outage itself. The time at which the old master reported losing its role is ignored, because a
-// frozen or partitioned master notices that loss late.
+// useMeasuredOutage sets the start, the duration and the phases of the outage from the new master's
+// own measurement. It ignores the time of the old master's MasterEnded event, because a frozen or
+// partitioned master notices only later that it has lost its role.
 func (a *FailoverReport) useMeasuredOutage(oldReport Event) {
 	if oldReport.Kind == MasterRestarted && oldReport.LastAlive.After(a.OutageStart.Add(aliveInterval)) && oldReport.LastAlive.Before(a.At) {
 		a.Took = a.At.Sub(oldReport.LastAlive) // shorten the outage: the old master kept serving while the new master was partitioned from it
@@ -158,12 +158,12 @@ func (a *FailoverReport) useMeasuredOutage(oldReport Event) {
 		case rest > phaseTolerance:
 			a.Phases = slices.Concat([]Phase{{phaseEarlier, rest}}, a.Phases)
 		case first.Name == phaseDetected && -rest > first.Took/2:
-			a.Phases = a.Phases[1:] // drop the first phase, which was measured wrongly; see inferOutage
+			a.Phases = a.Phases[1:] // the outage is too short to contain a wait for the lease, so that phase was recorded by mistake; see inferOutage
 		}
 	}
-	// The measured phases of the failover can add up to more than the outage, so drop their
-	// earliest part. This happens if a master of an earlier release is re-elected: it starts timing
-	// when another node's leadership ends, which can be before the outage begins.
+	// If the phases add up to more than the outage, drop their earliest part. This happens when a
+	// master of an earlier release is re-elected. Such a master starts timing when another node's
+	// leadership ends, which can be before the outage begins.
 	if total(a.Phases) > a.Took+aliveInterval {
 		a.Phases = lastPhases(a.Phases, a.Took)
 	}
@@ -187,9 +187,10 @@ func (a *FailoverReport) inferOutage(oldReport Event) {
 	if gap > a.Took+aliveInterval && a.Old != 0 {
 		a.Took = gap
 	}
-	// Drop the first phase of the failover if it was measured wrongly. In a transfer of leadership,
-	// the old leader can appear unresponsive to its successor. The successor then counts the time
-	// for the lease to expire as part of the first phase, although nobody waited for the lease.
+	// Drop the phase "detected" (the wait for the old lease to expire) if no such wait took place.
+	// During a transfer of leadership, the old leader can appear unresponsive to its successor,
+	// which then records that phase by mistake. The old master's timestamp reveals the mistake: the
+	// outage is too short to contain the phase.
 	if oldReport.Kind == MasterEnded && len(a.Phases) > 0 && a.Phases[0].Name == phaseDetected && gap < a.Took-a.Phases[0].Took/2 {
 		a.Took, a.Phases = a.Took-a.Phases[0].Took, a.Phases[1:]
 	}
