@@ -1,8 +1,8 @@
 // Package sqladmin administers a running MySQL server through SQL, as the agent, over its Unix socket.
 //
-// It controls replication, the binary log and read-only mode, and inspects sessions, locks and tables.
-// It does not start the server: package mysqld does, and provides a Supervisor. It makes no decisions
-// and does not know the replicated log.
+// It controls replication, the binary log and read-only mode, and inspects sessions, locks and
+// tables. It does not start the server: package mysqld does, and provides a Supervisor. The caller
+// decides when to run each operation; this package has no access to the replicated log.
 //
 // Its writes never enter the binary log, except for those of Events, TimeZones, Scratch and
 // Binlog.ExecuteEmpty, as documented there.
@@ -102,18 +102,19 @@ func (l *lifecycle) altering() bool {
 
 func (l *lifecycle) setAltering(p *ServerProcess) { l.held.Store(p) }
 
-// Admin groups the operations on one server by subject. It remains valid when the server restarts.
+// Admin provides the administrative operations on one server, grouped into components. It remains
+// valid when the server restarts.
 type Admin struct {
 	*Client
 	life  *lifecycle
 	local *localWriter
-	// evicted is set when EvictPrepared rolls back XA transactions, and cleared at the server's
-	// next start.
+	// evicted is set when EvictPrepared rolls back prepared XA transactions. It is cleared at the
+	// server's next start.
 	evicted atomic.Bool
 
-	Replica   *Replica          // replication from the node's own log
+	Replica   *Replica          // replication, whose source is the node's own agent
 	Batches   *Batches          // batches: groups of transactions that are applied as one
-	Variables *ApplierVariables // the session variables of replication
+	Variables *ApplierVariables // the session variables of the replication applier
 	Spatial   *SpatialIndexes   // indexes that are hidden from the applier
 	Binlog    *Binlog           // the binary log, read-only mode and semi-sync
 	GTIDTable *GTIDTable        // the table mysql.gtid_executed of a writable server
@@ -126,7 +127,8 @@ type Admin struct {
 	FullText  *FullTextIndexes  // indexes that are rebuilt after a crash
 }
 
-// Open prepares the connection pool without connecting. The caller must close DB.
+// Open prepares the connection pool without connecting. The caller must close the pool, which the
+// DB method returns.
 func Open(cfg Config, supervisor Supervisor) (*Admin, error) {
 	defaults := &sessionDefaults{}
 	db, err := openPool(cfg, defaults)

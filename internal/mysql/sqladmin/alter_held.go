@@ -48,7 +48,8 @@ type HeldAlter struct {
 // Hold starts an ALTER TABLE that is kept from committing; see HeldAlter. It locks the given table,
 // and makes the server replicate one transaction from src. That transaction must be an ALTER TABLE
 // of the locked table. Hold returns ErrBusy while the server's accounts or rows are being changed,
-// or while the server may be cloned. After success, the caller must call Close.
+// while the server may be cloned, and while another HeldAlter or an Exclude is in effect. After
+// success, the caller must call Close.
 func (a *Alters) Hold(ctx context.Context, schema, table string, src Source) (*HeldAlter, error) {
 	if st, err := a.replica.Status(ctx); err != nil || !st.SQL {
 		return nil, cmp.Or(err, ErrNotReplicating)
@@ -78,8 +79,8 @@ func (a *Alters) Hold(ctx context.Context, schema, table string, src Source) (*H
 // Holding reports whether a HeldAlter is in progress, that is, started and not yet closed.
 func (a *Alters) Holding() bool { return a.life.altering() }
 
-// Exclude keeps this follower from starting an ALTER TABLE ahead of the log: Hold returns ErrBusy
-// until the caller calls the returned function. Further calls of that function have no effect.
+// Exclude prevents this follower from starting a HeldAlter: Hold returns ErrBusy until the caller
+// calls the returned function. Further calls of that function have no effect.
 func (a *Alters) Exclude() (end func()) {
 	add := func(n int) {
 		a.mu.Lock()
@@ -157,10 +158,11 @@ func (h *HeldAlter) State(ctx context.Context) (AlterState, error) {
 // from committing. Such an ALTER locks its table exclusively twice: to prepare, and to commit. It
 // must already be waiting for the first lock.
 //
-// PassPreparation queues a new blocking session behind the ALTER, and closes the old one. The new
-// session gets its shared lock when the ALTER downgrades the first lock, and so blocks the second.
-// Do not use PassPreparation for a statement that needs only one exclusive lock, because that
-// statement would commit.
+// To do so, PassPreparation swaps the session that blocks the ALTER. A new session requests a
+// shared lock, which queues behind the ALTER's request, and the old session is closed. The ALTER
+// then gets its first exclusive lock, prepares, and downgrades the lock. At that point the new
+// session gets its shared lock, which blocks the second exclusive lock. Do not use PassPreparation
+// for a statement that needs only one exclusive lock, because that statement would commit.
 func (h *HeldAlter) PassPreparation(ctx context.Context) error {
 	next, err := h.lock(ctx, "PENDING")
 	if err != nil {
@@ -234,7 +236,8 @@ func (h *HeldAlter) removeChannel(ctx context.Context) error {
 		}
 		_ = retry.Sleep(ctx, 5*lockPoll) // cannot fail, because ctx is never canceled
 	}
-	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout) // set a timeout, because a worker that has only just started could block STOP REPLICA
+	// Set a timeout, because a worker that has only just started could block STOP REPLICA.
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
 	err = ExecOn(ctx, conn, "stop channel", "STOP REPLICA FOR CHANNEL ?", AlterChannel)
 	if err == nil {

@@ -51,11 +51,12 @@ func (l TableLock) InPlace() bool {
 	return l.Type != LockExclusive && (l.State == "altering table" || strings.HasPrefix(l.State, "alter table ("))
 }
 
-// lockType is an SQL expression for the actual type of a metadata lock. The query must call the
-// lock's row l, and the owning thread's row t. The column LOCK_TYPE is not enough, because MySQL
-// 8.4 still shows SHARED_UPGRADABLE after a lock has been upgraded. The expression therefore infers
-// the upgrade for an ALTER TABLE that copies its table. The lock counts as upgraded if the ALTER is
-// copying rows, or has locked the tablespace of its temporary table.
+// lockType is an SQL expression for the actual type of a metadata lock. The query must use the
+// aliases l for performance_schema.metadata_locks and t for performance_schema.threads.
+//
+// The column LOCK_TYPE is not enough. An ALTER TABLE with ALGORITHM=COPY upgrades its lock to
+// SHARED_NO_WRITE, but MySQL 8.4 still shows SHARED_UPGRADABLE. The expression therefore infers the
+// upgrade if the ALTER is copying rows, or has locked the tablespace of its temporary table.
 const lockType = `IF(l.LOCK_TYPE = '` + LockUpgradable + `' AND (t.PROCESSLIST_STATE = 'copy to tmp table' OR EXISTS (
 		SELECT 1 FROM performance_schema.metadata_locks s
 		WHERE s.OWNER_THREAD_ID = t.THREAD_ID AND s.OBJECT_TYPE = 'TABLESPACE' AND s.LOCK_TYPE = 'EXCLUSIVE'
@@ -121,7 +122,8 @@ func executionOf(variables map[string]string) (*queryevent.Execution, error) {
 	if err = errors.Join(append(errs, err)...); err != nil {
 		return nil, fmt.Errorf("read session variables: %w", err)
 	}
-	// Other locales are unsupported: the binary log needs the locale's number, which SQL does not expose.
+	// Support only the default locale, en_US. A binary log event identifies a locale by its number,
+	// and SQL does not expose these numbers.
 	if locale := variables["lc_time_names"]; locale != "en_US" {
 		return nil, fmt.Errorf("read session variables: lc_time_names is %s", locale)
 	}

@@ -24,8 +24,8 @@ var DDLVariables = []string{
 	"innodb_ft_user_stopword_table", "max_sort_length", "old_alter_table", "restrict_fk_on_non_standard_key", "sql_quote_show_create",
 }
 
-// ReadThreads is a session variable that MySQL does not log, like the DDLVariables. It affects only
-// DDL that assigns numbers to existing rows.
+// ReadThreads names another session variable that MySQL does not log; see DDLVariables. It affects
+// only DDL that assigns values to existing rows, such as adding an AUTO_INCREMENT column.
 const ReadThreads = "innodb_parallel_read_threads"
 
 // ApplierVariables sets the session variables of the replication applier. An applier thread copies
@@ -36,9 +36,9 @@ const ReadThreads = "innodb_parallel_read_threads"
 // Their global values therefore stay changed until the applier next stops or restarts. These
 // variables do not affect the results of queries.
 type ApplierVariables struct {
-	// Interrupt, if set, aborts an ALTER TABLE that this server has started ahead of the log (see
-	// HeldAlter). That statement runs with the global variables, so Use calls Interrupt when the
-	// applier needs other values.
+	// Interrupt, if set, aborts a running HeldAlter, that is, an ALTER TABLE that this follower has
+	// started before the master has committed it. That statement runs with the global values of the
+	// variables, so Use calls Interrupt when the applier needs other values.
 	Interrupt func()
 
 	replica  *Replica
@@ -88,7 +88,9 @@ func (v *ApplierVariables) restart(ctx context.Context, values map[string]string
 	defer v.restarting.Unlock()
 	ctx = context.WithoutCancel(ctx)
 	err := v.replica.stopApplier(ctx)
-	if err != nil { // the applier may still be running with its former values, so restart it with those values
+	// If the stop has failed, the applier may still be running with its former values. Restart it
+	// with those values.
+	if err != nil {
 		values = v.requested
 	}
 	start := func() error {
@@ -97,7 +99,9 @@ func (v *ApplierVariables) restart(ctx context.Context, values map[string]string
 		return v.startLocked(ctx, values, v.startApplier)
 	}
 	failed := start()
-	if errors.Is(failed, context.DeadlineExceeded) { // a timeout means that the node has stalled; retry, or the applier would stay stopped
+	// A timeout means that the node has stalled. Retry, because the applier would otherwise stay
+	// stopped.
+	if errors.Is(failed, context.DeadlineExceeded) {
 		if failed = v.replica.stopApplier(ctx); failed == nil {
 			failed = start()
 		}
@@ -179,9 +183,9 @@ func (v *ApplierVariables) endClientsAfter(ctx context.Context, newest uint64) e
 	return errors.Join(err, v.replica.sessions.end(ctx, ids))
 }
 
-// closeTables flushes the table cache. While a table is cached, its generated columns are computed
-// with some session variables of whichever session opened the table. Without the flush, the applier
-// would therefore compute these columns with stale variable values.
+// closeTables flushes the table cache, so that generated columns are not computed with stale
+// session variables. An open table keeps some variables, such as div_precision_increment, from the
+// session that opened it. All sessions then use those values for as long as the table is cached.
 func (v *ApplierVariables) closeTables(ctx context.Context) error {
 	conn, err := v.replica.db.Conn(ctx)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-// TestApplierVariablesDoNotLeakToOtherSessions logs in and opens a table while the global variables
-// temporarily have the applier's values.
+// While the global variables temporarily have the applier's values, the agent logs in and a client
+// opens a table. Neither the agent's session nor the cached table may keep those values afterward.
 func TestApplierVariablesDoNotLeakToOtherSessions(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})

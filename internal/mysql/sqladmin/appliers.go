@@ -14,9 +14,9 @@ import (
 const LockTolerance = waitStep
 
 // coordinators is the Performance Schema table that lists the coordinator thread of each
-// replication channel. Queries find a channel's workers as the child threads of its coordinator.
-// They read the table of workers only for a stopped channel, because mysqld can crash if that table
-// is read while workers exit.
+// replication channel. Queries find a channel's workers as the child threads of its coordinator. Do
+// not read replication_applier_status_by_worker unless the channel has stopped: mysqld can crash if
+// that table is read while workers exit.
 const coordinators = "performance_schema.replication_applier_status_by_coordinator"
 
 // Applier is a replication thread that executes a transaction. Without the Performance Schema,

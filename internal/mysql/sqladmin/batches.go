@@ -38,15 +38,17 @@ type Batches struct {
 	retries uint64 // the applier's count of retried transactions; used only by Run
 }
 
-// Ledger returns the batches that are in progress.
+// Ledger returns the record of pending batches, whose GTIDs are not all in gtid_executed yet.
 func (b *Batches) Ledger() *batch.Ledger { return &b.replica.batches }
 
-// Attach begins a replication stream, given the GTID set that the replica announced when it
-// connected. A batch of transactions is applied under a single GTID, so that set lacks the GTIDs of
-// the other transactions in each batch that the replica has executed or received. Attach adds them
-// to the set.
+// Attach registers a new connection of the replica to its source, and completes the GTID set that
+// the replica has announced on that connection. The replica knows each batch only by the GTID of
+// its last transaction. For each batch that the replica has executed or received, Attach adds the
+// other GTIDs to the set, so that those transactions are not sent again.
 func (b *Batches) Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error) {
-	b.storing.Lock() // block further stores, because the announced set may lack the most recently stored GTIDs
+	// The replica may have announced its set before the latest update of gtid_executed. Read that
+	// variable again, and block further updates meanwhile.
+	b.storing.Lock()
 	defer b.storing.Unlock()
 	executed, _, err := b.replica.executed(ctx)
 	if err != nil {

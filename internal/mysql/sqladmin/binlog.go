@@ -23,16 +23,16 @@ func (b *Binlog) resetState() {
 	b.readOnlyAt = binlogPosition{}
 }
 
-// Rotate starts a new binary log file, so that a replica can attach quickly. If a binlog dump
-// begins at the start of a file, the server responds immediately. If the dump begins within a file,
-// the server first reads all earlier events, at about 10 ms per MB.
+// Rotate starts a new binary log file, so that a replica that connects next gets its first events
+// quickly. If a binlog dump begins at the start of a file, the server responds immediately. If the
+// dump begins within a file, the server first reads all earlier events, at about 10 ms per MB.
 func (b *Binlog) Rotate(ctx context.Context) error {
 	return b.Exec(ctx, "rotate the binary log", "FLUSH LOCAL BINARY LOGS")
 }
 
-// SetReadOnly sets or clears super_read_only. When setting it, the server blocks new writers and
-// waits until all pending commits have been acknowledged. If ctx ends first, the server may still
-// execute the statement later.
+// SetReadOnly sets or clears both super_read_only and read_only. When they are set, the server
+// blocks new writers and waits until all pending commits have been acknowledged. If ctx ends first,
+// the server may still execute the statement later.
 func (b *Binlog) SetReadOnly(ctx context.Context, on bool) error {
 	if on {
 		if err := b.Exec(ctx, "set super_read_only", "SET GLOBAL super_read_only = ON"); err != nil {

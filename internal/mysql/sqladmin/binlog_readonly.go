@@ -17,8 +17,8 @@ type binlogPosition struct {
 	pos  uint64
 }
 
-// recordReadOnlyPosition records the end of the binary log now that the server is read-only, so
-// that Logged can skip the earlier part, which may be long.
+// recordReadOnlyPosition records where the binary log ends at the moment when the server has become
+// read-only. The Logged method starts its search there, because the earlier part may be long.
 func (b *Binlog) recordReadOnlyPosition(ctx context.Context) error {
 	row, err := table.FirstRecord(ctx, b.db, "SHOW BINARY LOG STATUS")
 	if err != nil {

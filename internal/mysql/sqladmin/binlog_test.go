@@ -11,8 +11,9 @@ import (
 
 func harmlessFlush(q string) bool { return strings.HasPrefix(q, "FLUSH") }
 
-// On a read-only server, logged statements do not wait for an acknowledgement, and Binlog.Logged
-// finds them. On a writable server, commits always wait, even after a delayed ReleaseCommits.
+// On a read-only server, statements that are written to the binary log, such as FLUSH STATUS, do
+// not wait for a semi-sync acknowledgement. Binlog.Logged finds these statements. On a writable
+// server, commits always wait, even if a ReleaseCommits call arrives late.
 func TestSemiSyncIsDisabledOnlyWhileReadOnly(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})

@@ -109,9 +109,9 @@ func (b BufferPool) Save(ctx context.Context) (PageSet, error) {
 	return readPageList(list, spaces)
 }
 
-// Load reads a working set into the buffer pool. The server also loads the same pages after its
-// next start. The pages enter the old end of the LRU list, so they do not displace pages that are
-// in frequent use.
+// Load warms up the buffer pool with the given working set, which describes the data that a server
+// has cached. The server also loads the same pages after its next start. The pages enter the old
+// end of the LRU list, so they do not displace pages that are in frequent use.
 func (b BufferPool) Load(ctx context.Context, set WorkingSet) error {
 	spaces, err := b.tablespaces(ctx)
 	if err != nil {
@@ -121,7 +121,7 @@ func (b BufferPool) Load(ctx context.Context, set WorkingSet) error {
 	if err != nil {
 		return err
 	}
-	// The list needs no sync: if a power failure damages it, the server ignores it.
+	// The file needs no fsync: the server ignores a page list that a power failure has damaged.
 	list, err := os.OpenFile(b.listPath()+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o640)
 	if err == nil {
 		defer os.Remove(list.Name())

@@ -166,8 +166,9 @@ func (c *Client) ServerUUID(ctx context.Context) (string, error) {
 	return uuid, err
 }
 
-// ReadOnly reports whether super_read_only is set and in effect. While SetReadOnly is waiting, the
-// server already shows super_read_only, but not yet read_only.
+// ReadOnly reports whether super_read_only is set and in effect. It also checks read_only: while
+// SET GLOBAL super_read_only = ON is still waiting for commits, the server already shows
+// super_read_only as ON, but read_only as OFF.
 func (c *Client) ReadOnly(ctx context.Context) (bool, error) {
 	var on bool
 	err := c.QueryRow(ctx, "read super_read_only", "SELECT @@GLOBAL.super_read_only AND @@GLOBAL.read_only", &on)

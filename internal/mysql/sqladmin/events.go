@@ -16,13 +16,13 @@ import (
 
 // Scheduled events run only on the master. Two mechanisms ensure this:
 //
-// The scheduler is off at every start. Enable turns it on and Disable turns it off, which changes
-// no event and writes nothing.
+// First, the event scheduler is off whenever the server starts. Events.Enable turns it on, and
+// Events.Disable turns it off. Switching the scheduler changes no event and logs nothing.
 //
-// A replica stores every replicated event with the status REPLICA_SIDE_DISABLED. Enable restores
-// the status with an ALTER EVENT that is written to the binary log. On each replica that applies
-// this statement, including the old master when it rejoins, the event becomes
-// REPLICA_SIDE_DISABLED. No event is ever changed outside the log.
+// Second, a replica stores every replicated event with the status REPLICA_SIDE_DISABLED. After a
+// promotion, Enable restores the original status with an ALTER EVENT that is written to the binary
+// log. On each replica that applies this statement, including the old master when it rejoins, the
+// event becomes REPLICA_SIDE_DISABLED. No event is ever changed without logging the change.
 //
 // A replica cannot distinguish disabled from enabled events, because both arrive as
 // REPLICA_SIDE_DISABLED. The caller of Enable must supply that information.
@@ -54,10 +54,11 @@ func (e Event) replicated() bool {
 // Events manages the scheduled events of a server.
 type Events struct{ *Client }
 
-// Enable lets scheduled events run on this server, which must be the writable master. The node must
-// be attached to it as its semi-sync replica. Enable restores the status of each event that arrived
-// by replication, with an ALTER EVENT that is logged and waits for its acknowledgement. The
-// callback selects the events that must stay disabled. Enable can be called repeatedly.
+// Enable lets scheduled events run on this server, which must be the writable master. The agent
+// must be connected to the server as its semi-sync replica. Enable restores the status of each
+// event that arrived by replication, with an ALTER EVENT that is logged and waits for its
+// acknowledgement. The callback selects the events that must stay disabled. Enable can be called
+// repeatedly.
 //
 // An event whose scheduled time has passed is left unchanged. If an event cannot be altered, the
 // error names it, and the other events still run. If the configuration disables the scheduler, the
@@ -89,9 +90,10 @@ func (e *Events) restoreStatus(ctx context.Context, disabled func(schema, name s
 	if err != nil {
 		return err
 	}
-	// Also keep each event that is disabled on this server, but is not recorded as disabled in the
-	// replicated log. This can happen after an upgrade. Running ALTER EVENT ... DISABLE for such an
-	// event records its status in the log.
+	// Select the events to alter. Besides the replicated events, these include any event that has
+	// the status DISABLED although the callback does not report it as disabled. This can happen
+	// after an upgrade. Running ALTER EVENT ... DISABLE for such an event records its status in the
+	// replicated log.
 	events = slices.DeleteFunc(events, func(e Event) bool { return !e.replicated() && (e.Status != "DISABLED" || disabled(e.Schema, e.Name)) })
 	err = AlterEvents(ctx, conn, events, func(e Event) bool { return e.replicated() && !disabled(e.Schema, e.Name) })
 	if !start {

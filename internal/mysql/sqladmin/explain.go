@@ -38,9 +38,9 @@ type PlanRow struct {
 // by a unique key, and it locks no row. If that cannot be guaranteed, Explain returns an error of
 // the type Unexplainable. Other errors can quote the statement.
 //
-// A sample is text from a client, and EXPLAIN evaluates subqueries and functions. The sample is
-// therefore never sent as a statement. Explain builds a SELECT from checked tokens, and makes sure
-// that it names only base tables.
+// The sample is untrusted text from a client, and a plain EXPLAIN can execute its subqueries and
+// functions. Explain therefore never sends the sample as a statement. It builds a SELECT from the
+// sample's tokens after checking them, and verifies that this SELECT uses only base tables.
 func (s *Sessions) Explain(ctx context.Context, x Sample) (plan Plan, err error) {
 	query, converted, err := selectOf(x)
 	if err != nil {
@@ -122,9 +122,10 @@ const errDigestParse, errDigestParseSilent = 3676, 3677
 // locks are held until the transaction ends, so no table can be replaced with a view. It fails
 // unless all locked objects are InnoDB tables of clients.
 //
-// The server first opens all tables, views and stored functions of a statement, and then resolves
-// its query blocks one at a time. This function prepends a query block with an invalid index hint.
-// The statement then fails before the given query is resolved, and the locks remain.
+// The server first opens and locks all tables, views and stored functions of a statement, and only
+// then resolves its query blocks, one at a time. lockBaseTables therefore explains "SELECT ... USE
+// INDEX (none) UNION ALL (query)". The invalid index hint makes the statement fail before the given
+// query is resolved, but the locks remain.
 func lockBaseTables(ctx context.Context, conn *sql.Conn, explain, query string) error {
 	const first = "setup_actors"
 	_, err := conn.ExecContext(ctx, explain+"SELECT 1 FROM performance_schema."+first+" USE INDEX (none) UNION ALL ("+query+")")

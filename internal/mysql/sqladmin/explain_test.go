@@ -164,7 +164,8 @@ func TestExplainExecutesNoPartOfStatement(t *testing.T) {
 		refused(t, x, "several statements")
 	})
 
-	// A client holds locks on all rows meanwhile, so a locking read would wait.
+	// The following statements can be explained. A client locks all rows during each call, so
+	// Explain would block if it did a locking read.
 	for _, c := range []struct{ setting, text, access string }{
 		{"", "SELECT * FROM t WHERE note = 'secret' /* ; mark() */ ORDER BY LOWER(note) -- (", "t ALL "},
 		{"", "SELECT /*+ MAX_EXECUTION_TIME(9000) */ SQL_CALC_FOUND_ROWS COUNT(*) FROM d.t WHERE n IN (1, 2);", "t range n"},

@@ -23,7 +23,8 @@ const (
 // beforeParenthesis lists the words that may precede an opening parenthesis in a statement that is
 // explained. They are keywords, and built-in functions that have no side effect and do not wait.
 // The restriction is needed because even EXPLAIN evaluates a function whose arguments are constant.
-// For the same reason, the list omits functions that multiply the length of a string, such as HEX.
+// The list also omits functions that multiply the length of a string, such as HEX, because nested
+// calls of them could build a huge value.
 var beforeParenthesis = strings.Fields(`all and as between by case distinct div else from having in index interval join key like mod not of on
 	or over partition regexp rlike row select straight_join then using when where xor
 	binary cast char convert datetime decimal coalesce greatest if ifnull isnull least nullif
@@ -149,7 +150,7 @@ func checkTokens(tokens sqltext.Tokens, normalized string) error {
 		case t.Is(";"):
 			return Unexplainable("the sample has several statements")
 		case t.Kind == sqltext.Symbol && !strings.Contains(",.*+-/%=<>!~^&|", t.Text),
-			t.Is("-") && tokens.Is(i+1, "-") && tokens[i+1].From == t.To(): // a space after these would begin a comment
+			t.Is("-") && tokens.Is(i+1, "-") && tokens[i+1].From == t.To(): // "--" followed by a space would begin a comment
 			return Unexplainable("it has unusual syntax")
 		}
 	}

@@ -35,11 +35,14 @@ const (
 // them exactly. Searches would miss rows:
 //
 //   - The document ID of a deleted row can be reused while it is still listed as deleted.
-//   - The list of deleted IDs commits first. If the transaction is then rolled back and applied
-//     again, a duplicate entry in the list stops the indexing of the transaction's rows.
-//   - A row that commits after the index cache was written, with a lower ID, is not tokenized again.
+//   - InnoDB commits additions to the list of deleted IDs before the transaction that caused them.
+//     If that transaction is rolled back and applied again, it hits a duplicate entry in the list,
+//     and its rows are not indexed.
+//   - Recovery tokenizes only rows whose document IDs are higher than those already written from
+//     the index cache to disk. It misses a row with a lower ID that committed after that write.
 //
-// SQL cannot detect this damage, so every table whose file has changed since the last start is rebuilt.
+// SQL cannot detect this damage. After a crash or a clone, every table with a FULLTEXT index is
+// therefore rebuilt, unless its file is known to be unchanged since the last start.
 type FullTextIndexes struct {
 	*Client
 	local  *localWriter
@@ -121,7 +124,9 @@ func (f *FullTextIndexes) RecoverAtStart(ctx context.Context) error {
 	f.unrepaired = unrepaired
 	f.mu.Unlock()
 	f.record = record
-	if f.store() != nil { // if the record cannot be written (the disk may be full), remove it, so that the next start rebuilds all FULLTEXT tables
+	// If the record cannot be written, for example because the disk is full, remove the old one.
+	// The next start then rebuilds all tables with FULLTEXT indexes.
+	if f.store() != nil {
 		if err := datadir.Remove(f.recordPath()); err != nil {
 			return err
 		}
@@ -154,8 +159,8 @@ func (f *FullTextIndexes) store() error {
 }
 
 // list returns the tables with FULLTEXT indexes, smallest first, with the modification times of
-// their files. These times reflect the changes made by crash recovery, which has already written
-// them to the files.
+// their files. Crash recovery has already written its changes to the files, so the times include
+// those changes.
 func (f *FullTextIndexes) list(ctx context.Context) (tables []fullTextTable, err error) {
 	tables, err = table.Collect(ctx, f.db, "SELECT DISTINCT table_schema, table_name FROM information_schema.statistics WHERE index_type = 'FULLTEXT'", nil,
 		func(t *fullTextTable) []any {

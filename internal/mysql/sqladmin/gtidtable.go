@@ -37,8 +37,8 @@ func (g *GTIDTable) Protect(ctx context.Context) (err error) {
 	return err
 }
 
-// Release turns off Changed and Restore until the next call of Protect, so that the node itself can
-// change the server's GTIDs.
+// Release stops watching mysql.gtid_executed, so that the agent itself can change the server's
+// GTIDs. Changed and Restore do nothing until the next call of Protect.
 func (g *GTIDTable) Release() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -87,8 +87,9 @@ func (g *GTIDTable) Restore(ctx context.Context) error {
 	return nil
 }
 
-// The value of gtid_owned is a GTID set with "#" and a thread ID after each number. MySQL writes no
-// comma between the sources, so a thread ID is directly followed by the next UUID.
+// These expressions convert the value of gtid_owned to a GTID set. In that value, each transaction
+// number is followed by "#" and the ID of the owning thread, as in "UUID1:7#12UUID2:1#13". As the
+// example shows, MySQL writes no comma before the next UUID.
 var (
 	ownerIDs    = regexp.MustCompile(`#[0-9]+`)
 	ownedSource = regexp.MustCompile(`[,\s]*([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})`)

@@ -18,8 +18,9 @@ import (
 const (
 	// blockedPoll is the interval at which Inspect checks whether its query is waiting for a lock.
 	blockedPoll = 20 * time.Millisecond
-	// inspectionTimeout limits a call of Inspect that is slow but not waiting for a lock. Commits
-	// whose acknowledgement depends on the result may be delayed for this long.
+	// inspectionTimeout limits a call of Inspect that is slow but not waiting for a lock. The agent
+	// may need the result before it can acknowledge a commit, so commits can be delayed for this
+	// long.
 	inspectionTimeout = 2 * time.Second
 )
 
@@ -33,10 +34,10 @@ var ErrBlocked = errors.New("the server cannot be inspected now")
 // Performance Schema.
 type Inspector struct {
 	*Client
-	// monitor is a separate connection on which Inspector.waits checks whether the inspector's
-	// queries are waiting for a lock. Those queries must never use this connection. If one of them
-	// blocked here, the check could not open another connection, because the same lock also blocks
-	// logins.
+	// monitor is a dedicated connection on which Inspector.waits checks whether the inspector's
+	// queries are waiting for a lock. Nothing else may use it. If a query blocked on this
+	// connection, the check could not open another one, because the lock on the privilege cache
+	// also blocks logins.
 	monitor *sql.DB
 	blocked atomic.Int32 // number of abandoned inspections that still wait for a lock
 }
@@ -135,10 +136,11 @@ func (i *Inspector) SessionVariables(ctx context.Context, connection uint32, nam
 // threadVariables returns the named session variables of another thread, or all of them if no name
 // is given.
 //
-// The query has a short time limit and is repeated, because it can cause a deadlock that the server
-// does not detect. The query holds mutexes that the inspected thread needs to commit, and can
-// meanwhile wait for the privilege cache. An account statement locks that cache until it has
-// committed, and its commit may be queued behind the inspected thread's.
+// The query has a short time limit and is retried, because it can cause a deadlock that the server
+// does not detect. The cycle has three parts. The query holds mutexes that the inspected thread
+// needs to commit. The query also waits for the privilege cache, which an account statement such as
+// GRANT locks until it has committed. That commit in turn is queued behind the commit of the
+// inspected thread.
 func threadVariables(ctx context.Context, db *sql.DB, thread uint64, names ...string) (map[string]string, error) {
 	const minLimit, maxLimit = 50 * time.Millisecond, 400 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
@@ -165,7 +167,9 @@ func (i *Inspector) Activity(ctx context.Context, connection uint32) (schema, st
 	defer cancel()
 	err = i.db.QueryRowContext(ctx, "SELECT COALESCE(db, ''), COALESCE(info, '') FROM information_schema.processlist WHERE id = ?", connection).
 		Scan(&schema, &statement)
-	if wire.HasCode(err, wire.CodeCannotConvert) { // see table.Inspect, whose fallback would truncate the statement
+	// This query fails while any statement has a character outside utf8mb3. Fall back to SHOW FULL
+	// PROCESSLIST, because the fallback of table.Inspect would truncate the statement.
+	if wire.HasCode(err, wire.CodeCannotConvert) {
 		var sessions []map[string]string
 		sessions, err = table.Records[map[string]string](ctx, i.db, "SHOW FULL PROCESSLIST")
 		for _, s := range sessions {
@@ -228,9 +232,10 @@ func (i *Inspector) objectTexts(ctx context.Context, query string) (list []Objec
 }
 
 // StoredExpressions returns the expressions of stored generated columns, functional indexes and
-// check constraints. It also returns the expressions of the virtual columns to which those might
-// refer or, if the parameter virtual is true, of all virtual columns. Quotes in the expressions are
-// escaped with a backslash.
+// check constraints. These can refer to virtual columns, so the result includes the virtual columns
+// of each table that has a check constraint or an index on a generated column. If the parameter
+// virtual is true, it includes all virtual columns. Quotes in the expressions are escaped with a
+// backslash.
 func (i *Inspector) StoredExpressions(ctx context.Context, virtual bool) ([]ObjectText, error) {
 	return i.objectTexts(ctx, `SELECT table_schema, table_name, generation_expression FROM information_schema.columns
 		WHERE generation_expression <> '' AND (`+strconv.FormatBool(virtual)+` OR extra LIKE '%STORED%' OR (table_schema, table_name) IN

@@ -41,7 +41,9 @@ func (i *Inspector) UndoRecords(ctx context.Context, connection uint32) (int, er
 	if !complete || strings.Contains(list, "\n... truncated...\n") || !strings.Contains(list, "\nEND OF INNODB MONITOR OUTPUT\n") {
 		return 0, errors.New("read the InnoDB status: the list of transactions is truncated")
 	}
-	var commits bool // the InnoDB status omits the session, so it has either made no changes or ended; the query checks whether it is still committing
+	// The InnoDB status lists no undo log records for the session, so the session has either made
+	// no changes or ended. Zero is the correct result only if it is still committing.
+	var commits bool
 	err := i.QueryRow(ctx, "read the process list", fmt.Sprintf(`SELECT COUNT(*) > 0 FROM information_schema.processlist
 		WHERE id = %d AND state RLIKE 'semi-sync|handler commit'`, connection), &commits)
 	if err == nil && !commits {

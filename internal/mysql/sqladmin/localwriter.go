@@ -30,7 +30,9 @@ const acceptDefinitions = "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', innodb_
 // write calls f with a connection that bypasses the binary log and super_read_only. The caller must
 // ensure that there are no other writers meanwhile.
 func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err error) {
-	if w.life.altering() { // refuse during an ALTER TABLE, which would keep super_read_only from being set again
+	// Refuse while a HeldAlter is running, because that ALTER TABLE would block the statement that
+	// sets super_read_only again.
+	if w.life.altering() {
 		return ErrBusy
 	}
 	conn, err := w.db.Conn(ctx)

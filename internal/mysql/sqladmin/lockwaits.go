@@ -18,9 +18,9 @@ const (
 )
 
 const (
-	// MaxRowWaits is a limit on the number of waiting transactions. Above this limit, the sessions
-	// that block them are not looked up. The cost of that lookup is quadratic, because the server
-	// lists every pair of transactions that wait for the same row.
+	// MaxRowWaits is the largest number of waiting transactions for which Contention looks up the
+	// blocking sessions. The cost of that lookup is quadratic, because the server lists every pair
+	// of transactions that wait for the same row.
 	MaxRowWaits = 300
 	// maxBlockers limits the length of LockWait.Blockers. maxMetadataLocks limits the number of
 	// metadata locks that are read.

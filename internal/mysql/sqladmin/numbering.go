@@ -10,9 +10,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Scratch tables (see Scratch) exist only on the master, in a schema that clients cannot change.
-// Followers do not have them. Before their binary log events are proposed to the replicated log,
-// the events must therefore be rewritten to name the client's table instead.
+// ScratchSchema and ScratchPrefix determine the names of scratch tables (see Scratch). These tables
+// exist only on the master, in a schema that clients cannot change. Followers do not have them, so
+// their binary log events must be rewritten to name the client's table before they are proposed to
+// the replicated log.
 const (
 	ScratchSchema = "mysql"
 	ScratchPrefix = "phxsql_scratch_"
@@ -75,8 +76,8 @@ type TableLocks struct {
 	Excludes bool // the connection's DDL blocks new writers
 	Locked   bool // the connection has run LOCK TABLES ... WRITE on the table
 	Written  bool // another connection has a lock that permits writes
-	Waits    bool // the connection is waiting for a type of lock that conflicts with a TableHold
-	Awaited  bool // another connection is waiting for a type of lock that conflicts with a TableHold
+	Waits    bool // the connection waits for an EXCLUSIVE or SHARED_NO_READ_WRITE lock
+	Awaited  bool // another connection waits for one of those two lock types
 }
 
 // TableLocks reads the locks on a table.
@@ -153,9 +154,11 @@ func (h *TableHold) HasRows(ctx context.Context, n int) (has bool, err error) {
 	return has, err
 }
 
-// Scratch is a helper table through which the rows and the AUTO_INCREMENT counter of a locked table
-// (see TableHold) are written to the binary log. It has the same columns as that table, but as
-// plain columns, and it has no indexes.
+// Scratch is a helper table with which the master writes the rows and the AUTO_INCREMENT counter of
+// a client's table to the binary log. Followers need both to assign the same values as the master
+// when ALTER TABLE adds an AUTO_INCREMENT column. A TableHold keeps that ALTER from committing
+// meanwhile. The scratch table has the same column types as the client's table, but no generated
+// columns and no indexes.
 type Scratch struct {
 	hold       *TableHold
 	layout     Layout
@@ -210,8 +213,9 @@ func (s *Scratch) LogCounter(ctx context.Context) error {
 }
 
 // LogRows writes the rows of the locked table (see TableHold) to the binary log, by inserting them
-// into the scratch table. It inserts them twice, because rowevent.Reinsertion turns the first copy
-// into deletions and the second into insertions. Committing these inserts ends the TableHold.
+// into the scratch table. Followers must delete the rows and insert them again in the master's
+// order. LogRows therefore inserts them twice: rowevent.Reinsertion turns the first copy into
+// deletions and the second into insertions. Committing these inserts ends the TableHold.
 //
 // The rows stay locked until that commit. Otherwise, other sessions could change them if the DDL
 // statement that the TableHold blocks were to fail.

@@ -15,10 +15,10 @@ import (
 )
 
 // MySQL's component validate_password is enforced only while the server accepts writes. On a
-// replica, it would also check the accounts that the applier creates. Replication would then stop
-// at an account without a password, even if the master had accepted that account under an earlier
-// policy. On a former master and in its clones, the component stays installed, but is configured to
-// accept every password.
+// replica, the component would also check the accounts that the applier creates, and could stop
+// replication. For example, it would reject an account without a password that the master had
+// accepted under an earlier policy. On a former master and in its clones, the component stays
+// installed, but is configured to accept every password.
 
 // PasswordPolicy holds the variables of validate_password, by name without the component's prefix.
 // The values are spelled as the server shows them.
@@ -39,9 +39,9 @@ var anyPassword = PasswordPolicy{
 	"check_user_name": "OFF", "changed_characters_percentage": "0",
 }
 
-// statement returns the SET statement for the policy. It assigns validate_password.length last,
-// because the server raises that length to at least the sum of the required character counts that
-// are in effect at that moment.
+// statement returns the SET statement for the policy. It assigns validate_password.length last. The
+// server raises that length to a minimum that depends on the required character counts, so the new
+// counts must be in effect first.
 func (p PasswordPolicy) statement() string {
 	var assignments []string
 	for _, name := range append(slices.DeleteFunc(slices.Sorted(maps.Keys(p)), func(n string) bool { return n == "length" }), "length") {

@@ -20,10 +20,11 @@ const pendingName = "phxsql_repair.json"
 
 func (c Config) pending() string { return filepath.Join(c.DataDir, pendingName) }
 
-// Promise is a function with which a repair durably stores statements that must run even if the
-// repair does not finish. An empty list clears the stored statements. Any statements that are still
-// stored when the repair ends are executed immediately afterward. If the repair is interrupted,
-// they are executed at the server's next start, before the server is used.
+// Promise is a function with which a repair durably stores cleanup statements, such as those that
+// recreate the triggers that it drops temporarily. If the repair fails, the statements are executed
+// immediately. If the server or the agent exits during the repair, they are executed after the
+// server's next start; see Repairs.Finish. A successful repair must clear the statements, by
+// passing an empty list.
 type Promise func(statements []string) error
 
 // Repairs changes data on this server only, bypassing the binary log.

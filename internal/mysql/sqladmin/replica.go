@@ -270,8 +270,7 @@ func (c *Client) workerError(ctx context.Context, channel, coordinator string) (
 
 // WaitForExecuted waits until the server has executed every transaction of the set. If ctx ends
 // first, it returns ctx's error. Client locks can block replication indefinitely. WaitForExecuted
-// therefore kills all client sessions if replication makes no progress for the duration
-// LockTolerance.
+// therefore kills all client sessions whenever LockTolerance passes without any progress.
 func (r *Replica) WaitForExecuted(ctx context.Context, set string) error {
 	before := "none" // differs from every GTID set
 	for {

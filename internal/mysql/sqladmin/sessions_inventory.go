@@ -9,8 +9,9 @@ import (
 	"strings"
 )
 
-// Inventory is the part of an idle session's state that is visible from another connection. Members
-// exchange inventories as JSON; see docs/internals/proxy.md.
+// Inventory describes the state of an idle session, such as its locks, user variables and prepared
+// statements, as far as another connection can see it. Members exchange inventories as JSON; see
+// docs/internals/proxy.md.
 type Inventory struct {
 	UserLock       string   `json:"user_lock,omitempty"` // name of one of the session's GET_LOCK locks
 	OtherLock      bool     `json:"other_lock,omitempty"`
@@ -27,12 +28,12 @@ type Inventory struct {
 var ErrNotInstrumented = errors.New("the Performance Schema is disabled or incomplete")
 
 // inventoryQuery returns one row for each item of session state. The columns are the item's kind,
-// owner, name and text. The owner is a thread ID, except for temporary tables, which clients can
-// create only in InnoDB.
+// owner, name and text. The owner is a thread ID, or a connection ID for a temporary table. Only
+// InnoDB's temporary tables are listed, because clients cannot create any others.
 //
-// The result also includes the table locks of the query itself, so that the caller can verify that
-// metadata locks are instrumented. The query avoids joins, because each index lookup in these
-// Performance Schema tables is a full scan.
+// The query returns no session rows unless it sees its own metadata locks, which proves that such
+// locks are instrumented. The query avoids joins, because each index lookup in these Performance
+// Schema tables is a full scan.
 const inventoryQuery = `
 	SELECT _binary'session', thread_id, CAST(processlist_id AS BINARY), _binary'' FROM performance_schema.threads
 		WHERE instrumented = 'YES' AND type = 'FOREGROUND' AND processlist_id IS NOT NULL

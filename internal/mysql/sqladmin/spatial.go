@@ -26,19 +26,20 @@ const (
 	indexChangeTimeout = time.Minute
 )
 
-// SpatialIndexes works around a defect of MySQL's applier. To find a row in a table without a key,
-// the applier searches the first visible index on columns. If that index is SPATIAL, the applier
-// finds nothing and stops with error 1032. The applier skips invisible indexes, so the SPATIAL
-// indexes are hidden, on this server only, while changes to such a table are applied.
+// SpatialIndexes works around a defect of MySQL's applier. To find a row in a table without a
+// primary key or an equivalent unique key, the applier searches the first visible index that is
+// neither functional nor FULLTEXT. If that index is SPATIAL, the applier finds nothing and stops
+// with error 1032. The applier skips invisible indexes, so the SPATIAL indexes are hidden, on this
+// server only, while changes to such a table are applied.
 //
 // Each hidden index is recorded in the table's SECONDARY_ENGINE_ATTRIBUTE, so the record survives a
 // crash and is part of any clone or backup. Starting the server and stopping replication both make
 // hidden indexes visible, so a master never has a hidden index.
 type SpatialIndexes struct {
 	server *Admin
-	// Interrupt is called to abort an ALTER TABLE that this follower has started ahead of the log
-	// (see HeldAlter), because indexes cannot be changed while one is running. It is optional, and
-	// must be set before replication starts.
+	// Interrupt aborts a running HeldAlter, that is, an ALTER TABLE that this follower has started
+	// before the master has committed it. Indexes cannot be changed while such a statement is
+	// running. It is optional, and must be set before replication starts.
 	Interrupt func()
 
 	mu     sync.Mutex   // held during each index change, so that Replica.Stop waits for it
@@ -55,8 +56,9 @@ type hiddenRecord struct {
 // Hidden reports whether an index may be hidden.
 func (s *SpatialIndexes) Hidden() bool { return s.hidden.Load() }
 
-// Hide waits until the server has executed the GTID set, and then hides the SPATIAL indexes that the
-// applier would search in these tables. Like replicated DDL, it waits for clients that use a table.
+// Hide waits until the server has executed the GTID set, and then hides the SPATIAL indexes that
+// the applier would search in these tables. Like replicated DDL, it waits for the metadata locks
+// that clients hold on these tables.
 func (s *SpatialIndexes) Hide(ctx context.Context, executed string, tables []table.Name) error {
 	if err := s.server.Replica.AwaitExecuted(ctx, executed); err != nil {
 		return err
@@ -199,7 +201,9 @@ func (s *SpatialIndexes) hide(ctx context.Context, name table.Name, indexes []st
 	if !slices.Contains(s.tables, name) {
 		s.tables = append(s.tables, name)
 	}
-	s.hidden.Store(true) // set the flag first: a caller that cancels ctx then either sees the flag, or has canceled in time to prevent the index change
+	// Set the flag before changing any index. A caller that cancels ctx and then calls Hidden
+	// either sees the flag, or has canceled early enough to prevent the change.
+	s.hidden.Store(true)
 	if st, err := s.server.Replica.Status(ctx); err != nil || !st.IO && !st.SQL {
 		return err // hide nothing if replication has stopped, because the server may become the master at any time
 	}

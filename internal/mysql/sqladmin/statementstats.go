@@ -62,7 +62,9 @@ func (s *Sessions) Digests(ctx context.Context, recent time.Duration) (all []Dig
 		all = append(all, d)
 		return err
 	})
-	if err == nil && len(all) == 0 { // digests must be disabled, because the result would otherwise include at least the agent's own statements
+	// An empty result means that digests are disabled. Otherwise it would include at least the
+	// agent's own statements.
+	if err == nil && len(all) == 0 {
 		err = ErrNoDigests
 	}
 	return all, err

@@ -41,7 +41,7 @@ func (z *TimeZones) Known(ctx context.Context) (bool, error) {
 }
 
 // Fill replaces the contents of the time zone tables. The rows are written to the binary log as one
-// transaction. The server must therefore be the writable master, and the node must be attached to
+// transaction. The server must therefore be the writable master, and the agent must be connected to
 // it as its semi-sync replica.
 func (z *TimeZones) Fill(ctx context.Context, db zoneinfo.Database) error {
 	if readOnly, err := z.AnyReadOnly(ctx); err != nil || readOnly {

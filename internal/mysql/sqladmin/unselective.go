@@ -27,8 +27,8 @@ const (
 // index is much more selective, it makes the indexes before that one invisible. Stopping
 // replication makes them visible again.
 //
-// Indexes are hidden only if the given callback returns true. The callback must return true only if
-// nothing in the backlog depends on table definitions.
+// Indexes are hidden only if the given callback returns true. The callback must return false while
+// the backlog contains anything that depends on table definitions, such as DDL.
 func (s *SpatialIndexes) HideUnselective(ctx context.Context, settled func() bool) error {
 	tables, err := collectRows(ctx, s.server.db, `SELECT DISTINCT l.OBJECT_SCHEMA, l.OBJECT_NAME FROM performance_schema.metadata_locks l
 		JOIN performance_schema.threads t ON t.THREAD_ID = l.OWNER_THREAD_ID JOIN `+coordinators+` c ON c.THREAD_ID = t.PARENT_THREAD_ID

@@ -14,9 +14,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/innodb"
 )
 
-// Each table has a twin with the same rows, inserted in a different order. The test starts with a
-// cold buffer pool, and reads the same rows from both tables. The working set of one table must
-// then identify the cached pages of that table's twin.
+// The schemas "master" and "follower" have the same tables with the same rows, but inserted in a
+// different order, so the page layouts differ. Starting with a cold buffer pool, the test reads the
+// same rows from both schemas. The key ranges of the master's cached pages must then locate the
+// follower's cached pages.
 func TestWorkingSetLocatesRowsDespiteDifferentPageLayout(t *testing.T) {
 	rows, seed := 8000, testenv.Seed(t, 1)
 	if testenv.Long() {

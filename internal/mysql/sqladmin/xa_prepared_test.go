@@ -173,8 +173,9 @@ func executedSet(t *testing.T, s *Server) *gtid.Set {
 	return set
 }
 
-// After its restart, the server counts all earlier GTIDs as executed. It must have their rows too,
-// even if it had not written its redo log.
+// AdoptPrepared restarts the server with a binary log that declares all earlier GTIDs as executed.
+// The rows of those transactions must survive the restart, even if InnoDB had not yet written them
+// to its redo log.
 func TestAdoptingPreparedTransactionsKeepsTheLatestCommits(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})

@@ -25,13 +25,14 @@ var ErrPreparedLost = errors.New("prepared XA transactions were rolled back; mys
 // PREPARE in the log, by XA identifier. The server must be read-only, and its applier must be
 // stopped.
 //
-// A prepared transaction without changes is not in the log, so no XA COMMIT or XA ROLLBACK would
-// ever release its locks. ReconcilePrepared rolls it back.
+// ReconcilePrepared handles two cases. First, a prepared transaction that changed nothing is not in
+// the log, so no XA COMMIT or XA ROLLBACK would ever release its locks. ReconcilePrepared rolls it
+// back.
 //
-// If prepared transactions have different format IDs, crash recovery can roll some of them back but
-// keep their GTIDs; see binlog.PreparedFile. ReconcilePrepared removes these GTIDs, so that the
-// server receives the transactions again, like any restarted replica. The removal takes effect only
-// at the next start, so ReconcilePrepared kills the server.
+// Second, if prepared transactions have different format IDs in their XIDs, crash recovery can roll
+// some of them back but keep their GTIDs; see binlog.PreparedFile. ReconcilePrepared removes these
+// GTIDs, so that the server receives the transactions again, like any restarted replica. The
+// removal takes effect only at the next start, so ReconcilePrepared kills the server.
 func (s *Admin) ReconcilePrepared(ctx context.Context, logged map[string]gtid.GTID) error {
 	prepared, err := s.Prepared(ctx)
 	if err != nil {

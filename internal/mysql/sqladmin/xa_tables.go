@@ -29,10 +29,11 @@ func (i *Inspector) LocksRows(ctx context.Context, connection uint32, name table
 	return locks, err
 }
 
-// MayHavePrepared reports whether a prepared XA transaction might have written to a table. The
-// server does not show who owns the table's SHARED_WRITE metadata locks, so MayHavePrepared counts
-// them. The caller passes the number of such locks that it can account for. The result is true if
-// the table has more than that, and at least one XA transaction is prepared.
+// MayHavePrepared reports whether a prepared XA transaction might have written to a table. A
+// transaction that has written to a table holds a SHARED_WRITE metadata lock on it, but the server
+// does not show which of these locks belong to prepared transactions. The caller therefore passes
+// the number of such locks whose owners it knows. The result is true if the table has more locks
+// than that, and at least one XA transaction is prepared.
 func (i *Inspector) MayHavePrepared(ctx context.Context, name table.Name, known int) (bool, error) {
 	prepared, err := table.Records[map[string]string](ctx, i.db, "XA RECOVER")
 	if err != nil || len(prepared) == 0 {
