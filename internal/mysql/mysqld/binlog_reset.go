@@ -12,7 +12,8 @@ import (
 )
 
 // resetBinlog replaces all binary logs in the data directory of a stopped server with one empty
-// file, whose sequence number has not been used before.
+// file, whose sequence number has not been used before. Crash recovery then finds no commits in the
+// binary log, and rolls back every unacknowledged transaction.
 //
 // The steps are ordered so that resetBinlog can safely be repeated after a crash at any point. No
 // sync is needed: the next server reads the files through the same page cache, and every start

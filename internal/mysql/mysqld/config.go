@@ -32,8 +32,8 @@ type Config struct {
 	MaxConnections int
 	// PerformanceSchema selects what the Performance Schema collects. The zero value disables it.
 	PerformanceSchema PerformanceSchema
-	// StrictFlush makes InnoDB sync its log at every commit. The cluster's log
-	// makes commits durable with or without it.
+	// StrictFlush makes InnoDB sync its redo log at every commit. Commits are durable either way,
+	// because they are in the replicated log.
 	StrictFlush bool
 	// FullTextRebuildLimit limits the total size, in bytes, of the tables whose FULLTEXT indexes
 	// are rebuilt when the server starts; see sqladmin.FullTextIndexes. Zero means

@@ -145,8 +145,9 @@ func (o *Options) ForAll(options map[string]string) {
 	o.forAll = maps.Clone(options)
 }
 
-// Pin sets the values of the StartupOptions for all later server starts. These values override
-// those from Configure and ForAll. Passing nil removes the override.
+// Pin overrides the StartupOptions for all later server starts, so that a replica can use the same
+// values as the master whose transactions it applies. The given values take precedence over those
+// from Configure and ForAll. Passing nil removes the override.
 func (o *Options) Pin(s Startup) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -268,7 +269,8 @@ func (o *Options) Zone() string {
 // file for the server's time zone.
 const zoneName = "zone.tzif"
 
-// environment adds the result of Zone to env as TZ.
+// environment returns env with the variable TZ set to the server's system time zone. It returns env
+// unchanged if the server uses the machine's zone.
 func (o *Options) environment(env []string) ([]string, error) {
 	zone, err := zoneinfo.Supply(o.Zone(), o.cfg.path(zoneName))
 	if zone == "" {
@@ -285,9 +287,9 @@ const PasswordPolicyOption = "validate_password"
 
 // Apply changes the running server to the desired settings: the options from Configure and ForAll,
 // the connection limit and the password policy. It returns the names of the options that the server
-// rejected, and whether a restart would put any of them into effect. A rejected option that is one
-// of the StartupOptions never counts as a reason to restart, because for those options a replica
-// must keep its source's values.
+// rejected, and whether a restart would put any of them into effect. The StartupOptions are listed
+// as rejected if they differ, but never count as a reason to restart: a replica must keep the same
+// values of these options as its source.
 func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err error) {
 	o.applying.Lock()
 	defer o.applying.Unlock()

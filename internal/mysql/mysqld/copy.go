@@ -22,13 +22,15 @@ import (
 // local server keeps running. The complete clone then replaces the local data, which is moved
 // aside:
 //
-//	data.copy without marker   incomplete clone: removed at the next start
+//	data.copy without marker   incomplete clone; removed by Open or the next Fetch
 //	data.copy with marker      complete clone
 //	data.old                   the previous data; removed by Prove
 //	data.refused               a rejected clone, kept unless the next clone needs the space
 //	data.drop                  data being deleted; only this directory can be partly deleted
 //
-// A crash between the two renames leaves no data directory; Open completes the replacement.
+// The marker is the file phxsql.json. The replacement takes two renames: data to data.old, then
+// data.copy to data. A crash between them leaves no data directory; Open then completes the
+// replacement.
 
 // copyReserve is the disk space that must remain free in addition to the clone.
 const copyReserve = 128 << 20
@@ -59,8 +61,8 @@ func (c *Copies) Password() string { return c.agents.CopyPassword() }
 const donorTimeoutMinutes = 2
 
 // PrepareDonor prepares the server to be cloned. Call PrepareDonor after
-// account.Agents.AllowCopies. It logs in as CopyUser once, so that the server caches the password
-// hash. Without the cached hash, the server would have to request the full password, which is not
+// account.Agents.AllowCopies. It logs in as CopyUser once, so that caching_sha2_password has the
+// account in its cache. Otherwise the server would require full authentication, which is not
 // possible over the clone's connection.
 func (c *Copies) PrepareDonor(ctx context.Context) error {
 	err := c.Exec(ctx, "configure the clone's network timeout", "SET GLOBAL clone_donor_timeout_after_network_failure = "+strconv.Itoa(donorTimeoutMinutes))
@@ -280,7 +282,7 @@ func (c Config) discard(name string) error {
 
 // recoverCopy finishes a replacement of the data directory that a crash interrupted. If the data
 // directory is missing, recoverCopy installs a complete clone or, if there is no complete clone,
-// restores the old data. It removes an incomplete clone.
+// restores the old data. It removes any clone that it does not install.
 func (c Config) recoverCopy() error {
 	_, err := os.Stat(c.path(dataName))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -27,8 +27,8 @@ func (d *Data) Damaged() error {
 // This applies to the data of a new member, and to data that has replaced earlier data; see Prove.
 func (d *Data) Unproved() bool { return d.cfg.unproved() }
 
-// Prove marks the current data as verified. It also removes the previous data directory, unless
-// that directory is retained for inspection.
+// Prove records that the current data has been verified against a healthy member's data. It also
+// removes the previous data directory, unless that directory is retained for inspection.
 func (d *Data) Prove() error {
 	if err := d.cfg.writeMarker(d.cfg.path(dataName), false); err != nil {
 		return err

@@ -19,9 +19,9 @@ import (
 // rather than the machine.
 //
 // Replacement data is unverified until Prove is called. The original data is never discarded in
-// favor of unverified data: if unverified data must be replaced again, the unverified data is
-// removed and the original stays. Replacement data that was found to be wrong is retained for
-// inspection in a separate directory, which holds only the most recently rejected data.
+// favor of unverified data. If the unverified data must be replaced too, it is removed and the
+// original stays in data.old. If it was found to be wrong, it is instead moved to data.refused for
+// inspection. That directory holds only the most recently rejected data.
 
 // freshSize is the disk space needed for a new data directory and a trial start on it.
 const freshSize = 256 << 20

@@ -1,10 +1,10 @@
 // Package mysqld supervises one MySQL server process, and manages its files.
 //
-// It initializes or clones a data directory, writes the option file, starts the server so that no
-// unacknowledged transaction survives (the binary log reset), and stops it. Server also provides the
-// components of the packages sqladmin and account, which do not import this package. It makes no
-// decisions and does not know the replicated log: the caller decides when to start, promote or kill
-// the server.
+// It initializes or clones a data directory, writes the option file, and starts and stops the
+// server. Each start rolls back the transactions that never got a semi-sync acknowledgement. The
+// type Server also provides the components of the packages sqladmin and account, which do not
+// import this package. The caller decides when to start, promote or kill the server; this package
+// has no access to the replicated log.
 //
 // Invariants:
 //   - Every start replaces the binary logs with an empty one that is marked as in use. Crash
@@ -18,7 +18,7 @@
 //   - Only Shutdown sends SIGTERM, which would release commits that are waiting for an
 //     acknowledgement.
 //
-// The node's directory contains:
+// The server's directory (Config.Dir) contains:
 //
 //	DIR/lock           held while a supervisor is open
 //	DIR/agent.secret   password of the agent's account, mode 0600
@@ -29,9 +29,12 @@
 //	DIR/zone.tzif      the server's time zone, written at a start if the machine lacks its file
 //	DIR/mysqld.pid     written by the server
 //	DIR/mysqld.sock    the server's Unix socket
-//	DIR/plugins        the server's plugin_dir: a link to the engine's, or to DIR/plugins.runtime
+//	DIR/plugins        the server's plugin_dir: a link to the installation's, or to DIR/plugins.runtime
 //	DIR/data           the data directory; DIR/data.new during initialization
 //	DIR/data.copy      a clone of another server, while it is being received
 //	DIR/data.old       the data that a clone replaced, until the clone is verified
-//	DIR/data.old.TIME  data that differed, from an earlier rebuild; never removed automatically
+//	DIR/data.old.TIME  diverged data from an earlier rebuild; never removed automatically
+//	DIR/data.refused   replacement data that was found to be wrong, kept for inspection
+//	DIR/data.drop      a data directory that is being deleted
+//	DIR/load           the server's replica_load_tmpdir, emptied at every start
 package mysqld

@@ -50,7 +50,9 @@ func pickErrors(text string) string {
 	var all, marked []string
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
-		if line == "" || strings.Contains(line, "'"+sqladmin.AlterChannel+"'") { // skip the errors from rolling back a HeldAlter, which are expected
+		// Skip the errors of the replication channel that runs a sqladmin.HeldAlter. They are
+		// expected whenever that ALTER TABLE is rolled back.
+		if line == "" || strings.Contains(line, "'"+sqladmin.AlterChannel+"'") {
 			continue
 		}
 		all = append(all, line)

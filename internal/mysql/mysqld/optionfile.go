@@ -40,7 +40,8 @@ func (f *optionFile) comment(text string) { fmt.Fprintf(&f.b, "\n# %s\n", text) 
 
 var optionEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 
-// set writes one option. The value is quoted, as '#' would begin a comment.
+// set writes one option. It quotes a value with special characters, such as '#', which would begin
+// a comment.
 func (f *optionFile) set(name string, value any) {
 	v := fmt.Sprint(value)
 	if strings.ContainsAny(v, "#;\\'\" \t") {
@@ -177,7 +178,7 @@ func (c Config) identity(f *optionFile) {
 	f.set("innodb_buffer_pool_size", c.BufferPool)
 	f.set("performance_schema", onOff(c.PerformanceSchema != PerformanceSchemaOff))
 	f.common()
-	f.set("partial_revokes", "ON")         // the init file turns it off for converted data; see account.Clients.Convert
+	f.set("partial_revokes", "ON")         // the init file turns it off once account.Clients.Convert has run
 	f.set("persisted_globals_load", "OFF") // SET PERSIST must not undo this file
 }
 
@@ -197,7 +198,7 @@ func (c Config) replication(f *optionFile) {
 	f.set("relay_log_recovery", "ON")
 	f.set("replica_parallel_workers", applierWorkers())
 	f.set("replica_preserve_commit_order", "ON")
-	f.set("replica_max_allowed_packet", 1<<30) // the relay's events can be larger than the master's originals
+	f.set("replica_max_allowed_packet", 1<<30) // the agent can send larger events than the master has logged
 	f.set("super_read_only", "ON")
 	f.set("event_scheduler", "OFF") // enabled on promotion to master
 	// Disable the engines other than InnoDB, because their changes cannot be rolled back after a

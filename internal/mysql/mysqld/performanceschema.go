@@ -55,10 +55,10 @@ var unusedInstruments = []struct {
 }
 
 // leanPerformanceSchema writes the options for a Performance Schema in which most instruments are
-// disabled. It also reserves no memory for the summary rows of those instruments, so that their
-// tables are empty. Otherwise the rows would show zeros, which tools take to mean "never used":
-// sys.schema_unused_indexes would list every index. The memory stays reserved for instruments that
-// the user's performance_schema_instrument option may enable.
+// disabled. It also sets the sizes of those instruments' summary tables to zero, so that the tables
+// are empty. Otherwise their rows would show zeros, which tools take to mean "never used". For
+// example, sys.schema_unused_indexes would list every index. The sizes keep their defaults for
+// instruments that the user's performance_schema_instrument option may enable.
 func (c Config) leanPerformanceSchema(f *optionFile) {
 	f.b.WriteString(LeanPerformanceSchemaOptions)
 	for _, kind := range unusedInstruments {

@@ -13,8 +13,9 @@ import (
 // INSTALL PLUGIN and INSTALL COMPONENT need only the INSERT privilege on the mysql schema, and are
 // not logged. A client could therefore load a plugin such as auth_socket, which would bypass
 // authentication. To prevent this, the server's plugin_dir is a symbolic link. While the server
-// starts, the link points to the engine's own directory, so the server loads whatever its
-// configuration asks for. Afterward, it points to a directory with only the run-time components.
+// starts, the link points to the MySQL installation's plugin directory, so the server loads
+// whatever its configuration asks for. Afterward, it points to a directory with only the few
+// components that the agent needs to install at run time (runtimeComponents).
 
 const (
 	pluginsName        = "plugins"         // the link
@@ -31,7 +32,7 @@ var runtimeComponents = []string{"component_classic_hashing.", "component_valida
 // pluginLink manages the server's plugin_dir. Its callers hold supervisor.work.
 type pluginLink struct {
 	cfg    Config
-	engine string // the engine's plugin directory; empty until it is first needed
+	engine string // the installation's plugin directory; empty until it is first needed
 }
 
 // open points plugin_dir to the MySQL installation's own plugin directory, so that the server can

@@ -180,9 +180,9 @@ func powerVerify(t *testing.T, s *Server) {
 }
 
 // TestPowerCutAfterKillLosesNoPages makes a server exit after it has written pages but not synced
-// them. The next server finds these pages in the kernel's page cache, and sees that they are newer
-// than its redo log. It assumes that they are durable, and discards that part of the redo log. A
-// power cut at that point must not lose the pages.
+// them. The next server reads these pages from the kernel's page cache, and sees that they already
+// contain the changes in its redo log. It assumes that the pages are durable, and discards that
+// part of the redo log. A power cut at that point must not lose the pages.
 func TestPowerCutAfterKillLosesNoPages(t *testing.T) {
 	testenv.NotShort(t)
 	if err := powerloss.Possible(); err != nil {

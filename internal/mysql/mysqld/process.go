@@ -26,8 +26,11 @@ type process struct {
 
 // spawn starts cmd so that the kernel kills it when this process dies. The parent death signal is
 // tied to the forking thread rather than the process, so a goroutine stays locked to that thread
-// until the child exits. The child has its own process group, so that Ctrl-C on the supervisor's
-// terminal does not reach it: SIGINT would release waiting commits.
+// until the child exits.
+//
+// The child has its own process group, so that Ctrl-C on the supervisor's terminal does not reach
+// it. SIGINT would shut the server down normally, which reports success for commits that still wait
+// for a semi-sync acknowledgement.
 func spawn(cmd *exec.Cmd) (*process, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	p := &process{start: time.Now(), oomKills: proc.OOMKills(), exited: make(chan struct{})}
@@ -35,7 +38,9 @@ func spawn(cmd *exec.Cmd) (*process, error) {
 	go func() {
 		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
 		proc.Tighten()
-		_ = proc.WithholdCapabilities() // for a build with cgo, in which the call at startup covers only one thread
+		// Keep the server from inheriting ambient capabilities. The program already does this at
+		// startup, but in a build with cgo that call affects only one thread.
+		_ = proc.WithholdCapabilities()
 		if err := cmd.Start(); err != nil {
 			started <- err
 			return

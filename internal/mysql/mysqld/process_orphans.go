@@ -65,7 +65,9 @@ func (c Config) isOurs(pid int) bool {
 // does. If the process cannot be inspected, the result is true. That is the safe answer, because a
 // process that shares the directory must exit before the data is used.
 func (c Config) sharesDirWith(pid int) bool {
-	dir, err := filepath.EvalSymlinks(c.Dir) // resolve symbolic links first: under /proc, they would resolve against this process's root directory
+	// Resolve symbolic links first. Under /proc/PID/root, an absolute link would resolve against
+	// this process's root directory instead of the other process's.
+	dir, err := filepath.EvalSymlinks(c.Dir)
 	if err != nil {
 		return true
 	}

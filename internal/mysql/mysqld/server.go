@@ -205,7 +205,9 @@ func (s *Server) launch(ctx context.Context, args ...string) (p *process, offset
 	}
 	defer log.Close() //nolint:errcheck // the child has its own descriptor
 	cmd := s.cfg.Install.Command(context.Background(), "mysqld", args...)
-	cmd.Args = append(cmd.Args, plugins) // comes last, to override the directory of a private tree
+	// Append --plugin-dir last, to override the value that Install.Command adds for a downloaded
+	// Debian package.
+	cmd.Args = append(cmd.Args, plugins)
 	if cmd.Env, err = s.Options.environment(cmd.Env); err != nil {
 		return nil, 0, err
 	}
@@ -292,9 +294,9 @@ func (s *Server) beforeStart(ctx context.Context) error {
 
 // syncData makes the writes of earlier server processes durable. InnoDB syncs only the writes of
 // its own process. A page that a killed server wrote can therefore exist only in the kernel's page
-// cache, for up to 30 seconds. Without syncData, the next server would read that page, find it
-// newer than the redo log, and assume that the page is durable. A later power failure would lose
-// changes that a checkpoint relies on.
+// cache, for up to 30 seconds. Without syncData, the next server would read that page, find the
+// redo log's changes already applied, and assume that the page is durable. Its next checkpoint
+// would discard that part of the redo log, so a power failure would lose the changes.
 func (s *Server) syncData(ctx context.Context) error {
 	done := make(chan error, 1) // sync in a goroutine, so that a canceled caller can return even if the disk hangs
 	go func() { done <- syncTree(s.cfg.path(dataName)) }()
@@ -306,7 +308,8 @@ func (s *Server) syncData(ctx context.Context) error {
 	}
 }
 
-// prepareFiles clears the socket and the persisted variables, and writes the account file and the option file.
+// prepareFiles removes the stale socket and the files of SET PERSIST. It then writes the init file,
+// which creates the agent's accounts, and the option file.
 func (s *Server) prepareFiles() error {
 	if err := s.cfg.clearSocket(); err != nil {
 		return err

@@ -51,14 +51,16 @@ func (s *Server) Shutdown(ctx context.Context) error {
 }
 
 // prepareShutdown returns the context that limits the duration of the shutdown. A read-only server
-// gets as long as it makes progress. Any other server gets only unfencedGrace.
+// may continue for as long as it makes progress. Any other server gets only unfencedGrace.
 func (s *Server) prepareShutdown(ctx context.Context, p *process) (context.Context, context.CancelFunc) {
 	if fenced, err := s.ReadOnly(ctx); err != nil || !fenced {
 		return context.WithTimeout(ctx, unfencedGrace)
 	}
 	settle, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	_ = s.Batches.Settle(settle) // fill the gaps in gtid_executed now, because after a downgrade an earlier release would not fill them
+	// Batched apply leaves temporary gaps in gtid_executed. Fill them now, because the next start
+	// may run an earlier PhxSQL release that cannot.
+	_ = s.Batches.Settle(settle)
 	s.Sessions.EndDumps(ctx)
 	return withProgressTimeout(ctx, shutdownStallTimeout, func() resourceUsage { return usageOf(p.pid) })
 }

@@ -105,8 +105,9 @@ func (s *supervisor) watch(p *process, offset int64) {
 	}()
 }
 
-// awaitRecord waits until Crashes reflects the exit of the current process, if that has exited.
-// Whoever learns of an exit thus also learns its reason and the restart delay.
+// awaitRecord ensures that a caller who has noticed an exit gets the up-to-date reason and restart
+// delay from Crashes. If the current process has exited, it waits up to recordTimeout for the
+// goroutine that records the exit.
 func (s *supervisor) awaitRecord() {
 	s.mu.Lock()
 	p, recorded := s.proc, s.recorded
@@ -171,7 +172,8 @@ type Exit struct {
 }
 
 // LastExit describes the exit of the most recently started server. It returns false while the
-// server is running, and before the first start. Afterward, Crashes reflects that exit.
+// server is running, and before the first start. Once LastExit has reported a crash, the result of
+// Crashes includes that crash.
 func (s *supervisor) LastExit() (Exit, bool) {
 	s.awaitRecord()
 	s.mu.Lock()

@@ -19,8 +19,8 @@ const (
 	recordTimeout = 2 * time.Second
 )
 
-// Crashes describes a series of unexpected server exits. A run that lasts for the duration
-// healthyRun ends the series.
+// Crashes describes a series of unexpected server exits. The count restarts once a server has run
+// for at least healthyRun.
 type Crashes struct {
 	Count  int
 	Retry  time.Time // Start is rejected before this time

@@ -9,8 +9,9 @@ import (
 	"testing"
 )
 
-// The agent asks for the reason and the restart delay as soon as it learns of an exit. With those of
-// the previous crash, it would start the server too early, and report the refusal as another crash.
+// The agent reads the crash reason and the restart delay as soon as it learns of an exit, so both
+// must be up to date by then. With the delay of the previous crash, the agent would call Start too
+// early, and report the resulting CrashLoopError as another crash.
 func TestCrashIsRecordedWhenExitIsReported(t *testing.T) {
 	t.Parallel()
 	s := &supervisor{log: slog.New(slog.DiscardHandler), errorLog: filepath.Join(t.TempDir(), errorLogName)}
