@@ -23,10 +23,10 @@ type Agents struct {
 	files      Files
 
 	twoPasswords atomic.Bool // true while the server accepts both the old and the new passwords; see Rotate
-	// copies is non-nil while other nodes may clone this server through the account CopyUser.
-	// During that time, the server applies transactions one by one instead of in batches, and this
-	// field holds the function that enables batching again. The reason is that a member with an
-	// earlier PhxSQL release cannot recover the full GTID set from a clone that contains a batch.
+	// copies is non-nil while other nodes may clone this server through the account CopyUser. It
+	// holds the function that resumes batched apply (see package batch). Batching is suspended
+	// meanwhile, because a member with an earlier PhxSQL release cannot recover the full GTID set
+	// from a clone that contains a batch.
 	copies atomic.Pointer[func()]
 
 	mu     sync.Mutex
@@ -82,9 +82,8 @@ func (a *Agents) Password() string {
 // because no semi-sync acknowledgement arrives. Its waiting commit prevents super_read_only from
 // being set again. The server is then killed, and its next start rolls the write back.
 //
-// This protection has two conditions, which the caller must ensure. The node must not be attached
-// to the server as its semi-sync replica (the relay's tail), and the server must keep its role
-// during the call.
+// This protection has two conditions, which the caller must ensure. The agent must not be connected
+// to the server as its semi-sync replica, and the server must keep its role during the call.
 func (a *Agents) Rotate(ctx context.Context, secret string) error {
 	if len(secret) != SecretSize || !isHex(secret) {
 		return fmt.Errorf("rotate passwords: the new password is malformed")
@@ -254,7 +253,9 @@ func (a *Agents) addPasswords(ctx context.Context, conn *sql.Conn, secret string
 		{sqladmin.AgentUser, old, secret}, {sqladmin.CopyUser, copySecret(old), copySecret(secret)},
 	} {
 		if a.accepts(ctx, change.user, change.after) == nil {
-			continue // an interrupted rotation already set the new password; setting it again would discard the old password
+			// An interrupted rotation has already set the new password. Setting it again would
+			// discard the old password.
+			continue
 		}
 		err := sqladmin.ExecOn(ctx, conn, "set a new password", fmt.Sprintf(
 			"ALTER USER '%s'@'%s' IDENTIFIED WITH caching_sha2_password BY ? RETAIN CURRENT PASSWORD", change.user, sqladmin.AgentHost), change.after)

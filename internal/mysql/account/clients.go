@@ -46,11 +46,12 @@ func NewClients(server *sqladmin.Admin) *Clients { return &Clients{server.Client
 
 // Create creates a client account with GRANT OPTION and every privilege that does not endanger the
 // cluster. The account's host is '%', because the server sees all clients on its Unix socket. The
-// account stays locked until it has all its privileges. If an interrupted call left an incomplete
-// account behind, Create completes it. If Create returns ErrUserExists, nothing was changed.
+// account stays locked until it has all its privileges. If a locked account with this name exists,
+// Create takes it to be left over from an interrupted call, and completes it. If Create returns
+// ErrUserExists, nothing was changed.
 //
-// The statements are written to the binary log. Call Create only on the master, while the node is
-// attached to its server as the semi-sync replica (the relay's tail).
+// The statements are written to the binary log. Call Create only on the master, while the agent is
+// connected to the server as its semi-sync replica.
 func (a *Clients) Create(ctx context.Context, name, password string) error {
 	if err := CheckUserName(name); err != nil {
 		return err

@@ -12,8 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
-// An interrupted Create can leave an incomplete account that could write to the mysql schema. Such
-// an account stays locked, and does not count as a client account, until it is complete.
+// A client account can do what applications and dumps need, but nothing that endangers the cluster.
+// The test starts with the locked account that an interrupted Create leaves behind. That account
+// does not count as a client account until Create has completed it.
 func TestClientAccountGetsOnlySafePrivileges(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})

@@ -13,14 +13,17 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// Earlier releases run mysqld with partial_revokes on. The variable changes the effect of GRANT and
-// REVOKE, so every server must apply a statement with the value that its master had. The value is
-// therefore a function of the log position: it is on at the beginning of every log, and off from
-// the statement that sets rewrite.ConversionAttribute. This holds for a follower, a restore and a
-// standby cluster alike:
+// Earlier PhxSQL releases run mysqld with partial_revokes=ON. The "conversion" in this package
+// turns the variable off for a whole cluster, and adapts the existing grants.
+//
+// The variable changes the effect of GRANT and REVOKE, so every server must apply a statement with
+// the value that its master had. The value therefore depends only on the position in the replicated
+// log. It is ON at the beginning of every log, and OFF from the ALTER USER statement that sets the
+// account attribute rewrite.ConversionAttribute. Followers, restores and standby clusters all get
+// the right value in two ways:
 //
 //   - At its start, a server derives the value from its data; see startMode.
-//   - The replication source switches a server just before that statement; see
+//   - The agent turns the variable off on a replica just before it sends that statement; see
 //     Clients.EndPartialRevokes.
 //
 // A new cluster is converted before it gets its first account.
@@ -37,9 +40,8 @@ const stageQuery = "IFNULL((SELECT user_attributes->>'$.metadata." + rewrite.Con
 	"' FROM mysql.user WHERE user = '" + rewrite.ConversionUser + "' AND host = 'localhost'), '')"
 
 // startMode is the statement that sets partial_revokes when the server starts; it is part of the
-// init file. It turns the variable on until the conversion (see Clients.Convert) has turned it off.
-// It also turns it on while any partial revoke exists, because the server would refuse to turn it
-// off.
+// init file. It selects ON if the conversion (see Clients.Convert) has not turned the variable off
+// yet. It also selects ON if any partial revoke exists, because the server would then refuse OFF.
 const startMode = "SET GLOBAL partial_revokes = IF(" + stageQuery + " = ''" +
 	" OR EXISTS (SELECT 1 FROM mysql.user WHERE JSON_LENGTH(user_attributes, '$.Restrictions')), 'ON', 'OFF')"
 
@@ -65,17 +67,18 @@ type Conversion struct {
 // repeated on any master.
 //
 // The parameter upgraded reports whether all members support the conversion. If they do not, or if
-// there are obstacles, Convert leaves partial_revokes on. It then only completes earlier REVOKE
-// statements on schema patterns, by also revoking the per-schema grants that an earlier release
-// derived from those patterns.
+// there are obstacles, Convert leaves partial_revokes on. It then does only part of the work. An
+// earlier release copies a grant on a pattern, such as `app%`, to each matching schema. If a client
+// has since revoked the grant on the pattern, Convert revokes the copies too.
 func (a *Clients) Convert(ctx context.Context, upgraded bool) (Conversion, error) {
 	conn, err := a.server.DB().Conn(ctx)
 	if err != nil {
 		return Conversion{}, fmt.Errorf("convert grants: %w", err)
 	}
 	defer conn.Close()
-	// Read the grants without a lock first, to see whether the conversion is possible. It can stay
-	// impossible indefinitely, and a lock would then block account statements at every attempt.
+	// Check without a lock whether the conversion is possible. An obstacle can persist
+	// indefinitely, and locking the grant tables at every attempt would keep blocking account
+	// statements.
 	g, err := readGrantTables(ctx, conn)
 	if err != nil || g.stage == stageDone {
 		return Conversion{Done: err == nil}, err

@@ -33,9 +33,8 @@ func expansionKey(pattern, schema string) string {
 	return fmt.Sprintf("k%x", sum[:8])
 }
 
-// noted returns one kind of entries from the account attribute in which earlier releases describe
-// expanded wildcard grants; see patternAttribute. The argument is the first letter of the entries'
-// keys. The result maps each schema or pattern to its privileges.
+// noted decodes the entries of the account's patternAttribute whose keys begin with the given
+// letter: "p", "o" or "r". The result maps each schema or pattern to the entry's value.
 func (e *grantee) noted(kind string) map[string]privileges {
 	all := map[string]privileges{}
 	for key, value := range e.notes {
@@ -188,10 +187,11 @@ func (g *grantTables) obstacles() (found []string) {
 	return found
 }
 
-// wouldGain reports whether the grantee would get new privileges on a schema once the server
-// applies the grantee's wildcard grant that matches the schema. That happens if the privileges were
-// revoked on that one schema. It also happens for a system schema, because earlier releases never
-// extended wildcard grants to system schemas.
+// wouldGain reports whether turning partial_revokes off would give the grantee new privileges on a
+// schema, through its grant on a matching pattern. For example, a client may have granted SELECT on
+// `joe%`, and then revoked it on joe2 alone; the pattern would give that access back. A pattern
+// that matches a system schema also adds privileges, because earlier releases never extended
+// wildcard grants to system schemas.
 func (e *grantee) wouldGain(pattern, schema string) bool {
 	switch held := e.grants[schema]; {
 	case e.grants[pattern]&^held&^e.global == 0:
@@ -213,9 +213,9 @@ func (g *grantTables) isExpansion(e *grantee, schema string) bool {
 
 // prepare returns the statements to run just before partial_revokes is turned off. While the
 // variable is on, they change no account's access. They do two things. First, they mark the grants
-// that will become obsolete, so that cleanUp can revoke them later. Second, they preserve each
-// grant on a schema whose name contains a wildcard character, by adding a copy with the name
-// escaped. Without partial_revokes, the server would read such a name as a pattern.
+// that will become obsolete, so that cleanUp can revoke them later. Second, they copy each grant on
+// a schema whose name contains a wildcard character, such as my_app, to the escaped name my\_app.
+// Without partial_revokes, the server would read the original name as a pattern.
 func (g *grantTables) prepare() (statements []string) {
 	// While roles are active, a grant that names a schema exactly overrides the pattern grants of
 	// the account and of its other roles.

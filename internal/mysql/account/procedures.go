@@ -35,7 +35,8 @@ func procedures() []string {
 	return lines
 }
 
-// executeConcat returns statements that execute the concatenation of SQL expressions.
+// executeConcat returns stored procedure code for dynamic SQL. The code concatenates the values of
+// the given SQL expressions, and executes the result as a statement.
 func executeConcat(expressions ...string) string {
 	return " SET @phxsql = CONCAT(" + strings.Join(expressions, ", ") + "); PREPARE phxsql FROM @phxsql; EXECUTE phxsql; DEALLOCATE PREPARE phxsql;"
 }
