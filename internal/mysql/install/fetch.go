@@ -17,9 +17,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// tree describes a private tree to fetch, that is, an installation inside the cache directory. It
-// gives the tree's name, the packages to download, and the files to remove. The first package
-// determines the version.
+// tree describes how to download a "private tree", that is, an installation inside the cache
+// directory. It gives the tree's name, the packages to download, and the files to remove. The first
+// package determines the version.
 type tree struct {
 	name     string
 	packages []string

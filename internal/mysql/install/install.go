@@ -85,8 +85,8 @@ type Install struct {
 	Basedir string
 	// Server is the mysqld program.
 	Server string
-	// Root is the root directory of a downloaded installation (a private tree). It is empty if
-	// MySQL is installed on the system.
+	// Root is the root directory of a downloaded installation that has its own dynamic loader, that
+	// is, one made from Debian's packages. It is empty for all other installations.
 	Root string
 
 	file    fileID // identity of the Server file when its version was read
@@ -120,8 +120,8 @@ func (in Install) CheckUnchanged(ctx context.Context) error {
 		in.Server, now.Version, in.Version.Series())
 }
 
-// Private reports whether the programs run from a private tree, that is, from an installation that
-// was downloaded into the cache directory.
+// Private reports whether the programs run with their own dynamic loader and libraries. This is the
+// case for an installation that was downloaded from Debian's packages; see Root.
 func (in Install) Private() bool { return in.Root != "" }
 
 func (in Install) String() string {
@@ -304,10 +304,10 @@ func (in Install) identify(ctx context.Context) (Install, error) {
 	return in, nil
 }
 
-// Command returns a command that runs one of the engine's programs: "mysqld", "mysql", "mysqldump",
-// "mysqladmin" or "mysqlbinlog". For mysqld, the paths of a private tree are appended to the
-// arguments, so they override an option file. A missing program is reported when the command is
-// started.
+// Command returns a command that runs one of the installation's programs: "mysqld", "mysql",
+// "mysqldump", "mysqladmin" or "mysqlbinlog". For the mysqld of a downloaded Debian package, it
+// appends options such as --basedir and --plugin-dir, which override those in an option file. A
+// missing program is reported when the command is started.
 func (in Install) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	if name == "mysqld" {
 		return in.program(ctx, in.Server, slices.Concat(args, in.serverPaths(), in.Version.vendorOptions()))

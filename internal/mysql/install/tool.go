@@ -28,7 +28,7 @@ var toolTrees = map[string]tree{
 		packages: []string{"mydumper"},
 		drop:     []string{"usr/share/man", "usr/share/locale", "usr/share/lintian", "usr/share/gdb", "usr/share/gcc"},
 	},
-	"mariadb": { // the client; the tree also has the server
+	"mariadb": { // the tool is the client program, but the server is downloaded too
 		name:     "mariadb",
 		packages: []string{"mariadb-server-core", "mariadb-client-core"},
 		drop:     []string{"usr/share/man", "usr/share/locale", "usr/share/lintian", "usr/share/gdb", "usr/share/gcc"},

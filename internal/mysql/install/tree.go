@@ -16,9 +16,10 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
-// A private tree is a directory in the cache with a manifest. A conda environment or a tarball runs
-// with the system's C library. Debian's packages need the C library they were built for, so their
-// programs are started through the tree's own loader:
+// A private tree is an installation that was downloaded into the cache directory. A manifest file
+// identifies it. Programs from conda-forge or from a tarball run with the system's C library.
+// Programs from Debian's packages need the C library that they were built for, so they are started
+// through the dynamic loader in their own tree:
 //
 //	CACHE/engine-9.7.4-2/
 //	  phxsql-tree.json                      manifest, written last
@@ -67,7 +68,7 @@ func loaderOf(root string) string {
 }
 
 // loaderArgs returns the command line prefix that runs path with the loader of the tree at root. It
-// is empty if root is not a private tree.
+// is empty if root is empty, or if the tree has no loader.
 func loaderArgs(root, path string) []string {
 	loader := ""
 	if root != "" {
