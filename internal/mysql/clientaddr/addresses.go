@@ -20,10 +20,10 @@ import (
 // server. It serves one server process at a time, and is safe for concurrent use.
 type Addresses struct {
 	server netip.AddrPort
-	// replaced is a map of the connections whose TCP socket in the server has been replaced with a
-	// Unix socket. The key is the inode of the Unix socket, and the value is the *clientConn. The
-	// map is needed because a signal can make the kernel repeat getpeername after the replacement,
-	// and the repeated call must return the same address.
+	// replaced holds the connections whose TCP socket in the server has been replaced with a Unix
+	// socket. It maps the inode of the Unix socket to the *clientConn. A signal can make the kernel
+	// restart the server's getpeername call after the replacement, and the restarted call must
+	// return the same client address.
 	replaced sync.Map
 
 	mu       sync.Mutex

@@ -16,8 +16,8 @@ import (
 )
 
 // A round trip over TCP costs several times as much as over a Unix socket, at both ends. The server
-// checks only once that a connection uses TCP. After that check, this package therefore replaces
-// the server's TCP socket with a Unix socket.
+// needs TCP only for its single getpeername call on a new connection. While handling that call,
+// this package therefore replaces the server's TCP socket with a Unix socket.
 
 // clientConn is a connection to the server that this program has opened for a client.
 type clientConn struct {
@@ -122,7 +122,9 @@ type addFDRequest struct {
 // identifies the TCP socket: the server has just called getpeername on it. On failure, nothing is
 // changed.
 func (s *server) replaceSocket(n notification, v *clientConn, nonblocking bool) error {
-	v.mu.Lock() // hold the lock throughout, because the replacement closes the TCP connection before v.replacement is set
+	// Hold the lock throughout. The replacement closes the TCP connection, which wakes awaitServer,
+	// and that function must not read v.replacement before it is set.
+	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.waitEnded || v.replacement != nil {
 		return errWaitEnded

@@ -7,6 +7,6 @@
 // server closes the connection. Other system calls are unaffected. The accepted socket is also
 // replaced with a Unix socket, which is cheaper.
 //
-// This requires no privileges, namespaces or files. If the system does not allow it, the server is
-// configured not to listen at all, and Err returns the reason.
+// This requires no privileges, namespaces or files. If the system does not allow the interception,
+// the server accepts no TCP connections, and Addresses.Err returns the reason.
 package clientaddr

@@ -25,7 +25,9 @@ func init() { runtime.LockOSThread() } //nolint:gochecknoinits // only init is c
 
 func TestMain(m *testing.M) {
 	launched := make(chan struct{})
-	go func() { Launch(); close(launched) }() // the harder case: exec then replaces the process's main thread
+	// Call Launch on another thread than the main thread. This is the harder case, because exec
+	// then replaces the main thread, and the process briefly appears to have exited.
+	go func() { Launch(); close(launched) }()
 	<-launched
 	if len(os.Args) == 3 && os.Args[1] == "small-server" {
 		smallServer(os.Args[2])

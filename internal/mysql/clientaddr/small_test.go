@@ -121,9 +121,9 @@ func TestClientAddressesWorkAfterEveryServerStart(t *testing.T) {
 	}
 }
 
-// TestDialWhenServerSkipsGetpeername covers a server that sends an error, closes the connection or
-// stays silent.
-func TestDialWhenServerSkipsGetpeername(t *testing.T) {
+// The server may never call getpeername. Dial must still return if the server sends an error or
+// closes the connection, or if ctx ends while the server stays silent.
+func TestDialReturnsIfServerNeverCallsGetpeername(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
