@@ -39,9 +39,10 @@ func Select(accounts []Account, address string) (selected []Account) {
 	return selected
 }
 
-// specificity orders accounts as the server does: a literal host, a CIDR prefix, a netmask, a
-// pattern by the position of its first wildcard, and the empty host. For the same host, an
-// anonymous account comes last.
+// specificity returns a rank for the account's host; the server prefers the matching account with
+// the highest rank. From highest to lowest, the order is: a literal host, a CIDR prefix, an address
+// with a netmask, a pattern, and the empty host. A pattern ranks higher the later its first
+// wildcard appears. For the same host, an anonymous account ranks below a named one.
 func (a Account) specificity() int {
 	const literal = 300 // above the length of any host
 	rank := literal
@@ -59,9 +60,9 @@ func (a Account) specificity() int {
 	return 2*rank + 1
 }
 
-// NativeDigest returns SHA1(p), given a client's mysql_native_password scramble for a password p.
-// The digest is empty for an empty password. The second result is false unless p is a password of
-// the account.
+// NativeDigest verifies a client's mysql_native_password scramble against the account's hashes. If
+// the client has used a password p of the account, it returns SHA1(p) and true. The digest is empty
+// for an empty password.
 func (a Account) NativeDigest(nonce, scramble []byte) ([]byte, bool) {
 	if a.Plugin != wire.NativePassword {
 		return nil, false

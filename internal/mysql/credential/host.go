@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// HostMatches matches an address against a pattern, a CIDR prefix or an address with a netmask.
+// HostMatches reports whether a client's address matches the host part of an account name. The host
+// is a LIKE pattern, a CIDR prefix or an address with a netmask.
 func HostMatches(address, host string) bool {
 	network, netmask, masked := strings.Cut(host, "/")
 	ip, err := netip.ParseAddr(address)
@@ -20,7 +21,8 @@ func HostMatches(address, host string) bool {
 	return err == nil && prefix.Contains(ip)
 }
 
-// Like matches text against a pattern of LIKE, bytewise as the server does in its grant tables.
+// Like reports whether text matches a LIKE pattern. It compares bytes, as the server does for the
+// patterns in its grant tables.
 func Like(text, pattern string) bool {
 	t, p := 0, 0
 	retryText, retryPattern := 0, -1 // where to backtrack to: the positions just after the last %
