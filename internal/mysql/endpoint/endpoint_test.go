@@ -38,7 +38,7 @@ func writeRSACertificate(t *testing.T) string {
 
 // The server is configured without elliptic-curve ciphers, which Oracle's builds of MySQL 5.7 lack.
 // It also overrides the character set that a client requests at login.
-func TestConnectToMySQL57(t *testing.T) {
+func TestConnectionsToMySQL57UseRequestedTLSModeAndCharset(t *testing.T) {
 	file := writeRSACertificate(t)
 	s := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: mysqltest.Series(t, "5.7")}, TCP: true, Args: []string{
 		"--ssl-cert=" + file, "--ssl-key=" + file,

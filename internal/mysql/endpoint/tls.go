@@ -47,9 +47,9 @@ func (e Endpoint) tlsConfig() (conf *tls.Config, required bool, err error) {
 	return conf, required, nil
 }
 
-// cipherSuites returns Go's default suites and those with RSA key exchange. Many builds of MySQL 5.7
-// have no elliptic curves, and Go has no finite-field Diffie-Hellman, so only the latter suites are
-// common to both. They are offered last.
+// cipherSuites returns Go's default suites, followed by those with RSA key exchange. Many builds of
+// MySQL 5.7 need the RSA suites: these builds lack elliptic curves, and Go lacks finite-field
+// Diffie-Hellman, so they have no other key exchange in common.
 func cipherSuites() []uint16 {
 	var ids []uint16
 	for _, s := range tls.CipherSuites() {
