@@ -49,7 +49,7 @@ func (t *Tracker) Skip(p Position) {
 	}
 }
 
-// Done records that the oldest value in flight is chosen.
+// Done records that the oldest proposed entry has been committed to the replicated log.
 func (t *Tracker) Done() {
 	if t.head == len(t.pending) {
 		panic("semisync: a completed value was never proposed")
