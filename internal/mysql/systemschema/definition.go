@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// Name is the name of the schema.
+// Name is the name of MySQL's system schema.
 const Name = "mysql"
 
 // Error codes of MySQL.

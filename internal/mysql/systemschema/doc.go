@@ -2,9 +2,10 @@
 // that clients get for them.
 //
 // MySQL lets an account with global privileges write to that schema, and so give itself any other
-// privilege. The commit path therefore refuses every logged change; see package inputs. Because such
-// a refusal restarts the master, the proxy refuses the statements that it can recognize before the
-// server executes them. The same applies to a GRANT of a global privilege that clients cannot have.
+// privilege. The master therefore refuses to replicate a client's transaction that changes the
+// schema; see package inputs. Rolling such a transaction back takes a restart of mysqld. To avoid
+// that, the proxy uses this package to refuse the statements that it can recognize before the
+// server executes them. It also refuses a GRANT of a global privilege that clients cannot have.
 //
 // The package does no I/O. It ignores case when it compares schema names; if a name is not in
 // lowercase, the caller must check lower_case_table_names.
