@@ -8,10 +8,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// abandonedAfter is how long a transaction may stay idle after the member that forwarded its
-// session to this node has become unreachable. The transaction is then rolled back. All members
-// also appear unreachable just after this node's own process was suspended. The delay is long
-// enough to hear from them again in that case.
+// abandonedAfter is how long a forwarded session's transaction may stay idle while the member that
+// forwarded the session is unreachable. The transaction is then rolled back. The delay prevents
+// needless rollbacks after this node's own process was suspended: all members then appear
+// unreachable until their next announcements arrive.
 const abandonedAfter = 5 * time.Second
 
 // endAbandonedTransactions rolls back the transactions that unreachable members have left open on

@@ -120,8 +120,8 @@ func (a *Agent) newAdminServer() *apiserver.Server {
 			}}
 		so.Metrics = prometheus.Gatherers{a.opt.Registry, own.gatherer()}
 	}
-	// The action log is never closed, because closing a file on a stalled disk could block the
-	// shutdown.
+	// The action log, which records requests to the admin API, is never closed. Closing a file on a
+	// stalled disk could block the shutdown.
 	if actions, err := telemetry.OpenFile(filepath.Join(a.cfg.Node.DataDir, "actions.log")); err != nil {
 		a.log.Error("actions are not recorded", telemetry.KeyError, err)
 	} else {

@@ -68,8 +68,8 @@ type Options struct {
 	// Password reads bootstrap.password_file. It is required with bootstrap.members.
 	Password func() (string, error)
 
-	// started, if not nil, receives the Agent once the node is running. Trial restores use this
-	// channel.
+	// started, if not nil, receives the Agent once the node is running. It is used by trial
+	// restores, which test a backup by running a temporary node on it.
 	started chan<- *Agent
 }
 
@@ -89,7 +89,7 @@ type Agent struct {
 	noEngine    error // why no MySQL installation was found; a witness runs without one
 	advertised  config.Addresses
 	listeners   listeners
-	skewedClock bool // set if a fault drill can skew the clock that measures leases
+	skewedClock bool // set if fault injection can skew the clock that measures leases
 	secret      *identity.Secret
 	creds       *identity.Credentials
 	key         *identity.Key // nil until this node has claimed the data directory

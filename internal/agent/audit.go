@@ -70,7 +70,8 @@ func (a *Agent) auditState() consistency.State {
 // Executed implements consistency.Server.
 func (d *localServer) Executed(ctx context.Context) (*gtid.Set, error) { return d.executed(ctx) }
 
-// Repair implements consistency.Server. The server's role cannot change during the repair.
+// Repair implements consistency.Server. It prevents the server from switching between master and
+// replica during the repair.
 func (d *localServer) Repair(ctx context.Context, f func(*sql.Conn, func([]string) error) error) error {
 	d.role.Lock()
 	defer d.role.Unlock()

@@ -71,8 +71,9 @@ func (b *backups) elected() bool {
 }
 
 // named reports whether the setting backup.member selects this node to write the backups. Each
-// member checks the setting only against its own name and ID, and announces the result. All members
-// decide from these announcements, so they agree even if their configuration files differ.
+// member compares the setting only with its own name and ID, and announces the result. The election
+// of the backup sender uses only these announcements, so all members agree on the sender even if
+// their configuration files differ.
 func (b *backups) named() bool {
 	member := b.a.settings.Now().Backup.Member
 	return member != "" && (member == b.a.cfg.DisplayName() || member == strconv.FormatUint(uint64(b.a.cfg.Node.ID), 10))
@@ -109,9 +110,9 @@ func (b *backups) usedByOthers(target string) bool {
 // repaired returns the log position through which the local server has performed all row repairs
 // that consistency checks have requested.
 //
-// On a follower, this is the position through which the node has sent the log to its mysqld. The
-// node stops sending at each repair request until that repair is done, so all earlier repairs are
-// complete. The master never needs repairs, because its rows are authoritative.
+// On a follower, this is the position through which the node has sent the log to its mysqld. A
+// repair request is a log entry, and the node sends nothing beyond that entry until the repair is
+// done. The master never needs repairs, because its rows are authoritative.
 func (b *backups) repaired() paxos.Instance {
 	if b.a.serves() {
 		return b.a.group.Chosen()

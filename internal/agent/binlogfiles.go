@@ -33,16 +33,17 @@ type beginFileRequest struct {
 const (
 	fileCheckInterval = 10 * time.Second
 	// fileStep is added to the binary log file number if a member requests a new file without
-	// knowing the current number. The step is so large that the new number is unused on all
-	// members. In normal operation the number grows far more slowly: only at a change of master,
-	// after a clone, or after 128 MiB.
+	// knowing the current number. The step is so large that no member has used the new number yet.
+	// In normal operation the number grows far more slowly: a new file starts only at a change of
+	// master, after a clone, or after 128 MiB.
 	fileStep = 1_000_000
 )
 
-// ensureFilesKnown makes sure that this node can serve a binary log file from its beginning,
-// because some readers search each listed file from there. If the node started without the
-// beginning of the current file, it asks the leader to start a new file. That happens after a
-// clone, or if the log was trimmed by an older release that did not track files.
+// ensureFilesKnown makes sure that this node can serve at least one binary log file from its
+// beginning. Some binary log readers need that, because they scan each listed file from its start.
+// If the node lacks the beginning of the current file, it asks the leader to start a new file. The
+// beginning is missing after a clone, or if the log was trimmed by an older release that did not
+// track files.
 func (b *binlogReaders) ensureFilesKnown(ctx context.Context) {
 	for range retry.Every(ctx, fileCheckInterval) {
 		req, served := beginFileRequest{Through: b.journal.Through()}, b.journal.Binlog()

@@ -42,8 +42,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// build creates all components in dependency order. No component runs until start is called, so a
-// callback may refer to a component that is built later.
+// build creates all components in dependency order. No component runs until Agent.start is called,
+// so a callback may refer to a component that is built later.
 func (a *Agent) build(ctx context.Context) error {
 	if err := a.listeners.open(&a.cfg); err != nil {
 		return err
@@ -206,7 +206,8 @@ func randBelow(n int64) int64 {
 	return v.Int64()
 }
 
-// checkMembership rejects a log that does not belong to this node.
+// checkMembership returns an error if the replicated log in the data directory does not belong to
+// this node.
 func (a *Agent) checkMembership() error {
 	ms := a.group.Leader().Members
 	if ms.Blank() {

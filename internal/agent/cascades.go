@@ -10,7 +10,8 @@ import (
 )
 
 // listReaders lists the readers of the binary log. It adds a note if foreign key cascades change
-// rows without logging them, because readers other than replicas miss those changes.
+// rows without writing those changes to the binary log. A replica repeats the cascades itself, but
+// any other reader misses the changes.
 func (a *Agent) listReaders(ctx context.Context) (api.ReaderList, error) {
 	list, err := a.readers.Readers(ctx)
 	if err != nil {

@@ -57,7 +57,7 @@ func (d *frontend) problems() []api.Problem {
 	}}
 }
 
-// mayBeMember reports whether an address could belong to another node.
+// mayBeMember reports whether a client's IP address could belong to another member of the cluster.
 func (d *frontend) mayBeMember(a netip.Addr) bool {
 	if a.IsLoopback() {
 		return true

@@ -39,7 +39,8 @@ func checkClock() error {
 	return nil
 }
 
-// leaseClock returns the clock that measures leases, and whether a drill can skew it.
+// leaseClock returns the clock that measures leases, and whether a fault drill (a fault injection
+// test) can skew that clock.
 func leaseClock(log *slog.Logger) (clock func() paxos.Time, skewed bool, err error) {
 	path := os.Getenv(host.EnvSkew)
 	if path == "" {

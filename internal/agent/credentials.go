@@ -15,9 +15,9 @@ import (
 // and returns []credential.Account.
 const callCredentials = "client_credentials"
 
-// serveCredentials registers the handler of callCredentials, and returns the implementation of
-// proxy.Options.Credentials. The accounts are read on the leader, because the local server may not
-// have applied the latest password change.
+// serveCredentials lets the proxy look up the accounts of a user name. It registers the handler of
+// callCredentials, and returns the function for proxy.Options.Credentials. The accounts are read on
+// the leader, because the local server may not have applied the latest password change.
 func (d *frontend) serveCredentials() func(context.Context, string) ([]credential.Account, error) {
 	peers.Handle(d.peers, callCredentials, func(ctx context.Context, _ paxos.NodeID, user string) ([]credential.Account, error) {
 		return account.Credentials(ctx, d.db.DB(), user)

@@ -130,9 +130,9 @@ func noMaster(st api.Status) api.Problem {
 	return p
 }
 
-// clarifyNoLeader corrects the no_leader problems that other members report, if this node knows of
-// a master. A master implies that the cluster has a leader. The real fault is then in the network
-// between the master and the reporting member, and the problem is reworded to say so.
+// clarifyNoLeader rewords a member's no_leader problem if the status also shows a master. The
+// cluster does have a leader in that case, and the real fault is that the member cannot reach the
+// master.
 func clarifyNoLeader(members []api.MemberStatus) {
 	i := slices.IndexFunc(members, func(m api.MemberStatus) bool { return m.Master })
 	if i < 0 {

@@ -49,7 +49,8 @@ func (d localData) Refuse(data int, where string, master paxos.NodeID) {
 	d.loop.Refuse(data, where, master)
 }
 
-// roleGuard prevents the local server's role from changing while its accounts are modified.
+// roleGuard prevents the local server from switching between master and replica while its accounts
+// are modified.
 type roleGuard struct{ *Agent }
 
 func (k roleGuard) Keep() (release func(), ok bool) {
@@ -57,7 +58,7 @@ func (k roleGuard) Keep() (release func(), ok bool) {
 	if s == nil || s.View.Stopping || !s.Whole() || !k.db.role.TryLock() {
 		return nil, false
 	}
-	if k.db.fenced.Load() { // refuse on a fenced (read-only) master: changing an account would clear super_read_only, and so let clients write
+	if k.db.fenced.Load() { // refuse in read-only mode: changing an account would clear the master's super_read_only, and so let clients write
 		k.db.role.Unlock()
 		return nil, false
 	}

@@ -4,7 +4,8 @@
 // It is the only package that knows all components, and none of them imports it. Each component
 // declares the interfaces that it needs; the small types here that embed *Agent implement them.
 //
-// File build.go creates the components, and lifecycle.go has the order in which they start and stop.
-// Their goroutines end when Run returns, unless a stalled disk blocks them. The server process exits
-// before the log is closed, and is killed if this process dies for any reason.
+// File build.go creates the components, and lifecycle.go defines the order in which they start and
+// stop. The components' goroutines end when Run returns, unless a stalled disk blocks them. The
+// mysqld process exits before the replicated log is closed, and is killed if the agent's process
+// dies for any reason.
 package agent

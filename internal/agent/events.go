@@ -11,7 +11,7 @@ import (
 )
 
 // buildEvents builds the event log, and the component that saves a copy of rolled-back
-// transactions. It must run before the control loop is built.
+// transactions. It must run before the control loop is built, because the loop reports to both.
 func (a *Agent) buildEvents() error {
 	var err error
 	var alive time.Time

@@ -45,9 +45,13 @@ func outageOf(a *Agent, members []api.MemberStatus, now time.Time) *api.Outage {
 	return o
 }
 
-// outageUnder describes an outage in which the cluster has a leader, but no master. The result
-// distinguishes two cases. Either the leader is about to become the master, or it is a former
-// master or a failed member whose lease has not expired yet.
+// outageUnder describes an outage, given the current leader and the last master. The result
+// distinguishes three cases:
+//
+//   - Outage.Leader is set if the leader is about to become the master.
+//   - Outage.LeaseHolder is set if the leader is a former master or a failed member whose lease has
+//     not expired yet.
+//   - Neither field is set if no member is known to have been elected.
 func outageUnder(leader, lastMaster paxos.NodeID, members []api.MemberStatus) *api.Outage {
 	i := slices.IndexFunc(members, func(m api.MemberStatus) bool { return m.ID == leader })
 	if i < 0 {

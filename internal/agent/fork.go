@@ -27,9 +27,9 @@ func (b *backups) config() config.Backup {
 }
 
 // sends reports whether this node writes the backups. The node must have been elected for that
-// task, and must have finished joining. A joining node may have the wrong backup settings: if its
-// cluster was created as a copy of another cluster, the node temporarily has the original cluster's
-// settings.
+// task, and must have finished joining. A joining node is excluded because its backup settings may
+// be wrong: in a cluster that was created as a copy of another cluster, a joining node temporarily
+// has the original cluster's settings.
 func (b *backups) sends() bool {
 	_, joining := b.a.pendingJoin.Get()
 	return !joining && b.elected()

@@ -182,8 +182,8 @@ func parseTLSVersions(list string) (lowest, highest uint16) {
 	return lowest, highest
 }
 
-// withdrawAuthority removes the cluster's CA certificate, ca.pem, from mysqld's data directory.
-// This lets mysqld generate its own certificates, which it does not do while a ca.pem exists.
+// withdrawAuthority removes the cluster's CA certificate, ca.pem, from mysqld's data directory, so
+// that mysqld can generate its own certificates. MySQL generates none while a ca.pem exists.
 func withdrawAuthority(dir string) error {
 	path := filepath.Join(dir, "data", "ca.pem")
 	if b, err := os.ReadFile(path); err == nil && pki.IsAuthority(b) {

@@ -69,7 +69,7 @@ func TestTLSTerminationDependsOnOptions(t *testing.T) {
 
 // The proxy honors MySQL's require_secure_transport, whether it is set in the configuration file or
 // in the cluster settings. The cluster settings override the file.
-func TestRequireSecureTransportOption(t *testing.T) {
+func TestProxyHonorsRequireSecureTransport(t *testing.T) {
 	const key = "engine.options.require_secure_transport"
 	for _, c := range []struct {
 		own    bool // the value of proxy.require_tls

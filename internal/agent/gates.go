@@ -37,16 +37,16 @@ type gates struct {
 	routesOutside bool          // the read-write port forwards to an external server
 }
 
-// allows reports whether the proxy may forward the next piece of a server response to a client.
-// This node must still hold the lease, in the same leadership term in which it began to admit
-// clients. The proxy calls allows for every piece.
+// allows reports whether the proxy may forward data from the server to a client. The proxy calls it
+// for every part of a response. This node must still hold the lease, in the same leadership term in
+// which it began to admit clients.
 func (g *gates) allows() bool {
 	term := g.open.Load()
 	return term != nil && g.term() == *term && g.lease()
 }
 
-// Open opens the gate for a leadership term. If the sessions of an earlier term are still being
-// disconnected, Open waits for that to finish, so that new sessions are not disconnected too.
+// Open admits clients for the given leadership term. If the sessions of an earlier term are still
+// being disconnected, Open waits for that to finish, so that new sessions are not disconnected too.
 func (g *gates) Open(term paxos.Ballot) {
 	if g.cut != nil {
 		<-g.cut

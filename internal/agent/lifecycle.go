@@ -73,9 +73,9 @@ type inbound struct {
 	*peers.Peers
 }
 
-// start starts all components. Their goroutines run concurrently, so a component must not rely on
-// the progress of another goroutine. It can rely only on the synchronous calls that precede it in
-// this function.
+// start starts all components. Their goroutines run concurrently, so a component cannot assume that
+// an earlier component has made any progress. Only the synchronous calls in this function are
+// ordered.
 func (a *Agent) start() {
 	t := a.tasks
 
@@ -91,7 +91,7 @@ func (a *Agent) start() {
 	t.start(a.followSettings, newOrderWatcher(a).Run, newScanExpediter(a).Run)
 	t.startCritical(func(ctx context.Context) error { return a.source.Serve(ctx, a.sourceLn) })
 
-	// Restore the state of the previous run. If the local data is known to differ from the
+	// Restore the findings of the previous run. If the local data is known to differ from the
 	// cluster's data, tell the control loop before it makes its first decision. Otherwise the node
 	// could serve the wrong data.
 	t.start(a.events.Run, a.backlog.Run, func(ctx context.Context) { a.keyless.Run(ctx, a.db.Tables, a.log) })

@@ -54,8 +54,9 @@ func (a *Agent) witness() bool {
 }
 
 // arriving reports whether this node is replicating, but is not a full member yet. A node is not a
-// full member while its data is unverified, or while it waits for the role that it has requested.
-// The master throttles commits to let such a node catch up; see package flowcontrol.
+// full member while its data is unverified or being repaired, or while it waits for the role that
+// it has requested. The master throttles commits to let such a node catch up; see package
+// flowcontrol.
 func (a *Agent) arriving(s *control.Snapshot) bool {
 	w := a.pendingJoin.Role()
 	v := &s.View

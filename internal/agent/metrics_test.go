@@ -13,9 +13,10 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
-// The metrics for disks, clients and statements must exist and be documented in docs/reference/metrics.md. If
-// mysqld does not respond, only the metrics that come from mysqld are missing.
-func TestNodeMetrics(t *testing.T) {
+// The metrics for disks, clients and statements must exist and be documented in
+// docs/reference/metrics.md. If mysqld does not respond, only the metrics that come from mysqld are
+// missing.
+func TestNodeMetricsAreExportedAndDocumented(t *testing.T) {
 	var down error
 	m := &nodeMetrics{
 		disks:   map[string]string{"log": t.TempDir()},

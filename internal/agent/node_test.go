@@ -113,8 +113,8 @@ func (n *node) waitMaster(t *testing.T, beyond uint64) api.MemberStatus {
 	}
 }
 
-// TestSingleNodeLifecycle runs one node with a real server. It initializes the cluster, writes to it, kills
-// mysqld, stops the node, and restarts it with another secret.
+// TestSingleNodeLifecycle runs one node with a real server. It initializes the cluster, writes to
+// it, kills mysqld, stops the node, and restarts the node with another cluster secret.
 func TestSingleNodeLifecycle(t *testing.T) {
 	t.Parallel()
 	cfg := realConfig(t)
@@ -204,8 +204,9 @@ func TestSingleNodeLifecycle(t *testing.T) {
 	}
 }
 
-// queryAfterSlowStart starts the server of a stopped node while the node is slow to read its log, and
-// returns the result of a query.
+// queryAfterSlowStart starts the mysqld of a stopped node, and returns the result of a query. The
+// node reads its log only after a delay, to check that mysqld's start waits for the cluster
+// settings in that log.
 func queryAfterSlowStart(t *testing.T, ctx context.Context, cfg config.Config, query string) (result string) {
 	t.Helper()
 	const delay = 500 * time.Millisecond

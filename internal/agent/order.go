@@ -29,9 +29,9 @@ type orderWatcher struct {
 func newOrderWatcher(a *Agent) orderWatcher { return orderWatcher{a.loop, a.journal, a.source, a.db} }
 
 // Run watches for transactions that the server has skipped during replication, until ctx is
-// canceled. It searches the log only if the server still lacks a transaction that was already in
-// the log at the previous check. It reports a skipped transaction only after two checks have found
-// the same one.
+// canceled. To avoid needless work, it searches the log only if the server still lacks a
+// transaction that was already in the log at the previous check. It reports a skipped transaction
+// only after two checks have found the same one.
 func (w orderWatcher) Run(ctx context.Context) {
 	var earlier, checked *gtid.Set
 	var suspicion string
@@ -58,12 +58,13 @@ func (w orderWatcher) Run(ctx context.Context) {
 	}
 }
 
-// expediteAfter is how long a promotion may spend applying its backlog before scanExpediter
-// intervenes. The expediter then speeds up the applier by hiding indexes of low selectivity.
+// expediteAfter is how long a new leader's server may spend applying its backlog before
+// scanExpediter tries to speed it up.
 const expediteAfter = 300 * time.Millisecond
 
-// scanExpediter speeds up a promotion if the pending transactions change tables that have no key.
-// It hides indexes of low selectivity, so that the applier finds rows through a better index.
+// scanExpediter speeds up a promotion whose backlog changes tables without a key. To find a row in
+// such a table, the applier searches the table's first index, however many rows match there. The
+// expediter makes indexes of low selectivity invisible, so that the applier uses a better index.
 type scanExpediter struct {
 	loop   *control.Control
 	source *relay.Source

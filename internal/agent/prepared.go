@@ -18,7 +18,7 @@ type preparedCheck struct {
 	log  *journal.Journal // set before the server first starts; nil if there is nothing to compare with
 	done atomic.Bool
 
-	// Only Observe uses these fields.
+	// Only unblockReplication uses these fields.
 	executed *gtid.Set
 	since    time.Time // time of the applier's last progress, or of the last check
 }
@@ -69,8 +69,9 @@ func (d *localServer) reconcilePrepared(ctx context.Context) error {
 	return err
 }
 
-// reconcilePreparedLater runs reconcilePrepared if StartReplica had to postpone it. It does nothing
-// until the log contains all of the server's transactions. The caller does not hold d.role.
+// reconcilePreparedLater reconciles the server's prepared XA transactions with the log, if
+// StartReplica could not do so because the local log was incomplete. It does nothing until the log
+// contains all of the server's transactions. The caller does not hold d.role.
 func (d *localServer) reconcilePreparedLater(ctx context.Context) error {
 	if d.xa.done.Load() || d.xa.log == nil || d.Alters.Holding() || !d.role.TryLock() {
 		return nil

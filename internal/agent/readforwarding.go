@@ -24,8 +24,8 @@ const (
 )
 
 // readForwarder chooses the member to which the read-only port forwards new sessions. It keeps that
-// member until another member has a better readTier, so that a client's connections usually reach
-// the same server.
+// member until one in a better priority class (see readTier) is available, so that a client's
+// connections usually reach the same server.
 type readForwarder struct {
 	a      *Agent
 	log    *slog.Logger
@@ -198,9 +198,10 @@ func (f *readForwarder) accepts(ctx context.Context, id paxos.NodeID, addr strin
 	return err == nil
 }
 
-// cutLost ends the sessions that were forwarded to a lost member. A member counts as lost if it
-// sends no announcements and fails a probe. The clients of a member that hangs or is partitioned
-// would otherwise wait for many minutes.
+// cutLost ends the sessions that were forwarded to a member that has since become unreachable. A
+// member counts as unreachable if this node has lost contact with it, and its read-only port fails
+// a probe. The clients of a member that hangs or is partitioned would otherwise wait for many
+// minutes.
 func (f *readForwarder) cutLost(ctx context.Context) {
 	for addr, id := range f.used {
 		if f.silent(id) && !f.accepts(ctx, id, addr) {

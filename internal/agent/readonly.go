@@ -21,8 +21,8 @@ import (
 // api.ReadOnlyRequest, and returns an api.ReadOnlyResult.
 const callReadOnly = "read_only"
 
-// callSupersede is the peer call that asks the leader to record that another server has taken over
-// from the cluster. Its argument names who requested the change.
+// callSupersede is the peer call that asks the leader to record that an external server has
+// replaced this cluster as the primary. Its argument names who requested the change.
 const callSupersede = "read_only_supersede"
 
 const (
@@ -51,7 +51,7 @@ func newReadOnlyMode(a *Agent) *readOnlyMode {
 	return m
 }
 
-// supersede records that another server has taken over from the cluster.
+// supersede records that an external server has replaced this cluster as the primary.
 func (m *readOnlyMode) supersede(ctx context.Context, by string) error {
 	return m.peers.CallLeader(ctx, callSupersede, by, &peers.Nothing{})
 }

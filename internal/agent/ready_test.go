@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestReadiness(t *testing.T) {
+func TestNodeIsReadyOnlyWhenInService(t *testing.T) {
 	const follower, master = api.StateFollower, api.StateMaster
 	for _, v := range []readyView{{state: follower, hasMaster: true}, {state: api.StateWitness, hasMaster: true},
 		{state: master, hasMaster: true, lagging: true}} {

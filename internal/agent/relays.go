@@ -153,8 +153,9 @@ func deriveUUID(secret *identity.Secret, use string) gtid.UUID {
 // entries that were chosen before the node started. The second result is false until the position
 // is known.
 //
-// The position comes from the leader, which must know all chosen entries. The leader must also be
-// the master, or be replicating from an external source server.
+// The position comes from the leader, and is reliable only once the leader knows all chosen
+// entries. If another member leads, this node therefore waits until that member announces that it
+// is the master, or that it replicates from an external source server.
 func (a *Agent) caughtUp() (paxos.Instance, bool) {
 	v := a.group.Leader()
 	if v.Leader == a.cfg.Node.ID {

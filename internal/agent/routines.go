@@ -15,9 +15,9 @@ import (
 // dropped; see journal.Journal.Dropped.
 type droppedRoutines func(ctx context.Context, executed *gtid.Set) ([]queryevent.Routine, error)
 
-// finishDrops completes interrupted DROP PROCEDURE, DROP FUNCTION and DROP LIBRARY statements; see
-// queryevent.Routine. The interruption happened in an earlier run of this server, or on the server
-// that was cloned to create this server's data.
+// finishDrops completes interrupted DROP PROCEDURE, DROP FUNCTION and DROP LIBRARY statements,
+// which can leave grants on the dropped routine behind; see queryevent.Routine. The interruption
+// happened in an earlier run of this server, or on the donor from which this server was cloned.
 //
 // finishDrops runs once per server process. It must run while replication is stopped and before any
 // client has written. Otherwise it would mistake newly created objects for remnants of a DROP. The

@@ -68,10 +68,10 @@ func TestReplicaCompletesInterruptedDropOfStoredRoutine(t *testing.T) {
 	holdsCommitsLate(t, ctx, d)
 }
 
-// holdsCommitsLate promotes a replica, and checks the order of the steps. The node must connect to
-// the server as its semi-sync replica first. Only then may the server listen for semi-sync
-// acknowledgments or accept writes. A server that listened earlier could spend a second polling the
-// node's previous, dead connections.
+// holdsCommitsLate promotes a replica, and checks that the server does not listen for semi-sync
+// acknowledgments until it is made writable. By then, the node has connected as its semi-sync
+// replica. A server that listened earlier could spend a second polling the node's previous, dead
+// connections.
 func holdsCommitsLate(t *testing.T, ctx context.Context, d *localServer) {
 	t.Helper()
 	if err := errors.Join(d.StopReplica(ctx), d.OwnPrepared(ctx)); err != nil {

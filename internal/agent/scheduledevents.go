@@ -18,8 +18,8 @@ import (
 // maxEventRetryDelay is the maximum backoff between attempts to enable scheduled events.
 const maxEventRetryDelay = 15 * time.Second
 
-// scheduledEvents enables the server's scheduled events while it is the master. It works in the
-// background, so that no event, whatever its name or schema, can block a promotion.
+// scheduledEvents enables the server's scheduled events while the server is the master. The work is
+// done in the background, so that an event that cannot be enabled never blocks a promotion.
 type scheduledEvents struct {
 	// disabled returns a function that reports whether a given scheduled event must stay disabled.
 	// The field is set before the server first starts.

@@ -87,12 +87,14 @@ func (c *splitCluster) Readers() (master uint64, followers []proxy.Follower) {
 }
 
 // splitReaders returns the master's ID, and the followers that may run queries in place of the
-// master.
+// master. A follower is listed only if all of these conditions hold:
 //
-// The master and the follower must both be able to parse their clients' statements, which rules out
-// TLS passthrough. The follower must have the master's SYSTEM time zone, because TIMESTAMP values
-// are shown in that zone by default. A follower whose server does not respond is omitted, because a
-// running query keeps waiting for its follower as long as the follower is listed.
+//   - Neither the master nor the follower passes TLS through to mysqld, because both proxies must
+//     parse their clients' statements.
+//   - The follower has the master's SYSTEM time zone, because TIMESTAMP values are shown in that
+//     zone by default.
+//   - The follower's server responds. A running query keeps waiting for its follower for as long as
+//     that follower is listed.
 func splitReaders(servers []peers.ReadServer) (master uint64, followers []proxy.Follower) {
 	isMaster := func(s peers.ReadServer) bool { return s.Announcement.Member.State == api.StateMaster }
 	able := func(s peers.ReadServer) bool { return s.Announcement.Links && s.Announcement.EndsTLS }

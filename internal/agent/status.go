@@ -118,8 +118,8 @@ func (a *Agent) member() api.MemberStatus {
 	m.Log = api.Log{First: a.group.First(), Chosen: a.group.Chosen(), Applied: s.Applied, Bytes: a.wal.Size(), Durable: a.retention.Held()}
 	if m.Engine.GTIDExecuted != "" && a.arriving(s) {
 		// Derive the applied log position from the server's GTID set. The control loop's value,
-		// s.Applied, is too low until the server has applied the whole backlog that it started
-		// with.
+		// s.Applied, is too low until the server has applied the whole backlog that it had at
+		// startup.
 		m.Log.Applied = max(m.Log.Applied, a.journal.Held(s.Seen.Executed))
 	}
 	if master, alive := a.peers.Alive(a.peers.Master()); alive {

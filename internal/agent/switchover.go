@@ -57,7 +57,8 @@ func (s *switchovers) onSwitchover(ctx context.Context, _ paxos.NodeID, req swit
 		if refusal, ok := errors.AsType[*api.Error](err); !ok || !s.retriable(refusal) || time.Now().After(deadline) {
 			return peers.Nothing{}, err
 		}
-		// The switchover was abandoned because an ALTER TABLE committed while sessions were being
+		// The switchover was abandoned because the target's rows must first be compared or
+		// repaired, for example after an ALTER TABLE that committed while sessions were being
 		// drained. Wait until this node serves as the master again, and then retry.
 		for !s.serves() && time.Now().Before(deadline) {
 			if err := retry.Sleep(ctx, 10*time.Millisecond); err != nil {
@@ -110,9 +111,10 @@ func (s *switchovers) Switchover(ctx context.Context, to string) error {
 	return s.preference.Pin(ctx, target)
 }
 
-// awaitNewMaster waits until this node's status shows the result of a switchover, because the former
-// master's response can arrive before the new master's announcement. The target can be zero. The
-// switchover has succeeded even if the wait ends early.
+// awaitNewMaster waits until this node's status shows the new master after a switchover. The wait
+// is needed because the former master's response can arrive before the new master's announcement. A
+// target of zero means any member other than the former master. The switchover has succeeded even
+// if the wait times out.
 func (s *switchovers) awaitNewMaster(ctx context.Context, former, target paxos.NodeID) {
 	_, _ = retry.Within(ctx, peers.AnnouncedWithin, 10*time.Millisecond, func() (bool, error) {
 		st := api.Status{Members: s.members()}

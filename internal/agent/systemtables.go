@@ -16,10 +16,10 @@ const (
 	gtidCheckTimeout = 10 * time.Second
 )
 
-// reloadGrants ensures that promoting this server does not bring back a revoked GRANT OPTION. A
-// server's cache of the grant tables can keep such an option until the cache is reloaded. Any
-// failed account statement reloads the cache on the master, but not on the followers, so a follower
-// may still have the option.
+// reloadGrants ensures that promoting this server does not bring back a revoked GRANT OPTION. After
+// REVOKE GRANT OPTION, MySQL can keep the option in its privilege cache until the grant tables are
+// reloaded. A failed account management statement causes that reload, but only on the master. A
+// follower can therefore still have an option that the master has lost.
 func (d *localServer) reloadGrants(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, roleChangeTimeout)
 	defer cancel()
@@ -28,8 +28,8 @@ func (d *localServer) reloadGrants(ctx context.Context) {
 	}
 }
 
-// protectGTIDs reverts clients' changes to mysql.gtid_executed while the server is writable. It
-// checks once per second, until ctx is canceled.
+// protectGTIDs reverts any changes that clients make to the table mysql.gtid_executed while the
+// server is writable. It checks once per second, until ctx is canceled.
 func (d *localServer) protectGTIDs(ctx context.Context) {
 	for range retry.Every(ctx, time.Second) {
 		if d.gtidsChanged(ctx, gtidCheckTimeout) {
@@ -40,8 +40,8 @@ func (d *localServer) protectGTIDs(ctx context.Context) {
 	}
 }
 
-// endWrites sets super_read_only, and checks mysql.gtid_executed for the last time. The caller holds
-// the role mutex.
+// endWrites sets super_read_only, and then reverts any last changes that clients have made to the
+// table mysql.gtid_executed. The caller holds the role mutex.
 func (d *localServer) endWrites(ctx context.Context) error {
 	if err := d.Binlog.SetReadOnly(ctx, true); err != nil {
 		return err

@@ -23,7 +23,7 @@ func newTasks(ctx context.Context) *tasks {
 	return t
 }
 
-// start runs each component in its own goroutine. The method wait blocks until these components
+// start runs each component in its own goroutine. Use tasks.wait to wait until these components
 // have returned.
 func (t *tasks) start(components ...func(context.Context)) {
 	for _, run := range components {

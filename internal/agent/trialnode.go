@@ -23,8 +23,8 @@ const (
 	trialWrites = 5
 )
 
-// serveTrial runs the node of a trial restore until a client has committed a write through its
-// read-write port.
+// serveTrial tests a restored backup. It runs a temporary node on the restored data until a test
+// write through the node's read-write port has committed.
 func serveTrial(ctx context.Context, cfg config.Config) error {
 	ctx, stop := context.WithTimeout(ctx, trialServeLimit)
 	defer stop()

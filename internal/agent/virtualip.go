@@ -75,8 +75,8 @@ func (a *Agent) holdsVirtualIP() bool {
 }
 
 // leaveVirtualIP hands the virtual IP over to another member. If this node holds the address, it
-// first closes its client connections. Once the address is gone, the clients could not be notified
-// that their connections have ended.
+// first closes its client connections. That order matters: once the address has moved, this node
+// can no longer tell the clients that their connections are closed.
 func (a *Agent) leaveVirtualIP() {
 	if a.holdsVirtualIP() {
 		_ = a.proxy.Close()
