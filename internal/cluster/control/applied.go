@@ -10,8 +10,8 @@ import (
 )
 
 // maxSamples limits how many samples of the log's end position appliedTracker keeps while the
-// server lags. At the limit, half of the samples are dropped, alternately, and the sampling rate is
-// halved. The reported applied position then advances in larger steps.
+// server lags. At the limit, every second sample is dropped, and the sampling rate is halved. The
+// reported applied position then advances in larger steps.
 const maxSamples = 512
 
 // appliedTracker determines the log position through which the server has applied everything. Under
@@ -22,8 +22,8 @@ type appliedTracker struct {
 	through paxos.Instance
 	at      time.Time   // when the log ended at the position that is now applied; zero if unknown
 	samples []logSample // in log order
-	// stride is the sampling interval, in observations. skipped counts the observations dropped
-	// since the last sample.
+	// stride is the number of polls of the server per stored sample. skipped counts the polls since
+	// the last stored sample.
 	stride, skipped int
 }
 

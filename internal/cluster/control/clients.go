@@ -70,9 +70,9 @@ func (r *tailState) explain(reason string) string {
 func (r *tailState) failed()   { r.view = decide.TailFailed }
 func (r *tailState) detached() { r.view = decide.TailOff }
 
-// endPause disconnects the client sessions that were kept open, with the server's responses
-// withheld, while the proxy briefly admitted no clients; see Gate.Pause. It does nothing if there
-// is no such pause.
+// endPause disconnects the client sessions that Gate.Pause has kept connected while this node's
+// lease was briefly invalid. It is called when those sessions can no longer resume. It does nothing
+// if no sessions are paused.
 func (c *clients) endPause(g Gate, reason string) {
 	if c.paused != 0 {
 		g.Close(reason)

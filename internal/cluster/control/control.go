@@ -37,7 +37,8 @@ func (c *Control) Enforce(ctx context.Context) error { return c.l.ask(ctx, c.l.i
 // the next entries. The argument is the first position in the other members' logs.
 func (c *Control) Lacks(oldest paxos.Instance) { c.l.post(func() { c.l.data.lacks(oldest) }) }
 
-// Refused tells the loop why the server cannot replicate from this node's log.
+// Refused tells the loop that the server needs a clone, because it cannot replicate from this
+// node's log for the given reason.
 func (c *Control) Refused(reason string) {
 	c.l.post(func() {
 		if c.l.server.replicates() {

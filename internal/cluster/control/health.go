@@ -35,8 +35,8 @@ type healthState struct {
 func (h *healthState) answered() { h.silent = 0 }
 
 // refresh rebuilds the list of the node's health problems. The parameter runs is true if mysqld is
-// running. The parameter passed is the time since the last call, not counting any time for which
-// this process was suspended.
+// running. The duration is the time since the last call, not counting any time for which this
+// process was suspended.
 func (h *healthState) refresh(o *Options, runs bool, passed time.Duration, now time.Time) {
 	h.list = nil
 	if o.DiskFull != nil && o.DiskFull() {

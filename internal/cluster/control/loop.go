@@ -163,9 +163,9 @@ func (l *loop) observe() {
 	}()
 }
 
-// observed processes the result of polling mysqld. If a slow action, one that runs in the
-// background, overlapped the poll, the server's state may have changed since it was read. In that
-// case, observed ignores the parts of the result that such an action can change.
+// observed processes the result of polling mysqld. If a slow action ran during the poll, the polled
+// read-only mode and replication status may be outdated. They are then ignored, and only the
+// server's progress is recorded.
 func (l *loop) observed(run, steps int, o Observation, err error) {
 	if !l.server.endPoll(run) {
 		return

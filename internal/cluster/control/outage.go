@@ -21,8 +21,8 @@ type Service struct {
 type outage struct {
 	active bool // no master is known to accept writes now
 	// own is the last time that this node itself saw a master accept writes. The node announces
-	// only this time, and not times learned from other members, so that message delays do not
-	// accumulate.
+	// only this time. It does not pass on times learned from other members, because each hop would
+	// add a message delay to them.
 	own    Service
 	latest Service // the last time that any member saw a master accept writes; can be later than this node's observation, after a partition or restart
 	boot   string  // the master's boot ID, if the master is another member
@@ -79,10 +79,9 @@ func (o *outage) refresh(opt *Options, lead *leadership, gate decide.Gate, outsi
 		o.boot, o.announced = leader.Boot, now.Add(-age)
 		return
 	}
-	// Estimate how long the outage went unnoticed. If the master did not announce its demotion,
-	// assume that it stopped responding one lease period before it lost leadership. Assume the same
-	// if the master crashed and restarted within the lease period, although it has announced itself
-	// again since.
+	// Estimate how long the outage went unnoticed. A failed master keeps its leadership until its
+	// lease expires, so the outage began one lease period earlier in two cases: the master never
+	// announced its demotion, or it crashed and has announced a new boot ID since.
 	last, _, _ := opt.Peers.Get(o.own.Master, now)
 	crashed := !o.active && o.boot != "" && last.Boot != o.boot
 	if crashed && lead.view.Leader == o.own.Master && lead.epoch.Newest == o.own.Epoch {
@@ -116,10 +115,10 @@ func (s *Snapshot) AnnouncedOutage(now time.Time) *peers.Outage {
 // period, Unconfirmed tells when the master was last heard from.
 func (s *Snapshot) LastService() Service { return s.outage.latest }
 
-// Unconfirmed covers the case in which this node does not know when the last master (see
-// LastService) stopped accepting writes. It returns the time at which that master last announced
-// that it was accepting them. The result ok is false if this node was that master, or if the time
-// at which writes stopped is known.
+// Unconfirmed returns the time at which the last master (see LastService) last announced that it
+// accepts writes. That time stands in for the start of an outage that this node's control loop has
+// not detected yet. The result ok is false if the outage has been detected, or if this node was
+// that master.
 func (s *Snapshot) Unconfirmed() (announced time.Time, ok bool) {
 	return s.outage.announced, !s.outage.active && !s.outage.announced.IsZero()
 }

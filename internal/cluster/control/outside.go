@@ -5,12 +5,12 @@ import "github.com/phxsql/phxsql/internal/cluster/decide"
 // outside is the state of the cluster's replication from an external server.
 type outside struct{ view decide.Outside }
 
-// refresh calls now to read from the log whether the cluster replicates from an external server. A
-// nil function means that there is no external source.
+// refresh updates the state of the cluster's replication from an external server. The function
+// argument reads that state from the log; nil means that there is no external source.
 //
-// It returns true if that replication has just ended. The leader must then start a new epoch. The
-// imported transactions belong to its current epoch, so only a new epoch is ordered after all of
-// them.
+// The result is true if that replication has just ended. The leader must then start a new epoch.
+// The imported transactions belong to its current epoch, so only a new epoch is ordered after all
+// of them.
 func (o *outside) refresh(now func() decide.Outside) (ended bool) {
 	if now == nil {
 		return false

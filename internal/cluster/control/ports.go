@@ -76,8 +76,8 @@ type Observation struct {
 	ReplicaError string
 	// ReplicaErrno is the MySQL error number that has stopped the applier.
 	ReplicaErrno int
-	// Retrying means that replication has stopped at an imported transaction that may fail on every
-	// member; see decide.Engine.
+	// Retrying means that replication has stopped at a transaction imported from an external
+	// server. That transaction may fail on every member; see decide.Engine.Retrying.
 	Retrying bool
 }
 
@@ -160,9 +160,9 @@ type Options struct {
 	Reporter  Reporter
 	Logger    *slog.Logger
 
-	// Approach waits until a member has applied most of its backlog, while clients continue to
-	// write. It returns false if the member is too far behind. If Approach is nil, this step of a
-	// switchover is skipped.
+	// Approach waits until the target of a switchover has applied most of its backlog, while
+	// clients continue to write. It returns false if the target is too far behind. If Approach is
+	// nil, this step of a switchover is skipped.
 	Approach func(ctx context.Context, to paxos.NodeID) (near bool)
 	// Objection is called during a planned switchover, once the server is read-only. It returns a
 	// reason to abandon the switchover, or the zero Problem. It must not block. May be nil.
@@ -188,8 +188,8 @@ type Options struct {
 	// Held reports whether this node must not take over, because an operator has paused failover
 	// and another member is the master. May be nil.
 	Held func() bool
-	// ReadOnly reports whether the cluster must refuse writes. It must refuse them in read-only
-	// mode (according to the log as read so far), and when it lacks disk space. May be nil.
+	// ReadOnly reports whether the cluster must refuse writes, either because it lacks disk space
+	// or because it is in read-only mode. The mode comes from the log as read so far. May be nil.
 	ReadOnly func() bool
 	// Outside returns the state of replication from an external server, as far as the log has been
 	// read. May be nil.

@@ -95,8 +95,8 @@ func (l *loop) newTerm(ld paxos.Leadership) {
 	l.lead.begin(ld.Term, l.now)
 	l.server.hasApplied(false)
 	// Forget the failures of earlier terms, so that this node retries the failed actions before it
-	// steps down. Otherwise two members with recorded failures would transfer leadership back and
-	// forth.
+	// steps down. Otherwise two members that both had old failures would step down at once, and
+	// transfer leadership back and forth.
 	l.work.resetBackoff()
 	if ld.Term.IsZero() {
 		l.report.time.drop()
@@ -121,9 +121,9 @@ func (l *loop) refreshEpoch() {
 }
 
 // waitApplied starts a background wait until the server has applied all transactions of earlier
-// masters, and then notifies the control loop. It waits only for the transactions that are in the
-// log now. Later entries do not matter: those from earlier masters are ignored once this node's
-// epoch has begun, and the loop detects a newer epoch separately.
+// masters, and then notifies the control loop. It is enough to wait for the transactions that are
+// in the log now, because this node's epoch has begun. Any later entry from an earlier master is
+// void, and the loop detects a newer epoch separately.
 func (l *loop) waitApplied() {
 	run, term, epoch, need := l.server.run, l.lead.term, l.lead.epoch.Own, l.o.Journal.Executed()
 	if l.server.view.State != decide.EngineRunning || l.lead.epoch.State != decide.EpochChosen || l.server.view.Applied {

@@ -68,10 +68,15 @@ func (r *reports) setPreviousMaster(master paxos.NodeID) { r.before = master }
 func (r *reports) leave(yes bool)                        { r.leaving = yes }
 
 // elected records why this node has become the leader, and starts measuring the duration of the
-// failover. The parameter given is true if the previous leader transferred leadership. Otherwise
-// the measurement starts one lease period earlier, because the cluster had to wait for that
-// leader's lease to expire. The parameter last is the last master that this node saw accept writes.
-// If that was this node, and no other has led since, the measurement starts when the writes stopped.
+// failover. The parameter last describes the last master that this node saw accept writes. The
+// start of the measurement depends on the case:
+//
+//   - If this node was that master, and no other member has led since, it is when the writes
+//     stopped.
+//   - If the previous leader transferred leadership (given is true), it is when that leader stepped
+//     down.
+//   - If the previous leader failed, it is one lease period before the loss was noticed, because
+//     the cluster had to wait for the lease to expire.
 func (r *reports) elected(given bool, d *leadership, last Service, now time.Time) {
 	began, expired := now, false
 	switch {
@@ -98,9 +103,9 @@ func (r *reports) elected(given bool, d *leadership, last Service, now time.Time
 	r.time.mark(markElected, now)
 }
 
-// opened adds an event for this node having begun to accept clients as the master, and arranges for
-// its first commit to be recorded too. The event includes the duration of the outage. That duration
-// starts when any master last accepted writes, which may be several elections ago.
+// opened records in the event log that this node has begun to accept clients as the master. It also
+// arranges for the first commit to be recorded. The event includes the duration of the outage,
+// measured from when any master last accepted writes, which may be several elections ago.
 func (r *reports) opened(epoch uint64, last Service, now time.Time) {
 	took, phases := r.time.finish(now, epoch)
 	r.setMaster(epoch, true)
@@ -195,7 +200,7 @@ func (r *reports) unable(h *healthState, epoch uint64) {
 	r.unfit = names
 }
 
-// judge calls Reporter.Judge, to determine which in-doubt transactions of a crashed or killed
+// judge determines, through Reporter.Judge, which in-doubt transactions of a crashed or killed
 // mysqld were committed. The parameter engine is the server's GTID set, or nil if it is unknown.
 func (r *reports) judge(j Journal, engine *gtid.Set) {
 	if r.to.Judge == nil {

@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// rowsDiffer records the finding of a consistency check that this node's rows differ from the
-// master's and cannot be repaired. If the data is new and unverified, the finding concerns the
-// replaced data, and is ignored. New data is checked by its own verification.
+// rowsDiffer records that a consistency check has found unrepairable differences between this
+// node's rows and the master's. The finding is ignored if the node's data is new and unverified,
+// because it then concerns data that has already been replaced. New data has its own verification.
 func (l *loop) rowsDiffer(reason string) {
 	switch {
 	case l.clients.gate == decide.GateOpen:
@@ -87,16 +87,16 @@ func (d *data) difference() string {
 	return cmp.Or(d.unrepairable, d.findings)
 }
 
-// skip notes that the server has skipped a transaction.
+// skip records that the server has skipped a transaction.
 func (d *data) skip(reason string) {
 	d.applyFailed(reason, 0)
 	d.gap, d.preferred, d.keep = reason, false, true
 }
 
-// found notes the differences that are being repaired.
+// found records the differences that are being repaired.
 func (d *data) found(findings string) { d.findings = findings }
 
-// distrustRows notes a difference that cannot be repaired.
+// distrustRows records a difference that cannot be repaired.
 func (d *data) distrustRows(reason string) { d.unrepairable = reason }
 
 // auditCloneReason returns the reason to report when a clone is needed because of an unrepairable

@@ -11,7 +11,7 @@ import (
 
 // A crash that is not caused by the data, for example by a full disk, must not mark the data as
 // damaged.
-func TestExitReasonsThatIndicateDamagedData(t *testing.T) {
+func TestOnlyCrashesCausedByDataMarkItAsDamaged(t *testing.T) {
 	for reason, want := range map[string]bool{
 		"exit status 1: [ERROR] [MY-012960] [InnoDB] Cannot create redo log files":                                     true,
 		"exit status 1: [ERROR] [MY-012640] [InnoDB] Error number 28 means 'No space left on device'":                  false,
@@ -41,7 +41,8 @@ type delayedServer struct {
 
 func (s delayedServer) Crashed() time.Duration { return time.Until(s.retry) }
 
-// A start that the supervisor refuses would be reported as another crash.
+// After a crash, the loop must not start mysqld before the supervisor's restart delay has passed.
+// The supervisor would refuse the start, and the loop would count the refusal as another crash.
 func TestRestartWaitsForSupervisorDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()

@@ -29,8 +29,8 @@ type story struct {
 	answer chan error
 }
 
-// TestControlLoopScenarios runs the data-driven tests in testdata. After each command, the loop has one second
-// to settle:
+// TestControlLoopScenarios runs the data-driven tests in testdata. After each command, the loop has
+// one second to settle:
 //
 //	elect N              this node leads, in term N
 //	leader N             node N leads; 0 means no leader
@@ -42,7 +42,7 @@ type story struct {
 //	hold ACTION          that slow action blocks until release
 //	release ACTION
 //	fail ACTION          that slow action fails from now on; without ACTION, none fails
-//	set KEY=VALUE...     lacks, has: GTIDs; chosen: the log's end; unplaced
+//	set KEY=VALUE...     sets the field lacks, has, chosen, errno or unplaced of the type world
 //	switchover N [LIMIT] to node N; answer waits for the result
 //	answer
 //	stop                 stops the node and waits for it

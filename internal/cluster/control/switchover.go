@@ -54,9 +54,9 @@ func (p *requests) accept(target paxos.NodeID) {
 	p.switchover.accepted, p.switchover.target, p.quietAt = true, target, 0
 }
 
-// begin starts the target's catch-up. The target applies most of its backlog while clients continue
-// to write, which shortens the later pause in writes. A target that has not caught up after half of
-// the timeout counts as too far behind.
+// begin starts the first phase of a switchover, in which the target applies most of its backlog
+// while clients continue to write. That shortens the later pause in writes. A target that has not
+// caught up after half of the timeout counts as too far behind.
 func (s *switchover) begin(ctx context.Context, o *Options, loop inbox, now time.Time) {
 	if o.Approach == nil {
 		s.approached(false, now)
@@ -98,8 +98,8 @@ func (p *requests) end() *switchover {
 }
 
 // hasApplied reports whether a member has applied the log through the position at which this node
-// stopped writes. The evidence is either the member's announced position, applied, or its direct
-// confirmation during a switchover.
+// stopped writes. This node learns that either from the position that the member has announced (the
+// parameter applied), or from the member's direct confirmation during a switchover.
 func (p *requests) hasApplied(id paxos.NodeID, applied paxos.Instance, alive bool) bool {
 	return alive && p.quietAt != 0 && applied >= p.quietAt || p.switchover != nil && p.switchover.appliedBy == id
 }
