@@ -72,14 +72,14 @@ type (
 	KillEngine struct{ Reason string }
 	// StartReplica makes the server replicate from the node's own log.
 	StartReplica struct{}
-	// StopReplica stops replication. The replication configuration remains until the next
-	// StartReplica replaces it, because resetting it would only slow down a failover.
+	// StopReplica stops replication. It does not reset the replication configuration, because that
+	// would slow down a failover.
 	StopReplica struct{}
 	// ProposeEpoch proposes the log entry that begins this term's epoch.
 	ProposeEpoch struct{ Number uint64 }
 	// AttachTail connects the node's binary log reader (the tail) to the server as its semi-sync
-	// replica. The reader identifies itself with a GTID set of exactly the transactions that are
-	// committed in the replicated log.
+	// replica. The reader requests all transactions except those that are already committed in the
+	// replicated log.
 	AttachTail struct{ Epoch uint64 }
 	// DetachTail stops the tail (the server's semi-sync replica), or cleans up after a tail that
 	// has failed.

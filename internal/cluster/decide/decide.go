@@ -10,8 +10,8 @@ import (
 // Timeouts and thresholds of the decisions.
 const (
 	// LeaseGrace is how long a leader may be without a lease before its server is killed. No
-	// clients are served in the meantime. The delay only avoids a needless restart of the server if
-	// the same leader regains its lease without a new election.
+	// clients are served in the meantime. The grace period avoids a needless restart of the server
+	// when the same leader regains its lease without a new election.
 	LeaseGrace = time.Second
 	// MaxFailures is how many consecutive times a step of a promotion may fail before leadership is
 	// transferred to another member.
@@ -46,9 +46,9 @@ type plan struct {
 	opening bool // the gate is opened by this plan
 }
 
-// Decide returns the actions that this node should take now, in order. Actions that stop serving
-// clients or kill the server come first. At most one long-running action follows (see Kind.Slow).
-// Actions that open the client ports come last. Actions that are already done or in progress are
+// Decide returns the actions that this node should take now, in order. Actions that safety
+// requires, such as closing the gate or killing the server, come first. The list contains at most
+// one long-running action (see Kind.Slow). Actions that are already done or in progress are
 // omitted.
 func Decide(v View) []Action {
 	v.normalize()
@@ -86,7 +86,7 @@ func (p *plan) closeGate(reason string) {
 }
 
 // kill plans to stop serving clients and then to kill the server. The kill cancels the long-running
-// action in progress, and no other is planned for the dying server.
+// action in progress, and this plan starts no new one.
 func (p *plan) kill(reason string) {
 	p.closeGate(reason)
 	p.slow = true
@@ -207,8 +207,8 @@ func (p *plan) stepNonVoter() {
 	}
 }
 
-// rebuild plans the recovery of a node that cannot catch up from its log alone. It reports false if
-// no rebuild is needed.
+// rebuild plans the recovery of a node that cannot catch up from its log alone. It returns false if
+// no rebuild is needed, or if the rebuild must be postponed.
 func (p *plan) rebuild() bool {
 	v := p.v
 	r := v.Restore

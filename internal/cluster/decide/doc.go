@@ -8,20 +8,23 @@
 //
 // Package paxos elects the leader. The leader becomes the master in these steps:
 //
-//	leader ready -> epoch value chosen -> all earlier transactions executed
-//	  -> replication stopped -> tail attached -> writable -> events enabled -> gate open
+//	leader ready -> epoch entry chosen -> all earlier transactions executed
+//	  -> replication stopped -> tail attached -> writable -> gate open -> events enabled
 //
-// The gate, which admits clients, opens last on promotion and closes first on demotion. In
-// read-only mode the server is fenced instead of made writable, and events stay disabled. The gate
-// stays open while the mode changes.
+// An epoch is one master's period of service, and begins with an entry in the log. The tail is the
+// node's semi-sync replica connection to its own server, through which commits reach the log. The
+// gate admits clients of the read-write port. It opens only when the server is ready for them, and
+// closes first on demotion. In read-only mode the server is fenced (super_read_only stays on)
+// instead of made writable, and scheduled events stay disabled. The gate stays open while the mode
+// changes.
 //
 // Invariants, implemented by Check and tested with random views:
 //
-//   - The gate opens only on a leader that holds a lease, whose epoch is the latest in the log, and
-//     whose server has executed all earlier transactions, has the tail attached and is writable,
-//     or fenced in read-only mode.
-//   - A node whose data differs or is unverified serves no reads. While it is ineligible, it is no
-//     candidate and takes no step of a promotion; see View.Ineligible.
+//   - The gate opens only on a leader that holds a lease and whose epoch is the latest in the log.
+//     Its server must have executed all earlier transactions and have the tail attached. The server
+//     must also be writable, or be fenced in read-only mode.
+//   - A node whose data differs or is unverified serves no reads. While it is ineligible, it is not
+//     a candidate and takes no step of a promotion; see View.Ineligible.
 //   - In read-only mode no server becomes writable and no events are enabled.
 //   - The gate closes before a server is killed or leadership is transferred.
 //   - A dirty server, which may hold transactions with an unknown outcome, is killed. It is never

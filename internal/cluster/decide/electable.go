@@ -9,8 +9,8 @@ import (
 )
 
 // A member that has restarted takes no part in elections for one lease period, because it may have
-// granted a lease that it no longer remembers. Transferring leadership during that time would stop
-// writes.
+// granted a lease that it no longer remembers. A switchover that depends on such a member must
+// wait, or the cluster would have no master until that period is over.
 
 // electableIn returns how long it will be until the target of a switchover can be elected. A member
 // that has restarted stays out of elections for a while (Peer.Barred). That period must be over for

@@ -63,7 +63,7 @@ func (m *model) engineGone() {
 	e.Fenced = false
 }
 
-// done completes the slow action in progress successfully.
+// done makes the slow action in progress succeed.
 func (m *model) done() {
 	v, e := &m.v, &m.v.Engine
 	switch v.Busy {

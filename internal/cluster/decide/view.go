@@ -76,7 +76,7 @@ const (
 	OutsideCutover                 // the cluster is about to take over from the external source; no writes are accepted
 )
 
-// Lead is the leadership state according to the consensus layer.
+// Lead is this node's view of the leadership, according to the consensus layer.
 type Lead struct {
 	Leader paxos.NodeID // zero if no leader is known
 	Self   bool         // this node leads
@@ -143,9 +143,9 @@ type Engine struct {
 	Replica      ReplicaState
 	ReplicaError string
 	// Retrying means that replication has stopped at a transaction imported from an external
-	// server. That transaction could fail on every member, so this member is not treated as faulty.
-	// The cluster still needs a leader, which can mark the transaction in the log as one to be
-	// skipped.
+	// server. That transaction could fail on every member, so this member is not treated as faulty
+	// and may still lead. The cluster needs a leader to record in the log that the transaction is
+	// to be skipped.
 	Retrying bool
 	// ReplicaWait is the remaining backoff before broken replication is restarted.
 	ReplicaWait time.Duration
@@ -226,8 +226,9 @@ func (r Rebuild) active() bool { return r.Need != NeedNothing || r.Ready }
 const SettledAfter = 3 * time.Second
 
 // lastFollower reports whether this node must postpone the clone that it needs, because it is the
-// only follower that could take over from the master. If two followers could take over and both
-// need a clone, the one with the lower ID is rebuilt first.
+// only follower that could take over from the master. Even if there are other such followers, the
+// node first waits for SettledAfter. If two followers could take over and both need a clone, the
+// one with the lower ID is rebuilt first.
 func (v *View) lastFollower() bool {
 	e, r := v.Engine, v.Restore
 	could := v.Member && v.Role == paxos.Voter && !v.Lead.Self && e.State == EngineRunning && e.Replica == ReplicaRunning &&
@@ -240,8 +241,8 @@ func (v *View) lastFollower() bool {
 	})
 }
 
-// hasOnlyCopy reports whether this node leads and needs a clone, although no other member has data
-// to clone. The node then keeps using its own data, provided that the data contains all
+// hasOnlyCopy reports whether this node is the leader and needs a clone, but no other member can be
+// the donor. The node then keeps using its own data, provided that the data contains all
 // transactions in the log.
 func (v *View) hasOnlyCopy() bool {
 	return v.Lead.Self && v.Restore.Need == NeedCopy && !v.Restore.Ready && !v.HasHealthyPeer() && v.Ineligible() == ""
@@ -417,12 +418,12 @@ func (v *View) yields() (Problem, bool) {
 	return Problem{}, false
 }
 
-// best returns the follower that should take over, or zero. It must be alive and able to lead.
-// Healthy followers that can be elected immediately are considered first. Candidates are compared
-// by these criteria, in order:
+// best returns the follower that should take over, or zero if no follower is alive and able to
+// lead. Healthy followers with little lag that can be elected immediately are considered first.
+// Candidates are compared by these criteria, in order:
 //
-//   - a member that is not deprioritized for its health or its data;
-//   - the operator's preference, for members with little lag;
+//   - normal election priority, rather than priority lowered by health problems or unverified data;
+//   - the operator's preference, if both members have little lag;
 //   - the smallest backlog;
 //   - the lowest ID.
 func (v *View) best() paxos.NodeID {
