@@ -49,7 +49,7 @@ var (
 // binary log (relay.Tail) may call it.
 type Amender struct {
 	m *Master
-	// The maps of tables are keyed by the result of tableKey.
+	// The keys of traits come from tableKey. The keys of unwritten are the same in lowercase.
 	traits    map[string]traits
 	unwritten map[string]bool      // tables that were created in this epoch, and have never had a row
 	sessions  map[uint32]variables // each session's variables as last read, by connection ID
@@ -290,7 +290,8 @@ func (a *Amender) checkDefinition(ctx context.Context, event binlog.Event, text 
 }
 
 // checkNumbering refuses an ALTER TABLE for which followers could assign different AUTO_INCREMENT
-// values than the master.
+// values than the master. The parameter prepared is true if the table's row order and counter have
+// been logged. The parameter oneThread is true if the session's innodb_parallel_read_threads is 1.
 func (a *Amender) checkNumbering(ctx context.Context, name table.Name, n rewrite.Numbering, prepared, oneThread bool) error {
 	parallel := n.Adds && !n.Copies && !oneThread // a parallel in-place rebuild numbers the rows in the order in which its threads find them
 	if prepared && !parallel {

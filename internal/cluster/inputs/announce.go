@@ -24,8 +24,7 @@ import (
 // the global value.
 
 const (
-	// announceTTL is how long a DDL statement counts as about to commit (see announcement) if it
-	// never reaches the log.
+	// announceTTL is how long an announcement is kept if its DDL statement never reaches the log.
 	announceTTL = 30 * time.Second
 	// interruptTimeout limits how long a DDL commit waits for interrupted commands to end.
 	interruptTimeout = 2 * time.Second
@@ -116,9 +115,9 @@ func (c *dependentsCache) announced(variable int) map[string]string {
 }
 
 // announce is called before a DDL statement commits. If the statement makes a table depend on a
-// pinned variable (see pinned), announce records that fact, and returns a function. That function
-// interrupts each running command that could open the table with a non-global value of the
-// variable. For any other statement, announce returns nil.
+// pinned variable (see pinned), announce records that dependency and returns a function. Otherwise
+// it returns nil. The returned function interrupts each running command that could open the table
+// with a non-global value of the variable.
 func (m *Master) announce(q queryevent.Query, g gtid.GTID) (interrupt func(context.Context)) {
 	if !mayDepend(q.Text) {
 		return nil

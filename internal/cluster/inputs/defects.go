@@ -25,7 +25,8 @@ import (
 // undo log records than its row events imply. If it has none, all changes were rolled back, and an
 // empty transaction is logged in its place. Otherwise the transaction is refused.
 //
-// The other defect is described at rowevent.Writes.Unindexed. It can only be reported.
+// In the other defect, FULLTEXT indexes can miss a row whose primary key was changed; see
+// rowevent.Writes.Unindexed. The node can only log a warning about it.
 
 // UnindexedWarning is the log message for a table whose FULLTEXT indexes may lack a row.
 const UnindexedWarning = "FULLTEXT searches may miss a row whose primary key was changed; run ALTER TABLE ... FORCE"

@@ -10,21 +10,22 @@
 //     gets the table's AUTO_INCREMENT counter. If no key orders the rows, the log also gets a
 //     transaction that deletes them and inserts them again in the master's order.
 //
-// Three variables cannot be logged with row changes; see pinned. On every member, a statement is
-// refused if it uses a table that depends on such a variable while the session's value differs from
-// the global value.
+// Three session variables, called the pinned variables, cannot be logged with row changes; see
+// pinned. A session whose value of such a variable differs from the global value cannot use the
+// tables that depend on the variable. Every member enforces this rule.
 //
-// Master provides the tail's relay.Amender, which reads a session's variables while its commit
-// waits. Master is also the proxy's Guard: if a command may number rows, Master keeps the ALTER
-// from committing until the log has the inputs.
+// The type Master has two roles. It provides the relay.Amender for the binary log reader (the
+// tail), which reads a session's variables while that session's commit waits. It is also the
+// proxy's Guard: if a command may number rows, Master keeps the ALTER TABLE from committing until
+// the log has the inputs.
 //
 // Invariants:
 //
-//   - A statement that numbers rows is proposed only after its inputs. Otherwise it is refused, and
-//     the server's restart rolls it back.
+//   - A statement that numbers rows is proposed to the log only after its inputs. Otherwise it is
+//     refused, and the server's restart rolls it back.
 //   - A transaction in which a client changes the mysql schema is never proposed in full. It is
 //     refused, and the server's restart rolls it back.
-//   - Writes to a scratch table are never proposed under the scratch table's name.
+//   - Writes to a scratch table (see scratch.go) are never proposed under the scratch table's name.
 //   - Amend never waits for a lock that a later commit can hold. If it cannot read a session's
 //     variables, it assumes the last known values and verifies them afterward. If they were wrong,
 //     it requests a consistency check of the tables.

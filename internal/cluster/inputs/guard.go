@@ -17,8 +17,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// maxNotes limits how many statement texts are remembered per session, as possible content of a
-// later EXECUTE. At the limit, the oldest text is forgotten.
+// maxNotes limits how many SQL texts are remembered per session because a later EXECUTE could run
+// them as dynamic SQL. At the limit, the oldest text is forgotten.
 const maxNotes = 16
 
 // plainVerbs lists the first keywords of statements that cannot execute DDL.
@@ -175,9 +175,10 @@ func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s scri
 	if !m.o.Server.Enabled() {
 		return func() {}, nil
 	}
-	// The command may run ALTER TABLE indirectly, through EXECUTE or CALL. Prevent a parallel table
-	// rebuild by allowing only one read thread. ALGORITHM=COPY would prevent it too, but the proxy
-	// cannot add that clause to a statement that is run indirectly.
+	// If the command may run ALTER TABLE indirectly, through EXECUTE or CALL, allow only one read
+	// thread. A parallel table rebuild would number the rows in an unpredictable order.
+	// ALGORITHM=COPY would prevent that too, but the proxy cannot add the clause to a statement
+	// that is run indirectly.
 	if len(hidden) > 0 {
 		if _, err := c.Query("SET SESSION " + sqladmin.ReadThreads + " = 1"); err != nil {
 			return nil, err
@@ -281,7 +282,7 @@ func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w 
 	return refusal(fmt.Sprintf("followers cannot number the rows of %v as the master does: %s", t, obstacle))
 }
 
-// ansi is the SQL mode in which commands are tokenized. It makes double-quoted text an identifier.
-// The session may use another mode, so the search for embedded statements also looks inside
-// double-quoted text.
+// ansi is the SQL mode in which commands are tokenized. In this mode (ANSI_QUOTES), double-quoted
+// text is an identifier. The session's real mode may treat that text as a string, so the search for
+// dynamic SQL also looks inside double-quoted text.
 var ansi = sqltext.Mode{ANSIQuotes: true}

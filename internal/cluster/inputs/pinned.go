@@ -44,10 +44,10 @@ func mentionsPinned[T string | []byte](text T) bool {
 	return containsAny(text, pinned[0].Name, pinned[1].Name, pinned[2].Name)
 }
 
-// dependents lists the database objects, such as tables and views, that depend on pinned variables
-// (see pinned). It has one map for each variable. An object depends on a variable if using it opens
-// a table with an expression that the variable affects. The map's key is the object's name (see
-// qualifiedKey), and the value is that table's name.
+// dependents lists the database objects that depend on pinned variables (see pinned), with one map
+// for each variable. A table depends on a variable if the variable affects one of its expressions.
+// Another object, such as a view, depends on the variable if using it opens such a table. Each map
+// leads from an object's name (see qualifiedKey) to the name of that table.
 type dependents [len(pinned)]map[string]string
 
 func (d *dependents) any() bool {
@@ -231,8 +231,8 @@ func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 }
 
 // checkPinned refuses a command that depends on a pinned variable (see pinned) whose session value
-// differs from the global value. It calls uses with the index of each variable. That function
-// returns a table that the command opens and that depends on the variable, or "".
+// differs from the global value. The callback takes the index of a variable. It returns a table
+// that the command opens and that depends on that variable, or "".
 func (m *Master) checkPinned(ctx context.Context, c *proxy.GuardedCommand, s script, uses func(variable int) string) error {
 	for i, p := range pinned {
 		table := "the table that it defines"

@@ -120,9 +120,10 @@ func (c *systemCheck) refuse(e *wire.Error) error {
 	return errors.New(strings.TrimPrefix(e.Message, "phxsql: ") + eventRemedy)
 }
 
-// eventRemedy is a hint that is appended to the log message about a refused transaction. The
-// transaction may come from a scheduled event, which would run again on the next master. The hint
-// is always added, because the binary log does not show whether a scheduled event was the source.
+// eventRemedy is a hint that is appended to the log message about a refused transaction. If a
+// scheduled event made the transaction, the event would run again on the next master, and be
+// refused again. The hint is always added, because the binary log does not show whether a scheduled
+// event was the source.
 const eventRemedy = "; if this repeats, a scheduled event may be the cause:" +
 	" run 'phxsql config set engine.run_events false', then drop the event"
 

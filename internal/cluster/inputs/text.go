@@ -122,8 +122,9 @@ func definitionsIn(body string) (texts []string) {
 // first keyword of each statement is kept.
 const maxTokens = 1 << 18
 
-// statementsOf splits SQL text into statements at its semicolons. For a statement that changes
-// rows, it keeps only the first keyword.
+// statementsOf splits SQL text into statements at its semicolons. To save memory, it keeps only the
+// first keyword of an INSERT, REPLACE, UPDATE or DELETE statement. After the first two statements,
+// it omits such statements entirely.
 func statementsOf(text string) (statements []sqltext.Tokens) {
 	lexer, kept := sqltext.NewLexer(text, ansi), 0
 	var current sqltext.Tokens

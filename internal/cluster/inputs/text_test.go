@@ -28,7 +28,7 @@ func TestStatementsThatMayHaveUnloggedInputsAreDetected(t *testing.T) {
 	}
 }
 
-func TestParseMultiStatementCommand(t *testing.T) {
+func TestAutoIncrementAndStoredExpressionsAreFoundInCommands(t *testing.T) {
 	for text, want := range map[string]string{
 		"USE a; /*!40101 ALTER TABLE `t` ADD i SERIAL */; ALTER TABLE b.u CHANGE x y INT AUTO_INCREMENT": "a.t i b.u x ",
 		"ALTER TABLE t AUTO_INCREMENT = 5; CREATE TABLE u (i SERIAL)":                                    "",

@@ -75,10 +75,11 @@ func (w *watch) isPrepared(t table.Name) bool {
 	return w.prepared[foldedName(t)]
 }
 
-// commits is called by the binary log reader (relay.Tail) when the monitored command is about to
-// commit DDL on table t. It waits, for at most holdTimeout, until the watch has locked any new
-// table. It reports whether the row order and AUTO_INCREMENT counter of t have been logged for
-// followers. The receiver may be nil.
+// commits reports whether the row order and AUTO_INCREMENT counter of table t have been logged for
+// followers. The binary log reader (relay.Tail) calls it when the monitored command is about to
+// commit DDL on t. That DDL may create a table that the command alters next, so commits first
+// waits, for at most holdTimeout, until the watch has requested a lock on it. The receiver may be
+// nil.
 func (w *watch) commits(ctx context.Context, t table.Name) (prepared bool) {
 	if w == nil {
 		return false
@@ -276,7 +277,9 @@ func (w *watch) close() {
 	}
 }
 
-// Refuses implements alter.Announcer.Refuses.
+// Refuses returns an error if followers must not run an ALTER TABLE concurrently with the master,
+// because the AUTO_INCREMENT values that it assigns depend on inputs from the master. It implements
+// alter.Announcer.Refuses.
 func (m *Master) Refuses(ctx context.Context, l sqladmin.TableLock, text string) error {
 	t := table.Name{Schema: l.Schema, Name: l.Table}
 	n, ok := numberingOn(t, text)

@@ -14,12 +14,13 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// A new master must have all undecided XA transactions prepared at the same time. A replica cannot
-// reach that state if one of those transactions updates or deletes rows of a table without a key,
-// in either of these cases:
+// A new master must have all undecided XA transactions prepared at the same time, so every replica
+// must be able to prepare them. That can be impossible for a transaction that updates or deletes
+// rows of a table without a key. There are two cases:
 //
-//   - The replica would search a SPATIAL index. The index must be hidden for that, and cannot be
-//     made visible again while the transaction is prepared.
+//   - The table has a SPATIAL index that the replica would search for the rows. The node must first
+//     make that index invisible, and cannot make it visible again while the transaction is
+//     prepared.
 //   - An earlier prepared transaction has written the table. The replica's table scan would wait
 //     for that transaction's row locks.
 
@@ -53,9 +54,9 @@ func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand) (done fun
 		if !keyless {
 			continue
 		}
-		// Make a command wait its turn in serializeXA only if it consists of XA statements. Any
-		// other statement could block on the locks of a transaction that is waiting for the next
-		// turn, and the two would deadlock.
+		// Serialize the command with other XA PREPAREs only if it consists of XA statements. Any
+		// other statement could deadlock: it would hold the semaphore and wait for row locks of a
+		// transaction that is itself waiting for the semaphore.
 		if alone && done == nil {
 			if release, err = m.serializeXA(ctx); err != nil {
 				return nil, err
