@@ -26,8 +26,8 @@ const (
 	logGapChecks   = 4                      // a gap is reported after this many consecutive checks find that no member has the needed entries
 )
 
-// callLocate (locateRequest -> location) asks a member for the log position from which a server
-// with a given GTID set can resume replication.
+// callLocate is the peer call that asks a member for the log position from which a server with a
+// given GTID set can resume replication. It takes a locateRequest, and returns a location.
 const callLocate = "locate"
 
 // cloneProgress tracks the clone that this node is receiving. It is safe for concurrent use.
@@ -204,7 +204,7 @@ func (s *Rebuilder) pipeDonor(ctx context.Context, c net.Conn, o offer) error {
 // CopyStream opens a connection to the local mysqld for another member's clone.
 func (s *Rebuilder) CopyStream(ctx context.Context) (net.Conn, error) {
 	return s.account.use(ctx, func() (net.Conn, error) {
-		if s.o.Node.Altering(ctx) { // checking once is enough, because no ALTER TABLE starts while the account is unlocked
+		if s.o.Node.Altering(ctx) { // checking once is enough, because no concurrent ALTER TABLE starts while the clone account is unlocked
 			return nil, fmt.Errorf("copy data: %w", sqladmin.ErrBusy)
 		}
 		if err := s.o.Server.Copies.PrepareDonor(ctx); err != nil {
@@ -220,7 +220,8 @@ func (s *Rebuilder) CopyStream(ctx context.Context) (net.Conn, error) {
 }
 
 // locateRequest asks for the log position at which a server with the given executed GTID set can
-// resume replication. If Any is set, the caller has no data and accepts any position.
+// resume replication. If Any is set, the GTID set is ignored, and the member returns its newest
+// position.
 type locateRequest struct {
 	Executed string `json:"executed,omitempty"`
 	Any      bool   `json:"any,omitempty"`

@@ -41,9 +41,11 @@ type account struct {
 	streams atomic.Int32 // number of open clone connections; changed with mu held
 	last    time.Time    // when the last connection began or ended
 	open    map[*stream]bool
-	// The field sent counts the bytes that the server has sent on all clone connections. The field
-	// seen is that count at the last check by closeAbandoned. The field progressed is the time of
-	// the last check that found the count changed.
+	// These fields let closeAbandoned detect a stalled clone:
+	//
+	//   - sent counts the bytes that the server has sent on all clone connections.
+	//   - seen is that count at the last check.
+	//   - progressed is when the count was last seen to change.
 	sent       atomic.Int64
 	seen       int64
 	progressed time.Time

@@ -3,13 +3,17 @@
 //
 // Package decide determines when each of these happens. New data from any source is unverified
 // until all its rows have been compared with the master's; see package consistency. Until then, the
-// node serves no reads, does not vote if it is new, is not promoted while a verified member may
-// return, and is not a donor. The replaced data is kept.
+// replaced data is kept, and the node is restricted:
+//
+//   - It serves no reads, and is not a donor.
+//   - It does not vote, if it is a new member.
+//   - It is not promoted while a member with verified data may return.
 //
 // Invariants:
 //
 //   - The node's own data is kept until a complete clone exists next to it.
-//   - A journal's base is durable before the log is trimmed to it.
+//   - The journal's state at a log position (journal.Base) is durable before the log is trimmed to
+//     that position.
 //   - All clones from one donor together are limited to copy.rate, and to less while commit latency
 //     is elevated.
 package rebuild

@@ -17,7 +17,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callOffer (no argument -> offer) asks a member whether it can be a donor.
+// callOffer is the peer call that asks a member whether it can be a donor. It has no request body,
+// and returns an offer.
 const callOffer = "copy_offer"
 
 // offer describes a node's availability as a donor.
@@ -94,9 +95,9 @@ const (
 	donorPollInterval = 500 * time.Millisecond
 )
 
-// failed counts one failure against a donor whose clone did not complete. The method refused is for
-// a clone that completed but failed verification. It counts maxDonorFailures at once, so that other
-// donors are preferred for a while.
+// failed counts one failure against a donor whose clone did not complete. Its counterpart,
+// donors.refused, is for a clone that completed but failed verification. That counts as
+// maxDonorFailures failures, so that other donors are preferred for a while.
 func (d *donors) failed(id paxos.NodeID, now time.Time)  { d.count(id, 1, now) }
 func (d *donors) refused(id paxos.NodeID, now time.Time) { d.count(id, maxDonorFailures, now) }
 

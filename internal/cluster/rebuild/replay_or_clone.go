@@ -15,13 +15,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A node with a new, empty data directory replays the log if the log is complete, unless cloning
-// another member would be clearly faster. The estimate uses the bytes to replay and to clone, the
-// donor's rate, and this node's replay rate, which is assumed until it has been measured. Verified
-// data is never replaced with a clone just to save time.
+// A node with a new, empty data directory can get its data in two ways: by replaying the log, if
+// the log is complete, or by cloning another member. It replays the log unless cloning would be
+// clearly faster. The estimate uses the bytes to replay and to clone, the donor's transfer rate,
+// and this node's replay rate. A configured replay rate is assumed until the real one has been
+// measured. Verified data is never replaced with a clone just to save time.
 
-// callDistance (distanceRequest -> distanceAnswer) asks a member how many bytes of the log a server
-// has yet to apply.
+// callDistance is the peer call that asks a member how many bytes of the log a server has yet to
+// apply. It takes a distanceRequest, and returns a distanceAnswer.
 const callDistance = "distance"
 
 type distanceRequest struct {
@@ -50,9 +51,10 @@ const (
 	reevaluateInterval = 10 * time.Second
 	// rateKnownAfter is how long the replay must run before its measured rate is used.
 	rateKnownAfter = 5 * time.Second
-	// cloneOverhead is the fixed cost of a clone: swapping the data and restarting the server. A
-	// clone puts load on the donor, so cloning must be clearly faster than the replay. Cloning is
-	// chosen only if replay time > cloneMinSpeedup * clone time + cloneMinSaving.
+	// cloneOverhead is the fixed cost of a clone: swapping the data and restarting the server. The
+	// other two constants require a clone to be clearly faster than the replay, because it puts
+	// load on the donor. Cloning is chosen only if replay time > cloneMinSpeedup * clone time +
+	// cloneMinSaving.
 	cloneOverhead   = 10 * time.Second
 	cloneMinSpeedup = 2
 	cloneMinSaving  = 30 * time.Second
@@ -101,8 +103,8 @@ type replayProgress struct {
 	why       string
 }
 
-// note records the progress of replaying the log. The parameter left is the number of bytes that
-// remain to be applied. The parameter passed is the byte offset reached, measured from the same
+// note records the progress of replaying the log. Its arguments are the data generation, the number
+// of bytes that remain to be applied, and the byte offset reached. The offset must have the same
 // origin in every call. The result is true if it is time to check again whether cloning would be
 // faster.
 func (f *replayProgress) note(data int, left, passed int64, now time.Time) bool {

@@ -40,8 +40,8 @@ type verifier struct {
 	notBefore time.Time // earliest start of the next clone
 }
 
-// continues reports whether verification has already started for the current data directory, which
-// the generation number data identifies.
+// continues reports whether verification has already started for the given data generation; see
+// State.Data.
 func (p *verifier) continues(data int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
