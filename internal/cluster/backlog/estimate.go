@@ -41,8 +41,8 @@ type estimator struct {
 	work    meter
 }
 
-// idle records that there is no backlog, and resets the running measurements. Without a backlog,
-// the applier's speed cannot be measured, because the applier only keeps pace with the master's
+// idle records that there is no backlog, and resets the running measurements. The applier's speed
+// cannot be measured without a backlog, because the applier then only keeps pace with the master's
 // writes.
 func (e *estimator) idle() { *e = estimator{smallRate: e.smallRate} }
 

@@ -8,9 +8,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// NoticeableLag applies to a member that reports replication lag but no details of a backlog. If
-// its lag is at least this long, it is assumed to have a backlog of unknown cause. Note that MySQL
-// rounds the lag to whole seconds.
+// NoticeableLag is the replication lag from which a member that reports no details is assumed to
+// have a backlog of unknown cause. The value allows for MySQL rounding the lag to whole seconds.
 const NoticeableLag = 2 * time.Second
 
 // Of returns the backlog of a member, or nil if the backlog is negligible. A member that runs an

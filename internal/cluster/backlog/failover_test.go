@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-func TestFailoverDurationEstimate(t *testing.T) {
+func TestFailoverEstimateUsesFastestCandidate(t *testing.T) {
 	ready := api.MemberStatus{Role: "voter", Alive: true, State: api.StateFollower, LagTransactions: 3}
 	older, witness, learner := ready, ready, ready
 	older.LagSeconds, witness.Role, learner.Role = api.Seconds(time.Minute), "witness", "learner"

@@ -177,10 +177,10 @@ func (m *Monitor) readLog(ctx context.Context, s State) (o observation, err erro
 	ctx, cancel := context.WithTimeout(ctx, scanBudget)
 	defer cancel()
 	o = observation{executed: s.Executed.Count(), pending: s.Pending}
-	// The applier counts as stalled if it has made no progress since the previous measurement. The
-	// first measurement of a backlog has nothing to compare with, so there it counts as stalled if
-	// only a few transactions are pending. Measuring starts only after a backlog has lasted a
-	// while, so a backlog that small must begin with a slow transaction.
+	// The applier counts as stalled if it has made no progress since the previous measurement. At
+	// the first measurement of a backlog, there is no previous one. The applier then counts as
+	// stalled if only a few transactions are pending: the backlog has already lasted a while, so
+	// its first transaction must be slow.
 	stalled := o.executed == m.executed || m.scanner == nil && o.pending <= fewTransactions
 	m.executed = o.executed
 	if m.scanner == nil {

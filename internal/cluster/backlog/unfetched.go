@@ -5,8 +5,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// fetchingGap is the threshold at which a member counts as still fetching the log, as a number of
-// missing log entries. A member that keeps up has fewer entries in flight than this.
+// fetchingGap is the number of log entries that a member must lack to count as still fetching the
+// log. A member that keeps up lacks only the entries in flight, which are fewer.
 const fetchingGap = 1000
 
 // AddUnfetched corrects the status of a member that is still fetching the log. The lag that the
