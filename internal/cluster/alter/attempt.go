@@ -50,9 +50,9 @@ func newAttempt(f *Follower, n notice, p plan, start *gtid.Set) *attempt {
 	return a
 }
 
-// choose records that the master has committed the ALTER TABLE under GTID g. The set named before
-// holds the transactions that precede g in the log. Unless their order cannot affect the result,
-// the follower must apply them before it commits its own ALTER TABLE. The caller holds f.mu.
+// choose records that the master has committed the ALTER TABLE under GTID g. The second argument
+// holds the transactions that precede g in the log. The follower must apply them before it commits
+// its own ALTER TABLE, unless the order cannot affect the result. The caller holds f.mu.
 func (a *attempt) choose(g gtid.GTID, before *gtid.Set) {
 	a.chosen = g
 	if !a.plan.commutes {
@@ -107,10 +107,10 @@ func (a *attempt) cause(err error) error {
 	return err
 }
 
-// prepare waits until the server has executed all transactions that precede the log entry that
-// announced the ALTER TABLE. It then allocates the marker: the local GTID under which the statement
-// will commit. If the server already committed the statement before a crash, prepare prevents it
-// from running again.
+// prepare waits until the server has executed all transactions that precede the master's notice in
+// the log. It then allocates the marker: the local GTID under which the statement will commit. If
+// the server already committed the statement before a crash, prepare keeps waiting until the
+// attempt is abandoned, so that the statement does not run twice.
 func (a *attempt) prepare() (gtid.GTID, error) {
 	for interval := fastPoll; ; interval = min(2*interval, slowPoll) {
 		executed, err := a.f.o.Executed(a.ctx)

@@ -6,9 +6,10 @@ import (
 )
 
 const (
-	// blockLimit is how long the replication applier may wait for a lock while the follower's ALTER
-	// TABLE is itself waiting for the applier. A longer wait probably means that the ALTER TABLE
-	// holds that lock, so that the two are deadlocked.
+	// blockLimit detects a deadlock between the follower's ALTER TABLE and the replication applier.
+	// It applies while the ALTER TABLE cannot commit until the applier has made progress. If the
+	// applier waits for a lock for longer than this, the ALTER TABLE probably holds that lock, and
+	// is rolled back.
 	blockLimit = 2 * time.Second
 	// commitLimit is a deadlock timeout that applies after the ALTER TABLE has been allowed to
 	// commit. If both the ALTER TABLE and replication wait for locks for this long, the ALTER TABLE

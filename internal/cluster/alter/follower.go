@@ -231,9 +231,9 @@ func (f *Follower) Settle(ctx context.Context) (end func(), err error) {
 }
 
 // Unsettled reports whether the server's data is currently unsafe to clone. A follower commits a
-// concurrent ALTER TABLE under a GTID of its own, which other members can interpret only once it is
-// in the log. Until then, a clone must not contain that GTID. Cloning is therefore unsafe while
-// such a statement runs, and for some time after it has committed.
+// concurrent ALTER TABLE under a GTID of its own, the marker. A clone must not contain the marker
+// before the log does, because the recipient would treat it as an errant transaction. Cloning is
+// therefore unsafe while such a statement runs, and afterward until its marker is in the log.
 func (f *Follower) Unsettled(ctx context.Context) bool {
 	if f.o.Server.Alters.Holding() {
 		return true

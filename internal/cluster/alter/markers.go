@@ -51,9 +51,8 @@ func openMarkers(dir string) (*markers, error) {
 }
 
 // allocate returns a new marker, the GTID under which this follower will commit an ALTER TABLE. The
-// marker is not in the set used. If it is still stored for an earlier statement, that record is
-// removed. Each server numbers its markers consecutively, under a UUID derived from its server
-// UUID, so that GTID sets stay short.
+// second argument holds the GTIDs that are already in use. Each server numbers its markers
+// consecutively, under a UUID derived from its server UUID, so that GTID sets stay short.
 func (m *markers) allocate(server gtid.UUID, used *gtid.Set) (gtid.GTID, error) {
 	sum := sha256.Sum256(append([]byte("concurrent ALTER TABLE "), server[:]...))
 	marker := gtid.GTID{GNO: 1}
@@ -61,8 +60,8 @@ func (m *markers) allocate(server gtid.UUID, used *gtid.Set) (gtid.GTID, error) 
 	for used.Contains(marker) {
 		marker.GNO++
 	}
-	// Remove any stored record that uses this marker GTID. Such a record is left over from a
-	// statement that was allowed to commit, but did not commit.
+	// Remove any stored pair with the same marker. Such a pair is left over from a statement that
+	// was allowed to commit, but did not commit. Also remove old pairs beyond keptMarkers.
 	return marker, m.update(func(of map[gtid.GTID]gtid.GTID) {
 		maps.DeleteFunc(of, func(_, old gtid.GTID) bool {
 			return old == marker || len(of) >= keptMarkers && (old.UUID != marker.UUID || old.GNO <= marker.GNO-keptMarkers)
