@@ -21,11 +21,11 @@ const (
 	// maxIdle limits how long the applier stays without work while Ledger.Pause holds back a
 	// backlog.
 	maxIdle = 500 * time.Millisecond
-	// minHeld and maxSplit determine what happens to a batch while Ledger.Pause has disabled
-	// batching: either its transactions are sent one by one, or it waits until the pause ends. A
-	// batch of fewer than minHeld transactions never waits. Larger batches occur only on a follower
-	// with a backlog. They are sent one by one up to a total of maxSplit transactions, which keeps
-	// the applier busy for about as long as a pause lasts. Further large batches wait.
+	// minHeld and maxSplit decide what happens to a batch while Ledger.Pause has disabled batching.
+	// A batch of fewer than minHeld transactions is always split, that is, its transactions are
+	// sent one by one. Larger batches occur only on a follower with a backlog. They are split too,
+	// until maxSplit of their transactions have been sent; that keeps the applier busy for about as
+	// long as a pause lasts. Any further large batch waits for the pause to end.
 	minHeld, maxSplit = 64, 1024
 )
 
@@ -33,10 +33,10 @@ const (
 var (
 	// ErrFull means that all rows of Table are in use. Ledger.Changed signals when to try again.
 	ErrFull = errors.New("too many batches are in progress")
-	// ErrPaused means that the batch must wait for a pause to end. Ledger.Changed signals when to
-	// try again.
+	// ErrPaused means that the batch must wait until batching resumes (see Ledger.Pause).
+	// Ledger.Changed signals when to try again.
 	ErrPaused = errors.New("batches are paused")
-	// ErrSuspended means that transactions must be sent separately.
+	// ErrSuspended means that the transactions must be sent one by one instead of as a batch.
 	ErrSuspended = errors.New("batches are suspended")
 )
 
@@ -59,9 +59,9 @@ type pending struct {
 // reused only after the server has stored that row's GTIDs in gtid_executed. After a crash, the
 // complete GTID set can therefore be recovered from Table.
 type Ledger struct {
-	// The Executed method queries the server's gtid_executed, and then adds the GTIDs of the
-	// batches in this ledger. It holds this lock in read mode during both steps, so that
-	// Ledger.stored is not cleared in between.
+	// reading keeps the Executed method from returning a GTID set with gaps. That method queries
+	// the server's gtid_executed, and then adds the GTIDs of the batches in this ledger. It holds
+	// this lock in read mode during both steps, so that Ledger.stored is not cleared in between.
 	reading sync.RWMutex
 
 	mu      sync.Mutex
@@ -73,7 +73,7 @@ type Ledger struct {
 
 	suspended   int       // calls of Suspend that have not ended
 	paused      int       // calls of Pause that have not ended
-	split       uint64    // counts the transactions from large batches that were sent separately during this pause
+	split       uint64    // transactions of large batches that were sent one by one during the current pause
 	idleSince   time.Time // when the last batch was removed or the first pause began, whichever is later
 	failed      *gtid.Set // transactions to apply separately after an applier error; see Fail
 	serialUntil time.Time
@@ -143,8 +143,9 @@ func (l *Ledger) Reserve(s Stream, label gtid.GTID, all *gtid.Set) (slot int, er
 	return slot, nil
 }
 
-// holdOrSplit decides what happens to a batch during a pause. It returns ErrPaused to hold the
-// batch back, or ErrSuspended to have its transactions sent separately. The caller holds mu.
+// holdOrSplit decides what happens to a batch while Pause has disabled batching. It returns
+// ErrPaused to make the batch wait, or ErrSuspended to have its transactions sent one by one. The
+// caller holds mu.
 func (l *Ledger) holdOrSplit(transactions uint64) error {
 	if transactions < minHeld {
 		return ErrSuspended
@@ -195,9 +196,9 @@ func (l *Ledger) Stored(executed *gtid.Set) {
 	}
 }
 
-// Next returns the label (last GTID) of a pending batch. The caller should wait for that batch to
-// commit, and then add the missing GTIDs to gtid_executed. Next returns false if no batch is
-// pending.
+// Next selects the pending batch that the caller should wait for, and returns its label (last
+// GTID). Once that batch has committed, the caller should add the missing GTIDs to gtid_executed.
+// Next returns false if no batch is pending.
 func (l *Ledger) Next() (label gtid.GTID, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -289,7 +290,8 @@ func (l *Ledger) Failed() bool {
 	return l.failed != nil
 }
 
-// Serialize prevents batches from running concurrently with other transactions for the duration d.
+// Serialize makes the applier run each batch alone, without any concurrent transaction, for the
+// duration d. It is meant for when the applier's workers have deadlocked.
 func (l *Ledger) Serialize(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -327,8 +329,8 @@ func (l *Ledger) Urgent() <-chan struct{} {
 	return l.wake.Wait()
 }
 
-// Applier returns the applier's state, except for the fields Workers and DiskBound, which the
-// caller must fill in.
+// Applier returns the state of the replica's applier, as far as the ledger knows it. The caller
+// must fill in the fields Workers and DiskBound.
 func (l *Ledger) Applier() Applier {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -65,8 +65,8 @@ func TestSlotsOfPendingBatchesAreNotReused(t *testing.T) {
 	}
 }
 
-// A client that polls gtid_executed must not cause a whole backlog to be applied one transaction at
-// a time.
+// Batching is paused whenever a client reads gtid_executed. A client that polls that variable must
+// not cause a whole backlog to be applied one transaction at a time.
 func TestLargeBacklogWaitsForBatchingToResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l Ledger

@@ -10,10 +10,10 @@ const (
 	// time.
 	maxTransactions = 256
 	maxBytes        = 512 << 10
-	// minTransactions is the smallest batch that saves more than it costs; the cost is that the
-	// batch's GTIDs must be added to gtid_executed later. While a caller is waiting for the
-	// replica, gtid_executed is updated after every batch. That costs more, so the higher minimum
-	// minUrgent applies.
+	// minTransactions is the smallest number of transactions worth batching. Each batch has a cost,
+	// because its GTIDs must be added to gtid_executed later. minUrgent is the minimum while a
+	// caller is waiting for the replica. It is higher, because gtid_executed is then updated after
+	// every batch.
 	minTransactions = 4
 	minUrgent       = 16
 )
@@ -113,9 +113,9 @@ func duration(txns []transaction, units []unit, a Applier) int {
 			cost += t.rowEvents*perEvent + len(t.statements)/bytesPerCost
 			after = max(after, t.order.After)
 		}
-		// Count the earlier batches and single transactions that must commit before this one
-		// starts. They are those whose first sequence number is at most the one that this one
-		// depends on.
+		// Count the earlier units that must commit before this unit starts. This unit depends on
+		// the transaction with the sequence number "after", so it waits for the unit that contains
+		// that transaction, and for all units before that one.
 		needed, _ := slices.BinarySearchFunc(units[:i], after+1, func(u unit, sequence int64) int {
 			return int(txns[u.from].order.Sequence - sequence)
 		})

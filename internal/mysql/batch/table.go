@@ -20,8 +20,8 @@ const (
 
 // StartStatements returns the statements that a server must execute at each start, without binary
 // logging. The statements create Table, and add the GTIDs that are stored in Table to
-// gtid_executed. These GTIDs can be missing from gtid_executed if a batch was committed just before
-// a crash, or just before the data was copied.
+// gtid_executed. These GTIDs can be missing from gtid_executed if a batch committed just before a
+// crash, or just before the data was copied from another server.
 func StartStatements() []string {
 	rows := make([]string, slots)
 	for slot := range rows {

@@ -36,7 +36,7 @@ type Window struct {
 // Len returns the number of transactions.
 func (w *Window) Len() int { return len(w.txns) }
 
-// Full reports whether the window should be written now.
+// Full reports whether the window has reached its size limit, so that the caller should call Flush.
 func (w *Window) Full() bool { return len(w.txns) >= windowTransactions || w.size >= windowBytes }
 
 // Add copies a complete transaction into the window. It reports false if the transaction cannot be
@@ -89,8 +89,8 @@ type Output interface {
 	// Reserve allocates the row of Table in which a batch records its GTIDs. If it reports false,
 	// the transactions are written one by one instead of as a batch.
 	Reserve(label gtid.GTID, all *gtid.Set) (slot int, ok bool, err error)
-	// Write receives a transaction whose GTID event has its final logical timestamps. Both slices
-	// are valid only during the call.
+	// Write receives a batch or a single transaction. Its GTID event already has the last_committed
+	// and sequence_number that the replica must see. Both slices are valid only during the call.
 	Write(gtidEvent, rest []byte) error
 }
 
