@@ -57,8 +57,8 @@ func seal(b []byte, start int, pos uint32) []byte {
 
 // AppendFormatDescription appends the event that describes the encoding of all later events. The
 // parameter position is the event's offset in its file, or 0 if the event is generated for a
-// connection. The parameter created is the file's creation time, or zero if the reader must not
-// interpret the event as a server start.
+// connection. The parameter created is the file's creation time. A replica takes a nonzero creation
+// time to mean that the source has restarted; pass the zero time to avoid that.
 //
 //	+---------+----------------+---------+-------------+---------------------+----------+-------+
 //	| version | server version | created | header size | post-header lengths | checksum | CRC32 |
@@ -124,9 +124,9 @@ func (x XAID) String() string {
 //	magic | format description, in use | previous GTIDs: executed
 //	for each: GTID | XA START | XA END | XA_PREPARE
 //
-// Each group of events tells crash recovery that one transaction was prepared; see recoveryOrder.
-// The groups have no rows, and use an already executed GTID, so they are never sent to a replica.
-// This is the body of an XA_PREPARE event:
+// Each group of four events tells crash recovery that one transaction was prepared. The function
+// recoveryOrder determines the order of the groups. The groups have no rows, and use an already
+// executed GTID, so they are never sent to a replica. This is the body of an XA_PREPARE event:
 //
 //	+-----------+--------+-------------+-------------+--------+--------+
 //	| one phase | format | global size | branch size | global | branch |

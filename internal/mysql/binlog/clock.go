@@ -10,9 +10,10 @@ import "encoding/binary"
 // appear independent of each other.
 //
 // Clock also makes the replica apply a transaction serially if the transaction contains statements,
-// such as DDL. This is needed because the master's numbers do not reflect the lock on the privilege
-// cache. If applied in parallel, a GRANT and an ALTER EVENT can deadlock over the commit order.
-// After such a deadlock, the applier stalls, or omits the retried statement from gtid_executed.
+// such as DDL. The master's logical clock can mark two statements as independent although both need
+// the lock on the privilege cache. A GRANT and an ALTER EVENT, for example, can then deadlock on
+// the replica, because the applier must also preserve the commit order. After such a deadlock, the
+// applier stalls, or omits the retried statement from gtid_executed.
 type Clock struct {
 	// Workers limits how many transactions are applied concurrently. Each transaction waits until
 	// all earlier transactions, except the last Workers-1, have committed. Zero means no limit.
@@ -90,10 +91,11 @@ func (c *Clock) Read(event []byte) Order {
 // Write returns a copy of a GTID event with a new last_committed and sequence_number. The copy has
 // the same size as the original, and is valid until the next call.
 //
-// If the event begins a batch, the last argument lists the consecutive transactions that are merged
-// into the batch. A batch has only one sequence number, which would leave a gap in the numbers, and
-// at a gap a replica waits for all its workers. Later transactions are therefore renumbered to
-// close the gap.
+// The parameter contained holds the results of Read: one for a single transaction, or one for each
+// of the consecutive transactions that are merged into a batch. A batch has only one sequence
+// number, which would leave a gap in the numbers. At a gap, a replica waits for all its workers, so
+// Write renumbers later transactions to close the gap. If the parameter alone is true, the replica
+// applies the transaction serially.
 func (c *Clock) Write(event []byte, alone bool, contained ...Order) []byte {
 	c.event = append(c.event[:0], event...)
 	first, last := contained[0].Sequence, contained[len(contained)-1].Sequence
@@ -118,14 +120,14 @@ func (c *Clock) Write(event []byte, alone bool, contained ...Order) []byte {
 	return c.event
 }
 
-// numberOf renumbers the last_committed value of a transaction or batch that is being written.
-// Renumbering is needed because the transactions of a batch reach the replica as one transaction,
-// with one sequence number. The first argument is the value to renumber. The second is the sequence
-// number of the batch's first transaction, in the same numbering. The third is the new sequence
-// number of the batch.
+// numberOf translates a last_committed value to the numbering that the replica sees, in which a
+// whole batch has only one sequence number. The parameter sequence is the value to translate, as
+// Read has returned it. The other parameters describe the batch or transaction that is being
+// written: first is the number that Read gave to its first transaction, and number is its sequence
+// number on the replica.
 //
-// If the value refers to a transaction in the same batch, it says nothing about which transactions
-// before the batch are needed. The batch must then wait for all of them.
+// If the value refers to a transaction in the same batch, the dependencies on transactions before
+// the batch are unknown. The batch must then wait for all earlier transactions.
 func (c *Clock) numberOf(sequence, first, number int64) int64 {
 	if c.merged == 0 {
 		return sequence

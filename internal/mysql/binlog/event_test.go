@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// collect returns what Events yields for b.
+// collect returns the events that Events yields for b, and the error at which it stopped, if any.
 func collect(b []byte) (events []Event, last error) {
 	for event, err := range Events(b) {
 		if last = err; err == nil {

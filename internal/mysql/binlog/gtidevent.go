@@ -54,7 +54,7 @@ func ParseGTID(event Event) (Transaction, error) {
 	return t, nil
 }
 
-// The body of a classic GTID event.
+// A classic GTID event is one without a tag. This is the layout of its body:
 //
 //	 0       1      17    25      26               34
 //	+-------+------+-----+-------+----------------+-----------------+
@@ -104,7 +104,7 @@ func parseClassic(b []byte) (Transaction, error) {
 // The body of a tagged GTID event is a message in the format of the mysql::serialization library.
 // The message begins with its version, its size, and the ID of the last field that a reader must
 // understand. The fields follow in ascending order of ID, each as its ID and its value. All
-// integers have a variable-length encoding, except the flags and the bytes of the UUID.
+// integers have a variable-length encoding, even the flags and each byte of the UUID.
 const (
 	fieldFlags          = 0
 	fieldUUID           = 1
@@ -173,9 +173,10 @@ func taggedField(b []byte, field uint64) (number []byte, ok bool) {
 	return nil, false
 }
 
-// appendTaggedWithLength implements AppendWithLength for a tagged GTID event. Two fields change:
-// the size of the message and the transaction length. Each of these values includes the size of its
-// own variable-length encoding.
+// appendTaggedWithLength appends a copy of a tagged GTID event with an updated transaction length,
+// given the size of the transaction's other events. Two fields change: the size of the message and
+// the transaction length. Each of these values includes the size of its own variable-length
+// encoding.
 func appendTaggedWithLength(b []byte, event Event, rest int) ([]byte, bool) {
 	body := event.Body()
 	r := serialReader{b: body}

@@ -14,7 +14,8 @@ const serverIDAt, posAt = 5, 13
 // corruption in the body remains detectable.
 func Move(head []byte, pos uint32) (checksum uint32) { return setField(head, posAt, pos) }
 
-// SetServerID is like Move, but sets the server ID.
+// SetServerID sets the server ID in an event's header. Like Move, it returns the value to XOR into
+// the event's CRC32.
 func SetServerID(head []byte, id uint32) (checksum uint32) { return setField(head, serverIDAt, id) }
 
 func setField(head []byte, at uint64, value uint32) (checksum uint32) {

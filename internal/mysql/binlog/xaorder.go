@@ -18,15 +18,16 @@ const maxRecoveryEntries = 1 << 18
 // any transaction that it cannot find in that tree afterward.
 //
 // In MySQL 8.0.29 to 9.7, the tree's comparison is not a strict weak ordering: x is less than y if
-// x has a lower format ID or lower data. The comparison is consistent in only two cases: between
-// identifiers with the same format ID, and between an identifier and a placeholder. To make the
-// second case consistent, a placeholder's data is higher than all real data, and grows with the
-// format ID.
+// x has a lower format ID or lower data (gtrid and bqual). For example, if x has the lower format
+// ID and y has the lower data, each is less than the other, and a lookup can take the wrong branch.
+// The comparison is consistent between identifiers with the same format ID. It is also consistent
+// between an identifier and a placeholder, because a placeholder's data is higher than all real
+// data, and grows with the format ID.
 //
-// The result therefore describes a perfect binary tree with one subtree for each format ID. The
-// root and right half of each subtree are placeholders. All nodes above the subtrees are
-// placeholders too. The nodes are listed level by level, because inserting a perfect tree in that
-// order causes no rotation.
+// The result shapes the tree so that identifiers with different format IDs are never compared. It
+// describes a perfect binary tree with one subtree for each format ID. The root and right half of
+// each subtree are placeholders. All nodes above the subtrees are placeholders too. The nodes are
+// listed level by level, because inserting a perfect tree in that order causes no rotation.
 func recoveryOrder(ids []XAID) ([]XAID, error) {
 	byFormat, largest := map[int32][]XAID{}, 0
 	for _, x := range ids {
