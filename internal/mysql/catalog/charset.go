@@ -47,9 +47,10 @@ func (o Object) encodeProgram(ctx context.Context, s table.Session) (string, err
 var routineCharacteristics = regexp.MustCompile(`^.*\n(?: {4}.*\n)*`)
 
 // splitProgram splits the CREATE statement of a stored program into its head, parameters,
-// characteristics and body, because the server prints these parts in different character sets. Pass
-// false for MySQL 5.7, which has no data dictionary. That version prints more text in the client's
-// character set: also the head of a routine, and all of a trigger except the definer.
+// characteristics and body, because the server prints these parts in different character sets. The
+// parameter hasDictionary is false for MySQL 5.7, which has no data dictionary. That version also
+// uses the client's character set for the head of a routine, and for everything in a trigger except
+// the definer.
 func (o Object) splitProgram(hasDictionary bool) (p program, ok bool) {
 	text, isRoutine := o.Text, o.Kind == Function || o.Kind == Procedure
 	headMode, clientHead := o.Mode(), isRoutine && !hasDictionary

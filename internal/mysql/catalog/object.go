@@ -106,7 +106,8 @@ func (o Object) Statements(extra ...string) []string {
 	return slices.Concat([]string{"USE " + sqltext.Name(o.Schema), settings}, extra, []string{text, "SET NAMES utf8mb4"})
 }
 
-// eventStatus returns the clause ENABLE or DISABLE [ON REPLICA] of an event.
+// eventStatus returns the tokens of a scheduled event's ENABLE or DISABLE [ON REPLICA] clause, or
+// nil if there is no such clause.
 func (o Object) eventStatus() sqltext.Tokens {
 	s := o.Tokens()
 	i := s.Find(0, "enable", "disable")
@@ -133,10 +134,10 @@ func (o Object) disabledEvent() string {
 	return e.String()
 }
 
-// CreateAll calls the create function for each object. Views can depend on each other, so CreateAll
-// keeps retrying the rejected objects for as long as at least one of them succeeds. The first
-// result holds the errors of the objects that are still rejected. The last argument decides whether
-// an error is fatal. At a fatal error, CreateAll stops and returns that error as its second result.
+// CreateAll calls the create function for each object. A view cannot be created before the views
+// that it refers to, so CreateAll retries the rejected objects until a whole pass creates none of
+// them. It then returns their errors as its first result. If the function fatal reports true for an
+// error, CreateAll stops at once, and returns that error as its second result.
 func CreateAll[T any](objects []T, create func(T) error, fatal func(error) bool) (rejected []error, err error) {
 	for {
 		var remaining []T
