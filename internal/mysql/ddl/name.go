@@ -38,8 +38,8 @@ func readName(s sqltext.Tokens, i int) (Name, bool) {
 	return Name{"", first, i, i + 1}, true
 }
 
-// Resolve qualifies all unqualified object names with the default schema. The optional callback
-// converts a name to the character set of defaultSchema; Resolve applies it to each name first.
+// Resolve qualifies all unqualified object names with the default schema. If convert is not nil,
+// Resolve first uses it to convert each name to the character set of defaultSchema.
 func (d *Statement) Resolve(defaultSchema string, convert func(string) string) {
 	resolve := func(n *Name) {
 		if n.To == 0 {

@@ -96,7 +96,7 @@ func (d Statement) Has(ops ...Op) bool {
 	return slices.ContainsFunc(d.Clauses, func(c Clause) bool { return slices.Contains(ops, c.Op) })
 }
 
-// Object returns the first of the objects, or the zero value.
+// Object returns the first object that the statement names, or the zero value if there is none.
 func (d Statement) Object() Name {
 	if len(d.Objects) == 0 {
 		return Name{}
@@ -104,7 +104,8 @@ func (d Statement) Object() Name {
 	return d.Objects[0]
 }
 
-// Table returns the first of the tables that Tables returns, or the zero value.
+// Table returns the table or view that the statement changes, or the zero value if there is none.
+// If there are several, it returns the first.
 func (d Statement) Table() Name {
 	if d.Kind == Table || d.Kind == View {
 		return d.Object()
@@ -203,8 +204,9 @@ func (d *Statement) readKind(s sqltext.Tokens) {
 // readDatabase reads the name of a database, which ALTER DATABASE can omit.
 func (d *Statement) readDatabase(s sqltext.Tokens) {
 	reserved := []string{"default", "character", "char", "collate", "read"}
-	// CHARSET and ENCRYPTION are not reserved. Either word is the database name if an option
-	// follows it, and otherwise begins an option.
+	// CHARSET and ENCRYPTION are not reserved words, so either can be a database name. The word is
+	// a name if an option follows it, as in ALTER DATABASE encryption CHARSET gbk. Otherwise it
+	// begins an option.
 	unreserved := s.Is(d.Next, "charset", "encryption") && !s.Is(d.Next+1, reserved...) && !s.Is(d.Next+1, "charset", "encryption")
 	if d.Verb == Alter && (s.Is(d.Next, reserved...) || unreserved) {
 		d.Objects = []Name{{From: d.Next, To: d.Next}}
