@@ -3,8 +3,8 @@
 //
 // A statement has the same fingerprint as its digest text in the Performance Schema, so statements
 // with the same MySQL digest have the same fingerprint. Unlike a digest, a fingerprint does not
-// depend on the server's version, and ignores the case of names. It is SQL text in lowercase, and is
-// its own fingerprint:
+// depend on the server's version, and ignores the case of names. A fingerprint is SQL text in
+// lowercase, and fingerprinting it again does not change it. For example:
 //
 //	select * from t where a in ( ? ) and b = ? limit ? , ?
 package fingerprint
@@ -39,7 +39,8 @@ func Each(text string, mode sqltext.Mode) iter.Seq[[]byte] {
 // form is a fingerprint that is being built. It has a space before and after each token.
 type form []byte
 
-// read appends the next statement to b. The second result is false at the end of the text.
+// read appends the fingerprint of the lexer's next statement to b. The second result is false at
+// the end of the text.
 func read(lexer *sqltext.Lexer, b []byte) (f form, more bool) {
 	f = append(b, ' ')
 	compound := false // the statement defines a stored program, whose body has semicolons

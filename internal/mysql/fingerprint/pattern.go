@@ -59,8 +59,9 @@ func Parse(text string) (Pattern, error) {
 	return Pattern(f), nil
 }
 
-// digestSize is the default of max_digest_length. MySQL ignores the tokens of a statement that do not
-// fit into that many bytes. A name of 64 characters takes maxTokenSize bytes.
+// digestSize is the default of max_digest_length. MySQL truncates a digest text at the first token
+// that does not fit into that many bytes. maxTokenSize is the size of the largest token, a name of
+// 64 characters.
 const digestSize, maxTokenSize = 1024, 4 + 64
 
 var (

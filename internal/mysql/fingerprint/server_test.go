@@ -61,9 +61,9 @@ func generate(rng *rand.Rand, name string) string {
 	return symbol.ReplaceAllStringFunc(alternatives[rng.IntN(len(alternatives))], func(s string) string { return generate(rng, s[1:len(s)-1]) })
 }
 
-// The pattern of a statement's digest text must match that statement, even if the text is
-// truncated, as it is in the list of top SQL statements. The pattern must not match a statement
-// that has other names or keywords.
+// The pattern that is built from a statement's digest text must match that statement. This must
+// hold even if the text is truncated, as in the list of top SQL statements. The pattern of a
+// complete digest text must not match a longer statement.
 func TestPatternOfDigestTextMatchesStatement(t *testing.T) {
 	server := mysqltest.Start(t, mysqltest.Options{Args: []string{"--performance-schema=ON"}})
 	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
