@@ -1,9 +1,9 @@
 // Package gtid implements global transaction identifiers and GTID sets, in MySQL's text and binary
 // forms.
 //
-// A set holds a list of intervals for each source (server UUID and tag). A master adds the next
-// number of the same source for every transaction, so this operation needs no search and no
-// allocation.
+// A set holds a list of intervals for each source (server UUID and tag). The most frequent
+// operation is to add the next transaction number of the same source, as a master does for every
+// transaction. That operation needs no search and no allocation.
 //
 // A GTID set does not identify the contents of the replicated log. After a rollback, mysqld may
 // reuse a number for another transaction, and only the log position determines which of the two
