@@ -5,9 +5,9 @@ import "slices"
 const (
 	// firstChild is the lowest page number that a child page can have.
 	firstChild = 4
-	// maxNullColumns is the number of NULL variable-length columns that the first record of a page
-	// may have. The layout of the page's records is inferred from that record, and the inference
-	// does not work with more.
+	// maxNullColumns limits how many variable-length columns may be NULL in the first record of a
+	// page. The size of every record's header is inferred from that record, in which a NULL column
+	// has no length byte. The inference tries up to this many missing length bytes.
 	maxNullColumns = 2
 	// maxPrefix limits the search for the end of a record. The search covers this many bytes before
 	// the next record's header.
@@ -39,7 +39,7 @@ func (p page) pointers(pages int64) (pointers []pointer) {
 	h := heap{p, slices.Concat(live, p.list(p.u16(offsetFree), top)), top, pages}
 	slices.Sort(h.origins)
 	var ends map[int]int
-	for missing := range maxNullColumns + 1 { // infer the size of a record's prefix from the first record, trying each possible number of NULL columns
+	for missing := range maxNullColumns + 1 { // infer the header size from the first record, for each possible number of NULL columns
 		if fitted := h.fit(h.origins[0] - heapStart + missing); len(fitted) >= len(ends) {
 			ends = fitted
 		}
@@ -107,10 +107,10 @@ func (h heap) fit(prefix int) map[int]int {
 }
 
 // search finds the end of a record that has NULL or long values, which the method fit cannot
-// handle. A record of a non-leaf page ends with the number of a child page. The method therefore
-// scans backward from the next record's header, until it finds a plausible page number. If two
-// adjacent offsets both look plausible, it uses the lower one, because a small page number also
-// looks plausible when it is read one byte too late.
+// handle. A record of a non-leaf page ends with the number of a child page, so search scans
+// backward from the next record's header until it finds a plausible page number. If two adjacent
+// offsets both look plausible, it uses the lower one, because a small page number also looks
+// plausible when it is read one byte too late.
 func (h heap) search(origin int) (end int, ok bool) {
 	limit := h.limit(origin, recordHeader)
 	for end = limit; end > limit-maxPrefix; end-- {
