@@ -35,9 +35,9 @@ func (p Program) Translate() (Program, []Change) {
 	if mode, missing := SQLMode(p.SQLMode); len(missing) == 0 {
 		p.SQLMode = mode
 	} else {
-		// Add an SQL mode that MySQL is sure to reject, so that the program is refused. Keeping
-		// ORACLE or MSSQL would not achieve that: MySQL 5.7 had these modes too, so they would
-		// later be removed as obsolete.
+		// Make MySQL refuse the program, by adding an SQL mode that it has never had. The modes
+		// ORACLE and MSSQL are not enough for that: MySQL 5.7 had them too, so a later step could
+		// remove them as obsolete.
 		p.SQLMode += "," + ownModes[0]
 		c.add(Feature, "sql_mode "+strings.Join(missing, ","))
 	}

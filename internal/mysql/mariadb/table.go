@@ -120,8 +120,9 @@ func (t *tableTranslator) defaultValue(column string, dataType sqltext.Token, va
 	}
 }
 
-// needsHex reports whether a character of a default expression is written in hexadecimal. MySQL
-// stores such an expression as text and parses it again, which does not preserve every character.
+// needsHex reports whether a default expression that contains the character must be written as a
+// hexadecimal literal. MySQL stores a default expression as text and parses it again, which does
+// not preserve every character.
 func needsHex(r rune) bool { return r < ' ' || r > '~' || r == '\\' || r == '\'' }
 
 // constraint translates an index or a constraint.
@@ -159,7 +160,8 @@ func (t *tableTranslator) options(s sqltext.Tokens) {
 	}
 }
 
-// Encrypts reports whether a value of the table option ENCRYPTED requests encryption. An unknown value does.
+// Encrypts reports whether a value of the table option ENCRYPTED requests encryption. An unknown
+// value counts as a request.
 func Encrypts(value sqltext.Token) bool {
 	return !slices.Contains([]string{"default", "no", "off", "false", "0"}, value.Lower())
 }
