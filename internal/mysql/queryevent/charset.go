@@ -32,9 +32,9 @@ func (st queryStatus) utf8Of(name string) (string, bool) {
 
 // convertHeadToClientCharset makes the logged definition of a view, routine, trigger or event use a
 // single character set. The server logs a mixture: the definer, and usually the name and the
-// comment, are in UTF-8, while the rest is as the client sent it. The event declares the client's
-// character set for all of it. A replica would therefore create a view under the wrong name, and
-// replication would fail when the view is dropped.
+// comment, are in UTF-8, while the rest is as the client sent it. The query event, however,
+// declares the client's character set for the whole text. A replica would therefore create a view
+// with a non-ASCII name under the wrong name, and replication would fail when the view is dropped.
 //
 // This function converts the UTF-8 parts to the client's character set. It pads each part with
 // spaces, because the event must keep its length.
@@ -81,9 +81,10 @@ func (st queryStatus) escapeLetters(part string) string {
 
 // unescapeHead removes the backslash escapes from the strings in a routine's return type and
 // comment, as NO_BACKSLASH_ESCAPES requires. It keeps the length of the text, by adding spaces
-// after each shortened string. Pass true as the last argument if the text might have been processed
-// before. Strings that are followed by a space are then taken to be unescaped already, and are
-// skipped.
+// after each shortened string.
+//
+// Unescaping a string twice would corrupt it. If the text might have been unescaped before, set the
+// parameter again to true. A string that is followed by a space is then left unchanged.
 func unescapeHead(text []byte, mode sqltext.Mode, again bool) {
 	head := sqltext.Head(string(text), mode, headTokens)
 	open := head.Find(0, "(")
@@ -105,9 +106,10 @@ func unescapeHead(text []byte, mode sqltext.Mode, again bool) {
 	}
 }
 
-// RepairEscapes corrects backslash escapes like RepairCharset, but leaves the character set
-// unchanged. It is meant for events that an earlier PhxSQL release logged without this correction.
-// It is idempotent.
+// RepairEscapes corrects, in place, a CREATE PROCEDURE or CREATE FUNCTION statement that the server
+// has logged with backslash escapes although sql_mode disables them. It is meant for events that an
+// earlier PhxSQL release logged without this correction. Unlike RepairCharset, it is idempotent,
+// and leaves the character set unchanged.
 func RepairEscapes(event binlog.Event) {
 	body := event.Body()
 	if text, mode := queryBytes(body), readStatus(body).mode(); mode.NoBackslashEscapes {
@@ -175,9 +177,10 @@ func routineParts(text string, parameters int, client sqltext.Mode) ([]span, boo
 	return parts, true
 }
 
-// RepairCharset corrects two defects in the statement of a complete query event, in place. First,
-// text that the server generated can be in the wrong character set. Second, that text can contain
-// backslash escapes although sql_mode disables them.
+// RepairCharset corrects, in place, the statement of a complete query event. The server generates
+// parts of some statements itself, and these parts can have two defects. First, they are in UTF-8
+// although the event declares the client's character set. Second, they can contain backslash
+// escapes although sql_mode disables them.
 func RepairCharset(b []byte) {
 	event, ok := First(b)
 	if !ok || len(event) != len(b) {

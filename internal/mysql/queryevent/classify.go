@@ -8,9 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// IsStatement takes the first events of a transaction, and reports whether the transaction consists
-// of a single statement, such as DDL. The result is false for row changes between BEGIN and COMMIT,
-// and for XA transactions. A truncated query event counts as a statement.
+// IsStatement reports whether a transaction consists of a single statement, such as DDL, given the
+// transaction's first events. The result is false for row changes between BEGIN and COMMIT, and for
+// XA transactions. A truncated query event counts as a statement.
 func IsStatement(events []byte) bool {
 	body, truncated := leadingQuery(events)
 	if truncated {
@@ -34,7 +34,8 @@ func DDLOf(events []byte) ddl.Statement {
 	return q.DDL()
 }
 
-// DDL describes the statement as ddl.ParseText does. All object names are in UTF-8 and have a schema.
+// DDL parses the statement as DDL, and returns its verb and the objects that it names. All object
+// names are in UTF-8 and have a schema.
 func (q Query) DDL() ddl.Statement {
 	d := ddl.ParseText(q.Text, q.Mode)
 	d.Resolve(q.Schema, q.ToUTF8)

@@ -6,7 +6,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// statusDatabaseCollation is the status variable with collation_database, a u16.
+// statusDatabaseCollation is the type of the status variable that holds collation_database, as a
+// u16.
 const statusDatabaseCollation = 8
 
 // MapCollations replaces, in place, the collation IDs of the client, connection, server and database in

@@ -22,8 +22,9 @@ type Session struct {
 	// Client and Collation are collation IDs; 0 stands for utf8mb4.
 	Client, Collation uint16
 	// Effective, if true, marks the event as atomic DDL that has committed in the storage engine.
-	// ReadEventChange treats a statement without this mark as having changed nothing. An example is
-	// CREATE EVENT IF NOT EXISTS for an event that already exists.
+	// The server omits this mark if a statement has changed nothing, such as CREATE EVENT IF NOT
+	// EXISTS for an event that already exists. ReadEventChange therefore ignores unmarked
+	// statements.
 	Effective bool
 }
 
@@ -82,7 +83,7 @@ func AllowingZeroDates(event binlog.Event) []byte {
 	return binlog.AppendEvent(nil, event.Header(), body, 0)
 }
 
-// ToUTF8 converts a part of the statement from the client's character set. Bytes that it
+// ToUTF8 converts a part of the statement from the client's character set to UTF-8. Bytes that it
 // cannot convert become U+FFFD.
 func (q Query) ToUTF8(text string) string {
 	var st queryStatus

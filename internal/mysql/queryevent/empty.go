@@ -33,8 +33,9 @@ func EmptyTransaction(g gtid.GTID, serverID uint32, now time.Time, position uint
 }
 
 // EmptyReplacement builds an empty transaction to replace another transaction, given the first
-// events of the original. It keeps the GTID, the logical clock and the server ID. The server ID is
-// kept because it identifies the logical clock; see binlog.Clock.
+// events of the original. It keeps the GTID, the logical clock and the server ID. The server ID
+// must not change, because binlog.Clock takes a different server ID for the start of a new binary
+// log.
 func EmptyReplacement(events []byte, now time.Time) ([]byte, error) {
 	event, _, err := binlog.CutGTID(events)
 	if err != nil {
@@ -55,9 +56,9 @@ func EmptyReplacement(events []byte, now time.Time) ([]byte, error) {
 	return buildEmpty(t, h.ServerID, now, max(h.LogPos, emptyGTIDSize)-emptyGTIDSize), nil
 }
 
-// These are the sizes of the events in an empty transaction. A GTID event contains the
-// transaction's length, for which zero is used here. That does not affect the event's size, because
-// the real length is also encoded in one byte.
+// These are the sizes of the events in an empty transaction. The size of a GTID event depends on
+// the transaction length that it contains. It is measured here with a length of zero, which takes
+// one byte, as the real length does.
 var (
 	emptyGTIDSize   = uint32(len(binlog.AppendGTID(nil, binlog.Transaction{}, 0, time.Unix(1, 0), 0)))
 	beginCommitSize = uint32(len(appendBeginCommit(nil, 0, time.Unix(1, 0), 0)))

@@ -12,9 +12,8 @@ type Routine struct {
 	Type, Schema, Name string
 }
 
-// RoutineOf takes a transaction's first events, and returns the routine that the transaction
-// creates or drops, and the kind of change. A DROP ... IF EXISTS of a missing routine counts as no
-// change.
+// RoutineOf returns the routine that a transaction creates or drops, and the kind of change, given
+// the transaction's first events. A DROP ... IF EXISTS of a missing routine counts as no change.
 func RoutineOf(events []byte) (Routine, RoutineChange) {
 	body, cut := leadingQuery(events)
 	schema, text := SplitBody(body)

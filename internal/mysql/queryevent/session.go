@@ -10,9 +10,9 @@ import (
 )
 
 // Session variables that MySQL does not log are added to a query event as an extra, last status
-// variable. Servers ignore it, because they skip the remaining status variables when they meet an
-// unknown type. This package parses the extra variable from its end, so it is found even if a newer
-// server has put unknown variables before it.
+// variable. Servers ignore this variable, because they skip the remaining status variables when
+// they meet an unknown type. This package reads it backward from the end of the status variables,
+// so that it is found even after a variable that this package does not know.
 //
 //	+-----------+-------------+------------------------+----------+
 //	| type 0xf0 | JSON object | size of the object u16 | "phxsql" |
@@ -60,7 +60,8 @@ func withoutTimeZone(status []byte) []byte {
 	return status
 }
 
-// WithTimeZone returns the event with a time zone, whose name must be shorter than 256 bytes.
+// WithTimeZone returns a copy of the event with its time zone set to zone. The zone's name must be
+// shorter than 256 bytes.
 func WithTimeZone(event []byte, zone string) []byte {
 	return withStatus(event, slices.Concat([]byte{statusTimeZone, byte(len(zone))}, []byte(zone), withoutTimeZone(statusOf(event))))
 }

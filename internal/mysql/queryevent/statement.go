@@ -23,8 +23,8 @@ const (
 // the token after the object's name in any statement.
 const headTokens = 32
 
-// tokenize returns the first tokens of a logged statement, up to the given limit. Pass true for cut
-// if the text is only the beginning of the statement.
+// tokenize returns the first tokens of a logged statement, up to the given limit. The parameter cut
+// is true if the text is only the beginning of the statement.
 //
 // The second result reports whether the text is incomplete: it was cut, or it ends inside a token
 // or comment. In that case, a token that reaches the end of the text is omitted, because it might

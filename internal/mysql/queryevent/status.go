@@ -125,8 +125,8 @@ func (st queryStatus) mode() sqltext.Mode {
 	return m
 }
 
-// readable reports whether a name is known to be valid UTF-8, because it is ASCII or because the
-// client's character set is UTF-8.
+// readable reports whether a name can be used as UTF-8 without conversion. That is the case if the
+// name is ASCII, or if it is valid UTF-8 from a client whose character set is UTF-8.
 func (st queryStatus) readable(name string) bool {
 	for i := range len(name) {
 		if name[i] >= utf8.RuneSelf {
