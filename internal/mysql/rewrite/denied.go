@@ -2,9 +2,10 @@ package rewrite
 
 import "strings"
 
-// MissingPrivilege returns the privilege to report as missing when a rewritten statement is denied.
-// Some statements are rewritten to procedure calls, so the server's error message names a procedure
-// that the client never called. The result is "" if the message names none of these procedures.
+// MissingPrivilege takes the server's access-denied message for a rewritten statement, and returns
+// the privilege that the client should be told it lacks. Some statements are rewritten to procedure
+// calls, so the server's message names a procedure that the client never called. The result is ""
+// if the message names none of these procedures.
 func MissingPrivilege(message string) string {
 	switch lock := systemSchema + "." + InstanceLocks["lock"]; {
 	case strings.Contains(message, systemSchema+"."+SetProcedure("")):

@@ -2,9 +2,10 @@ package rewrite
 
 import "slices"
 
-// dumpMarkers are the system variables by which the output of mysqldump is recognized. A dump's
-// header saves these variables in user variables, and its footer restores them. There are several,
-// because options of mysqldump can suppress any one of them, though not all at once.
+// dumpMarkers lists the assignments by which the output of mysqldump is recognized. A dump's header
+// saves some system variables in user variables, as in SET @OLD_TIME_ZONE=@@TIME_ZONE, and its
+// footer restores them. Several markers are needed, because each of them can be suppressed by an
+// option of mysqldump.
 //
 // Ordinary scripts save the same variables. Saving a variable therefore counts as the start of a
 // dump in only two cases: the SET is in an executable comment, or the user variable has a name that

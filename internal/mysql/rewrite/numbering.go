@@ -9,9 +9,11 @@ import (
 
 // When ALTER TABLE adds an AUTO_INCREMENT column, each server numbers the existing rows in the
 // order in which it reads them. If members number them differently, later row events change the
-// wrong rows. Two conditions make the order the same on all members. First, the statement must copy
-// the table, because an in-place rebuild reads with several threads. Second, the table must have a
-// clustered key, or else followers must first delete its rows and insert them again in the master's
+// wrong rows. To get the same order on all members, the statement must copy the table, because an
+// in-place rebuild reads with several threads.
+//
+// That is enough if the table has a primary key, or a unique key that InnoDB clusters the rows by.
+// For other tables, followers must first delete the rows and insert them again in the master's
 // order; see package inputs.
 
 // numbering forces ALGORITHM=COPY on an ALTER TABLE that adds an AUTO_INCREMENT column. Its

@@ -11,9 +11,9 @@ import (
 // ALGORITHM and LOCK, whose support varies by release.
 func Older(text string, mode sqltext.Mode, version int) string {
 	text = sqltext.QuoteReserved(text, mode, version)
-	// The default collation of utf8mb4 has changed since this version, so write the old default
-	// into the text of stored programs. Table DDL does not need this, because the replica itself
-	// applies the old default to it.
+	// If the source's version has the old default collation of utf8mb4, write that collation into
+	// the text of stored programs. Table DDL does not need this, because the replica itself applies
+	// the old default to such statements.
 	if version < NewUTF8MB4Default && sqltext.Tokenize(text, mode).DefinesProgram() {
 		text = ExplicitCollation(text, mode)
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-func TestPreparedStatementsAreRewrittenLikeText(t *testing.T) {
+func TestPreparedStatementsAreRewrittenLikeOrdinaryStatements(t *testing.T) {
 	var mode sqltext.Mode
 	for text, want := range map[string]string{
 		"CREATE TABLE t (a CHAR(2) DEFAULT '\\'?') ENGINE = MyISAM": "",

@@ -152,8 +152,8 @@ func TestDumpsFromOlderServersAreRewritten(t *testing.T) {
 	})
 }
 
-// These statements are rewritten only in a dump. Elsewhere, a client that tries to bypass the
-// binary log or reconfigure the server must get an error.
+// The rules for dumps must apply only while a session loads a dump. At other times, a client that
+// tries to bypass the binary log or reconfigure the server must get an error.
 func TestDumpRulesDoNotApplyOutsideDumps(t *testing.T) {
 	play(t, []step{
 		{"SET @old_price = 5", "="},
@@ -266,7 +266,7 @@ func TestGrantsAreRewrittenToPermittedPrivileges(t *testing.T) {
 	})
 }
 
-func TestAmbiguouslyDelimitedStatementsAreUnchanged(t *testing.T) {
+func TestTextIsUnchangedIfStatementBoundariesAreUncertain(t *testing.T) {
 	for text, c := range map[string]Context{
 		"FLUSH LOGS; DELETE FROM t":                                    {},
 		"FLUSH LOGS /* x":                                              {},

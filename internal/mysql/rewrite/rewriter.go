@@ -69,7 +69,8 @@ func atEnd(l sqltext.Lexer) bool {
 	return t.Kind == sqltext.End
 }
 
-// read consumes tokens through the next semicolon.
+// read returns the statement that begins at the given offset, and consumes its terminating
+// semicolon.
 func (r *rewriter) read(from int) stmt {
 	t := r.lexer.Next()
 	s := stmt{from: from, versioned: r.lexer.InExecutableComment()}

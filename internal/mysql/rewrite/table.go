@@ -25,7 +25,8 @@ var (
 		table_checksum tablespace union`)
 )
 
-// definition rewrites a CREATE or ALTER statement, or a statement in the body of a stored program.
+// definition rewrites the collations and table options in a CREATE or ALTER statement, or in a
+// statement in the body of a stored program.
 func (r *rewriter) definition(s sqltext.Tokens) {
 	r.collations(s)
 	// CREATE, ALTER and TABLE are reserved words, so these sequences begin a statement wherever

@@ -29,9 +29,10 @@ func Followed(schema, text string, mode sqltext.Mode) (instead, why string) {
 }
 
 // FollowedCluster returns the reason why a standby cluster must skip a statement from its primary
-// cluster, or "" if it must apply the statement. It skips only statements on accounts that belong
-// to the server or the agent (see Reserved). One such statement must still be applied: the one
-// which records that the grants no longer need partial_revokes (see RecordsConversion).
+// cluster, or "" if it must apply the statement. A standby skips only statements on accounts that
+// belong to the server or the agent (see Reserved). The exception is the ALTER USER which records
+// that the grants no longer need partial_revokes (see RecordsConversion); that statement is
+// applied.
 func FollowedCluster(text string, mode sqltext.Mode) (why string) {
 	if isReserved(soleAccount(sqltext.Head(text, mode, maxTokens))) && !RecordsConversion(text) {
 		return Needless

@@ -20,9 +20,10 @@ var Settable = map[string]string{
 // procedure with NULL restores the default.
 func SetProcedure(variable string) string { return "phxsql_set_" + variable }
 
-// fixedVariables lists the session variables that clients may not change. It maps each variable to
-// the possible spellings of its default value. A nil list means that any value counts as the
-// default, because the variable has no effect on InnoDB.
+// fixedVariables lists the session variables that clients may not change, each with the spellings
+// of its default value. A SET that assigns the default is skipped with a warning, instead of
+// failing. A nil list means that a SET of any value is skipped, because the variable has no effect
+// on InnoDB.
 var fixedVariables = map[string][]string{
 	"binlog_format":                      {"row"},
 	"bulk_insert_buffer_size":            nil,
