@@ -22,9 +22,9 @@ type columnValue struct {
 // batches divides the rows of an UPDATE event into batches of independent rows, and returns the
 // batch sizes in bytes. It returns nil if the event cannot be read.
 //
-// The second result is true if a before image has the same checksum as a different, earlier image.
-// A replica could confuse the two images if they differ only in a JSON type, such as DECIMAL and
-// DOUBLE.
+// The second result is true if a replica could update the wrong row. That is the case if a before
+// image has the same checksum as an earlier image with different bytes. This happens, for example,
+// if the images differ only in a JSON type, such as DECIMAL and DOUBLE.
 func (n *netChange) batches(kind binlog.Type, body []byte) (sizes []int, ambiguous bool) {
 	b := batch{map[uint32]bool{}, map[uint32]bool{}, map[columnValue]bool{}}
 	images, results := map[uint32]string{}, map[uint32]string{}
@@ -101,11 +101,11 @@ func (c *RawChange) completeAfter() {
 	}
 }
 
-// checksum predicts which rows a replica could confuse. It imitates the CRC-32 by which a replica
-// looks up a row (Hash_slave_rows in the MySQL source). It covers the NULL flags and then the
-// values, without their lengths and with JSON as text. The result is not the number that MySQL
-// computes. However, if two rows have values of the same lengths, they collide here exactly if they
-// collide in MySQL.
+// checksum returns a row checksum that predicts which rows a replica could confuse. It imitates the
+// CRC-32 by which a replica looks up a row (Hash_slave_rows in the MySQL source). The checksum
+// covers the NULL flags and then the values, without their lengths and with JSON as text. The
+// result is not the number that MySQL computes. However, two rows whose values have the same
+// lengths get equal checksums here if and only if they do in MySQL.
 func (t *Table) checksum(m Image) uint32 {
 	var b []byte
 	for i, cell := range m {

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// maxTracked limits the memory with which a rowHistory remembers a statement's changed rows. It
-	// is the size in bytes of each of the history's two maps. When the newer map reaches the limit,
-	// the older map is dropped. A row that was in the dropped map can no longer be corrected; if it
-	// needs a correction, the replica stops with an error.
+	// maxTracked limits the memory of a rowHistory, which remembers the rows that a statement has
+	// changed. A history has a newer and an older map, each of up to maxTracked bytes. When the
+	// newer map reaches the limit, the older map is dropped. A row that was in the dropped map can
+	// no longer be corrected; if it needs a correction, the replica stops with an error.
 	maxTracked = 16 << 20
 	// trackedOverhead is the memory that a rowHistory needs for a row in addition to its key.
 	trackedOverhead = 64
@@ -39,7 +39,7 @@ const (
 // duplicate row.
 type cascadeRewriter struct {
 	out      func([]byte) error
-	sameSize bool // each event keeps its size; see Corrector
+	sameSize bool // each event must keep its size, because the output is for external readers; see Corrector
 	changed  bool // an event has been changed; with sameSize, changes to INSERT events are not counted
 
 	split      binlog.Splitter
@@ -53,9 +53,8 @@ type cascadeRewriter struct {
 	tables  []mappedTable
 	history rowHistory
 	held    binlog.Event // the latest row event; held back because it may need the end-of-statement flag
-	// fillers holds the headers of the ignorable events that must follow the row event whose output
-	// is being delayed. If the rewriter must keep event sizes (sameSize), these events take up the
-	// space of omitted rows.
+	// fillers holds the headers of the ignorable events to write after the row event in the field
+	// held. If event sizes must be kept (sameSize), these events take up the space of omitted rows.
 	fillers []binlog.Header
 }
 
@@ -122,9 +121,10 @@ func (m *cascadeRewriter) rows(r rowsHead, body []byte) error {
 		return m.out(m.event)
 	}
 	m.events++
-	// If the row history has overflowed, this UPDATE may have stale images that go undetected. With
-	// sameSize, the events go to an external reader, whose data no consistency check would repair.
-	// Such an event therefore keeps its foreign key checks.
+	// If the row history has overflowed, this UPDATE may have undetected stale images, which were
+	// read before a cascade changed the row. For an external reader (sameSize), keep the event's
+	// foreign key checks, so that the reader stops instead of restoring an old key. No consistency
+	// check would repair that reader's data.
 	m.mayBeStale = m.sameSize && m.history.incomplete && isUpdate(m.header.Type)
 	bodies, corrected := m.correct(r, body)
 	flags := r.flags
@@ -282,7 +282,7 @@ type rowHistory struct {
 
 type rowState struct {
 	deleted bool
-	event   int    // the number of the event that has updated the row
+	event   int    // sequence number of the row event that updated the row; see cascadeRewriter.events
 	hash    uint64 // hash of the row's after image
 	cells   Image  // the after image's columns that could be in a foreign key; kept only for the refresh function
 }

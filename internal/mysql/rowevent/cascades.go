@@ -5,9 +5,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// RewriteCascades rewrites the events of a complete transaction, so that replicas accept them. The
-// input excludes the GTID event. The second result is false if the events should be sent unchanged.
-// See cascadeRewriter and DeleteMarker.
+// RewriteCascades corrects the row events that MySQL logs for foreign key cascades, so that
+// replicas accept them. The input is a complete transaction without its GTID event. The second
+// result is false if the events should be sent unchanged. cascadeRewriter and DeleteMarker describe
+// the corrections.
 func RewriteCascades(events []byte) ([]byte, bool) {
 	events = binlog.Uncompressed(events)
 	rewritten, ok := rewriteStatements(events)
@@ -28,10 +29,10 @@ func rewriteStatements(events []byte) ([]byte, bool) {
 	return rewritten, err == nil && m.changed && m.held == nil && !m.split.Inside()
 }
 
-// mayNeedRewrite quickly rules out the transactions that RewriteCascades would not change, and runs
-// for every transaction. It reports true if any statement changes several tables, or deletes rows
-// that a foreign key cascade could delete a second time. It reports false if the master does not
-// log the rows that cascades change.
+// mayNeedRewrite quickly rules out the transactions that a cascadeRewriter would not change. It
+// must be cheap, because it runs for every transaction. It reports true if any statement changes
+// several tables, or deletes rows that a foreign key cascade could delete a second time. It reports
+// false if the master does not log the rows that cascades change.
 func mayNeedRewrite(events []byte) bool {
 	first := uint64(0)         // table ID of the current statement's first row event
 	maps, isolated := 0, false // isolated: the statement maps only one table, and no foreign key references that table

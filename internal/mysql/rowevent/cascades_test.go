@@ -157,9 +157,9 @@ func TestCorrectorKeepsEventSizes(t *testing.T) {
 	}
 }
 
-// If the Corrector's row history has overflowed, it cannot recognize an update with stale images.
-// It must then leave foreign key checks enabled, so that a replica stops instead of restoring an
-// old key.
+// A Corrector remembers only a limited number of a statement's changed rows. Beyond that limit, it
+// cannot recognize an update whose row images were read before a cascade. It must then leave
+// foreign key checks enabled, so that a replica stops instead of restoring an old key.
 func TestCorrectorKeepsForeignKeyChecksAfterRowHistoryOverflows(t *testing.T) {
 	var out []byte
 	c := NewCorrector(func(b []byte) error { out = append(out, b...); return nil })
@@ -177,7 +177,7 @@ func TestCorrectorKeepsForeignKeyChecksAfterRowHistoryOverflows(t *testing.T) {
 	}
 }
 
-func TestCompressedCascadesNeedCorrection(t *testing.T) {
+func TestMeasureDetectsCascadesToCorrectInCompressedTransaction(t *testing.T) {
 	var p Payloads
 	defer p.Close()
 	if _, corrected, err := p.Measure(cascades(t)[5]); !corrected || err != nil {

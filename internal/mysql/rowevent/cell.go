@@ -89,7 +89,8 @@ func parseMoment(text string) (m moment, err error) {
 	return m, nil
 }
 
-// packed is the inverse of formatPacked.
+// packed returns the date and time in MySQL's packed DATETIME format, without fractional seconds.
+// It is the inverse of formatPacked.
 func (m moment) packed() uint64 {
 	return (m.year*13+m.month)<<22 | m.day<<17 | m.hour<<12 | m.minute<<6 | m.second
 }
@@ -102,7 +103,8 @@ func (m moment) signed(v uint64) uint64 {
 	return v
 }
 
-// encodeTemporal is the inverse of the temporal method.
+// encodeTemporal converts the text of a date or time to the binary log's encoding. It is the
+// inverse of Column.temporal.
 func (col *Column) encodeTemporal(text string) ([]byte, error) {
 	m, err := parseMoment(text)
 	size := int(col.meta+1) / 2

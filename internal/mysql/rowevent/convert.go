@@ -70,7 +70,8 @@ func (col *Column) encodeInteger(text string) ([]byte, error) {
 	return binary.LittleEndian.AppendUint64(nil, n)[:size], nil
 }
 
-// encodeDecimal is the inverse of formatDecimal.
+// encodeDecimal converts a decimal number to the column's binary DECIMAL format, which
+// formatDecimal describes. It fails if the number does not fit exactly.
 func (col *Column) encodeDecimal(text string) ([]byte, error) {
 	scale := int(col.meta & 0xff)
 	digits := int(col.meta>>8) - scale

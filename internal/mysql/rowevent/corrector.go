@@ -15,10 +15,12 @@ import (
 //
 //   - The space of an omitted row becomes extra data of an unknown type, which readers skip. An event
 //     without remaining rows becomes an ignorable event.
-//   - An update with stale images gets complete images with the current values. If these are longer,
-//     or the images are not complete, the event is not changed, and a replica stops at it.
+//   - If the row images of an update were read before a cascade changed the row, they get the values
+//     from after the cascade. This works only if the images contain all columns and do not become
+//     longer. Otherwise the event is left unchanged, and a replica stops at it.
 //
-// Compressed transactions pass unchanged; see Payloads.Measure.
+// Compressed transactions pass unchanged. Payloads.Measure reports whether such a transaction needs
+// corrections.
 type Corrector struct {
 	cascades cascadeRewriter
 	marker   DeleteMarker

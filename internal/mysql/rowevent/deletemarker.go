@@ -11,8 +11,8 @@ import (
 // rowsFlagsAt is the offset of the low byte of the flags in a row event.
 const rowsFlagsAt = rowsHeadEnd - 2
 
-// DeleteMarker marks certain row events, by setting the flag that disables foreign key checks and
-// cascades. This prevents a replica from cascading deletions that the source did not cascade.
+// DeleteMarker prevents a replica from cascading deletions that the source did not cascade. It
+// marks the affected row events, by setting the flag that disables foreign key checks and cascades.
 //
 // In MySQL 9.7, a REPLACE that keeps the referenced key does not change the child rows, but is
 // logged as a deletion and an insertion. A replica would cascade that deletion. REPLACE and DELETE

@@ -145,7 +145,8 @@ func (t *Table) encode() []byte {
 	return b
 }
 
-// appendMeta is the inverse of readMeta.
+// appendMeta appends the metadata of the column's type, as a table map stores it. It is the inverse
+// of readMeta.
 func (col *Column) appendMeta(b []byte) []byte {
 	switch col.kind {
 	case typeTimestamp2, typeDateTime2, typeTime2, typeFloat, typeDouble, typeBlob, typeJSON, typeGeometry, typeVector:

@@ -19,7 +19,8 @@ type jsonPart struct {
 	data []byte
 }
 
-// encodeJSON is the inverse of typedJSON.
+// encodeJSON converts a JSON value of a table.Row to MySQL's binary JSON. It is the inverse of
+// typedJSON.
 func encodeJSON(v []byte) ([]byte, error) {
 	root, err := table.ParseJSON(v)
 	if err != nil {

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// maxPending limits the memory for collected row changes, in bytes. At the limit, the changes
-	// are written early, which costs the replica one more table scan. The limit also bounds the
-	// size of the events written.
+	// maxPending limits the memory for buffered row changes, in bytes. At the limit, the changes
+	// are written before the statement has ended, which costs the replica one more table scan. The
+	// limit also bounds the size of the events written.
 	maxPending = 48 << 20
 	// maxCollected is the size of the largest event that is buffered for rewriting. Larger events
 	// pass through unchanged.
@@ -28,7 +28,7 @@ const (
 	// maxBatches is the maximum number of events into which a small UPDATE event is split to
 	// preserve the order of its rows. Each event costs the replica a table scan.
 	maxBatches = 8
-	// exactUpdates is the first version known to have the fix for MySQL bug 101828. Without the
+	// exactUpdates is the first MySQL version known to have the fix for bug 101828. Without the
 	// fix, a replica applies an UPDATE event to any row whose CRC-32 matches a before image. That
 	// checksum omits the lengths of strings, so ('ab', 'c') matches ('a', 'bc'). DELETE events are
 	// not affected.
@@ -46,17 +46,19 @@ const (
 // index, for each UPDATE and DELETE event, and an event holds only 8 KiB.
 //
 // The changes of a statement are replaced by their net effect: one event that deletes rows,
-// followed by insertions. Merging the changes into larger UPDATE events would be incorrect. A
-// replica updates rows in the order of its scan, which can violate a unique key on nullable
-// columns. It also updates a row twice if the result equals another before image. The net effect
-// depends neither on indexes nor on order: the table first shrinks to the rows that the statement
-// leaves unchanged, and then grows to its final rows.
+// followed by insertions. The net effect depends neither on indexes nor on order: the table first
+// shrinks to the rows that the statement leaves unchanged, and then grows to its final rows.
 //
-// A reinserted row moves to the end of the table. Small statements therefore keep their UPDATE
-// events, unless the replica's MySQL version is older than exactUpdates. Partial JSON updates also
-// keep their UPDATE events, as do changes that the replica must cascade itself. These UPDATE events
-// are split wherever a row depends on an earlier row. A table's events pass through unchanged if
-// its table map lacks full metadata or has an FTS_DOC_ID column.
+// Merging the changes into larger UPDATE events would be incorrect, for two reasons. A replica
+// updates rows in the order of its scan, which can violate a unique key on nullable columns. It
+// also updates a row twice if the row's new values equal another before image in the event.
+//
+// Small statements keep their UPDATE events, because a reinserted row would move to the end of the
+// table. They are converted only if the replica could apply them incorrectly (see exactUpdates) or
+// would need many scans. Partial JSON updates always keep their UPDATE events, as do changes that
+// the replica must cascade itself. An UPDATE event that is kept is split wherever a row depends on
+// an earlier row. A table's events pass through unchanged if its table map lacks full metadata or
+// has an FTS_DOC_ID column.
 //
 // KeylessRewriter also makes the corrections of RewriteCascades, for transactions of any size.
 type KeylessRewriter struct {
@@ -162,9 +164,10 @@ func (k *KeylessRewriter) body(b []byte) error {
 	return k.out(k.event)
 }
 
-// readMap parses a table map, and returns its table ID and flags. It returns the table only if the
-// table is known to have no primary key. The server can report a unique key as the primary key, if
-// that key consists of complete NOT NULL columns.
+// readMap parses a table map, and returns its table ID and flags. It also returns the table if the
+// table's changes may be rewritten: the table has no primary key and no FTS_DOC_ID column, and the
+// map has full metadata. The server can report a unique key as the primary key, if that key
+// consists of complete NOT NULL columns.
 func (k *KeylessRewriter) readMap(event binlog.Event) (id uint64, flags uint16, keyless *Table) {
 	if len(event) < rowsHeadEnd+binlog.ChecksumSize {
 		return 0, 0, nil

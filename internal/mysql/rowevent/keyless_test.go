@@ -170,7 +170,7 @@ func TestKeylessRewriterPreservesNetEffect(t *testing.T) {
 	}
 }
 
-func TestKeylessRewriterPutsDuplicateRowsInSeparateEvents(t *testing.T) {
+func TestKeylessRewriterSplitsDeletionOfManyIdenticalRows(t *testing.T) {
 	const copies = 10000
 	events := slices.Concat(pairMap(0, pairNames), pairEvent(binlog.DeleteRows, 0, make([]pair, copies-1)...), pairEvent(binlog.DeleteRows, rowsEnd, pair{}))
 	out, err := rewrite(events, len(events), maxPending)

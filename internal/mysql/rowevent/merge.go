@@ -156,10 +156,10 @@ func (m *Merger) End(b []byte) []byte {
 	return b
 }
 
-// mergedFlags returns the flags that a row event gets when its statement is merged with others. If
-// the master logs the rows that foreign key cascades change, the result disables foreign key
-// checks. The flags then agree throughout the merged statement, because DeleteMarker has already
-// disabled these checks in the DELETE events.
+// mergedFlags returns the flags that a row event gets when its statement is merged with others.
+// Statements can be merged only if their flags agree. If the master logs the rows that foreign key
+// cascades change, DeleteMarker has already disabled foreign key checks in the DELETE events.
+// mergedFlags then disables these checks in the other events too.
 func mergedFlags(flags uint16) uint16 {
 	if flags&rowsCascades != 0 {
 		flags |= rowsNoForeignKeys

@@ -135,10 +135,12 @@ func (n *netChange) flush(out func([]byte) error, end bool) error {
 }
 
 // deletions returns the DELETE events of the net change. It returns a single event, unless many of
-// the rows are identical. Each extra event costs the replica a scan, but identical rows in one
-// event are expensive too: for each row that the replica finds, it iterates over all identical rows
-// in the event. Each step of that iteration costs about a sixteenth as much as scanning a row. For
-// d identical rows, the total cost is therefore lowest with 4√d rows per event.
+// the rows are identical.
+//
+// Each extra event costs the replica a table scan. However, identical rows in one event are
+// expensive too: for each row that the replica finds, it iterates over all identical rows in the
+// event. Each step of that iteration costs about a sixteenth as much as scanning a row. For d
+// identical rows, the total cost is therefore lowest with 4√d rows per event.
 func (n *netChange) deletions() (events []netEvent) {
 	for _, r := range n.rows {
 		if r.gain >= 0 {

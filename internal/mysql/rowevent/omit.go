@@ -33,7 +33,8 @@ type omission struct {
 
 // NewColumnOmitter returns a ColumnOmitter that passes the rewritten events to out. The callback
 // "columns" must return the lowercase names of the columns to remove from a table's before images.
-// That callback is called between two events, before the first change to the table's rows.
+// That callback is called between two events, before the first UPDATE or DELETE event that follows
+// the table's map.
 func NewColumnOmitter(out func([]byte) error, columns func(t *Table) ([]string, error)) *ColumnOmitter {
 	return &ColumnOmitter{out: out, columns: columns, mapped: map[uint64]*omission{}, known: map[string]*omission{}}
 }

@@ -5,8 +5,8 @@ package rowevent
 // Close after the last use.
 type Payloads struct{ expander expander }
 
-// Measure returns the size of the events that Expand would write. It also reports whether a Corrector
-// would change them.
+// Measure returns the uncompressed size of a payload's events, including the checksums that Expand
+// adds. It also reports whether a Corrector would change these events.
 func (p *Payloads) Measure(payload []byte) (size int, corrected bool, err error) {
 	c := NewCorrector(func([]byte) error { return nil })
 	err = p.Expand(payload, func(b []byte) error {

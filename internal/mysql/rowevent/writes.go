@@ -10,9 +10,9 @@ import (
 )
 
 // MayCascade reports whether a transaction consists of a single statement in which MySQL may have
-// executed a foreign key action. It takes the events after BEGIN. Pass false for "whole" if they
-// are only the beginning of the transaction. The callback must report whether a table has a foreign
-// key to itself.
+// executed a foreign key action, such as ON DELETE CASCADE. It takes the events after BEGIN. The
+// parameter whole is false if they are only the beginning of the transaction. The callback
+// recursive must report whether a table has a foreign key to itself.
 func MayCascade(events []byte, whole bool, recursive func(MapHead) bool) bool {
 	var target MapHead // the first table
 	maps, referenced, others, changes, deletes, ended := 0, false, false, false, !whole, false
@@ -38,8 +38,8 @@ func MayCascade(events []byte, whole bool, recursive func(MapHead) bool) bool {
 	return referenced && (others && changes || maps > 1 && !whole || deletes && recursive(target))
 }
 
-// maxWritten limits the number of rows for which a Writes remembers that the transaction has
-// written their text columns. Beyond the limit, it assumes this of every row.
+// maxWritten limits the size of Writes.written, the set of rows whose text columns the transaction
+// has written. Once the set is full, every row is assumed to be in it.
 const maxWritten = 1 << 20
 
 // Writes infers from a transaction's row events how InnoDB has executed the changes: how many undo
