@@ -25,7 +25,9 @@ func MayDefine(text string, mode sqltext.Mode) bool {
 
 // CheckDefinitions returns the reason to reject the statements of a text, or "" if they are safe.
 // It rejects DDL that would let a BEFORE trigger change its own row through a foreign key cascade.
-// If such a trigger fired, the server would log the triggering change with a stale before image.
+// An example is a BEFORE UPDATE trigger that changes the key of its row's parent. The server would
+// log the triggering change with a stale before image, that is, with the row as it was before the
+// cascade.
 func (s Session) CheckDefinitions(text string) (reason string, err error) {
 	statements := rewrite.Split(sqltext.Tokenize(text, s.Mode))
 	if !slices.ContainsFunc(statements, mayCloseCycle) {
@@ -70,9 +72,9 @@ type cycle struct {
 	corrected bool
 }
 
-// within reports whether the cycle c is no worse than a cycle that already exists. Both must belong
-// to the same trigger. If followers can apply the existing cycle with corrected events, the same
-// must be true of c.
+// within reports whether an existing cycle already accounts for c, so that c is no reason to reject
+// a statement. Both cycles must belong to the same trigger, and c must not be worse. It is worse if
+// followers can apply the changes of the existing cycle, but not those of c.
 func (c cycle) within(known cycle) bool {
 	return known.trigger.name == c.trigger.name && (c.corrected || !known.corrected)
 }
@@ -107,9 +109,9 @@ func (c *catalog) cycles() (found []cycle) {
 }
 
 // follow traces the row changes that a trigger causes, directly and through foreign key cascades.
-// It returns a cycle if they lead back to the trigger's own table, and followers could not apply
-// the events as MySQL logs them. The cycle tells whether corrected events would work. Otherwise
-// follow returns nil.
+// It returns a cycle if the changes lead back to the trigger's own table in a way that followers
+// could not apply as logged. Otherwise it returns nil. The cycle's field corrected tells whether
+// package rowevent can correct the events.
 func (c *catalog) follow(t trigger) *cycle {
 	w := walk{catalog: c, start: t, run: map[*body]bool{}, cascaded: map[change]bool{}}
 	w.execute(t.body)

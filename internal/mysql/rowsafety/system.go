@@ -83,8 +83,8 @@ func (f *systemFinder) text(tokens sqltext.Tokens, schema string) {
 	}
 	// Check each string literal as a statement, because dynamic SQL might execute it. Pass no
 	// default schema, so that only names with an explicit schema count. An unqualified name is
-	// unreliable, because the literal may be a fragment of a statement that ends in the middle of
-	// that name.
+	// unreliable, because the literal may be only a fragment: in CONCAT('DROP TABLE a', @rest), "a"
+	// may be the start of a schema name.
 	for _, t := range tokens {
 		if t.Kind == sqltext.String {
 			f.statement(sqltext.Tokenize(t.Value(), f.session.Mode), "")
@@ -106,8 +106,9 @@ func (f *systemFinder) body(s sqltext.Tokens, schema string) {
 	}
 }
 
-// grant records a GRANT of a dynamic privilege that clients cannot have. It ignores the statement
-// if it also grants a forbidden static privilege, because the server itself refuses that statement.
+// grant checks whether a GRANT includes a dynamic privilege that clients cannot have, and records
+// that privilege. It ignores a statement that also grants a forbidden static privilege, because the
+// server itself refuses that statement.
 func (f *systemFinder) grant(s sqltext.Tokens, schema string) {
 	if all := systemschema.Withheld(s, schema); len(all) > 0 && !slices.ContainsFunc(all, systemschema.Privilege.Static) {
 		f.withheld = all[0]
