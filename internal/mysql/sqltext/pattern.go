@@ -15,8 +15,8 @@ func Pattern(text string) string { return patternEscapes.Replace(text) }
 var likeToGlob = strings.NewReplacer(`\`, "", "%", "*", "_", "?")
 
 // MayShowVariable reports whether SHOW VARIABLES with the given LIKE or WHERE clause may return the
-// variable with the given lowercase name. It returns false only for a simple clause whose strings
-// all fail to match the name, such as the lists of names that drivers send.
+// variable with the given lowercase name. It understands only simple clauses, such as the WHERE
+// Variable_name IN ('a', 'b') that drivers send. For any other clause, it returns true.
 func MayShowVariable(filter Tokens, name string) bool {
 	return len(filter) == 0 || slices.ContainsFunc(filter, func(t Token) bool {
 		if t.Kind != String {

@@ -117,8 +117,9 @@ func checkCollations(t *testing.T, db *sql.DB) {
 	}
 }
 
-// Letters that the server treats as equal in routine names are folded to the same letter. Among the
-// common Latin, Cyrillic and East Asian letters, no others are.
+// FoldRoutineName must give the same result for letters that the server treats as equal in routine
+// names. For the common Latin, Cyrillic and East Asian letters, it must also keep apart the letters
+// that the server distinguishes.
 func TestFoldRoutineNameMatchesServer(t *testing.T) {
 	s := mysqltest.Start(t, mysqltest.Options{})
 	var collation string

@@ -143,7 +143,8 @@ func (s Tokens) Skip(i int, sequence ...string) int {
 	return i
 }
 
-// SkipAny returns the index of the first token from i on that is none of the given words.
+// SkipAny skips a run of the given keywords or symbols, in any order, starting at token i. It
+// returns the index after that run.
 func (s Tokens) SkipAny(i int, words ...string) int {
 	for s.Is(i, words...) {
 		i++
