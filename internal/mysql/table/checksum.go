@@ -131,7 +131,8 @@ func (d Definition) Sum(ctx context.Context, s Session, version Checksum, f Filt
 // comparison, and must not be stored.
 type Digest uint64
 
-// Digests is like Read, but also passes each row's digest to f.
+// Digests calls f for each selected row, with the row and its digest. The row is valid only until f
+// returns.
 func (d Definition) Digests(ctx context.Context, s Session, filter Filter, f func(Row, Digest)) error {
 	columns := d.Stored()
 	var labels []string

@@ -82,9 +82,10 @@ func chooseKey(keys []chunkKey, extended bool) (key chunkKey) {
 	return key
 }
 
-// throughPrefix cuts the key off after its first column that is indexed only by a prefix. The
-// server cannot use the later columns to start a range scan. If they were kept, the query for each
-// chunk would also read all earlier rows with the same prefix.
+// throughPrefix truncates the key after its first column that is indexed only by a prefix. For
+// example, the index (a, b(10), c) gives the key (a, b). The server cannot use the later columns to
+// start a range scan. If they were kept, the query for each chunk would also read all earlier rows
+// with the same prefix.
 func (k chunkKey) throughPrefix() chunkKey {
 	if i := slices.IndexFunc(k.parts, func(p keyColumn) bool { return p.prefix > 0 }); i >= 0 && i+1 < len(k.parts) {
 		k.parts, k.partial = k.parts[:i+1], true
@@ -92,9 +93,9 @@ func (k chunkKey) throughPrefix() chunkKey {
 	return k
 }
 
-// exact reports whether the number of rows in a chunk is predictable. Chunk boundaries are picked
-// from the key values that chunkKey.query selects. If the result is true, n consecutive values from
-// that query always span about n rows of the table.
+// exact reports whether chunks of this key have about the requested number of rows. That requires
+// the key to be unique, and nearly every key value to be usable as a chunk boundary. A key with a
+// prefix index or with very long values is therefore not exact.
 func (k chunkKey) exact() bool {
 	return len(k.parts) > 0 && !k.partial && !slices.ContainsFunc(k.parts, func(p keyColumn) bool { return p.prefix > 0 || p.long() })
 }

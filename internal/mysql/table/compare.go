@@ -16,8 +16,10 @@ var ErrOriginal = errors.New("read the original rows")
 // also returns the number of selected rows in the original. The two sessions must be different
 // connections.
 //
-// Matches first compares checksums that the servers compute. If the checksums differ, it reads and
-// compares the rows, because MySQL versions format some numbers differently.
+// Matches first compares checksums that the servers compute. MySQL versions format some
+// floating-point numbers differently, so equal rows can have different checksums. If the checksums
+// differ and the table has FLOAT, DOUBLE or JSON columns, Matches therefore reads and compares the
+// rows.
 func (d Definition) Matches(ctx context.Context, original Session, copyName Name, copied Session, f Filter) (same bool, rows int64, err error) {
 	var want Sum
 	var originalErr error

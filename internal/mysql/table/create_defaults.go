@@ -55,9 +55,9 @@ func sameFloat(a, b string) bool {
 }
 
 // storedDefault returns the exact default value of a column. It needs only the SELECT privilege.
-// DEFAULT() needs a row, and the table may be empty, so the query produces an all-NULL row with an
-// outer join. It copies that row into a derived table, because DEFAULT() would return NULL for the
-// join's own row.
+// The function DEFAULT() needs a row, but the table may be empty, so the query uses an outer join
+// to produce a row of NULLs. DEFAULT() would return NULL for that row, so the query first copies
+// the row into a derived table.
 func (d Definition) storedDefault(ctx context.Context, s Session, c Column) (string, error) {
 	name := sqltext.Name(c.Name)
 	value := "DEFAULT(" + name + ")"

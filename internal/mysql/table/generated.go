@@ -66,11 +66,13 @@ func (g Group) with(ctx context.Context, s Session, f func() error) error {
 	return errors.Join(f(), Exec(ctx, s, resetEnvironment))
 }
 
-// Reopen makes the group's div_precision_increment take effect before Write. It must be called
-// outside a transaction. The server reads that variable only when it opens a table. If a generated
-// column uses division, Reopen therefore closes the table, and opens it again with the group's
-// session variables set. The parameter closeTable is the SQL statement that closes the table, such
-// as FLUSH TABLES. Calling Reopen on the zero Group restores the server's default.
+// Reopen makes the group's div_precision_increment take effect before Write. The server reads that
+// variable only when it opens a table. If a generated column uses division, Reopen therefore closes
+// the table, and opens it again with the group's session variables set. The parameter closeTable is
+// the SQL statement that closes the table, such as FLUSH TABLES.
+//
+// Reopen must be called outside a transaction. Calling it on the zero Group restores the server's
+// default.
 func (g Group) Reopen(ctx context.Context, s Session, d Definition, closeTable string) error {
 	if !d.Divides() {
 		return nil

@@ -32,11 +32,14 @@ func (v Variables) With(ctx context.Context, s Session, f func() error) error {
 	return cmp.Or(f(), Exec(ctx, s, resetEnvironment))
 }
 
-// PlanEvents is like Plan, for rows that are written in order within one transaction. It returns
-// the variables for each row, and prefers the server's defaults.
+// PlanEvents returns, for each row, the session variables that reproduce the row's stored generated
+// values. It prefers the server's defaults. Unlike Plan, it is meant for rows that are written in
+// order within one transaction.
 //
-// It returns ErrInexact if a row needs a different sql_mode or div_precision_increment. Changing
-// div_precision_increment requires reopening the table, which is impossible within a transaction.
+// If the defaults do not reproduce a row, PlanEvents returns ErrInexact in three cases: no other
+// values reproduce the row either, the row needs a different sql_mode, or a generated column of the
+// table uses division. Division depends on div_precision_increment, and changing that variable
+// requires reopening the table, which is impossible within a transaction.
 func (p *Planner) PlanEvents(ctx context.Context, s Session, rows []Row) ([]Variables, error) {
 	positions, rest, err := p.tryDefaults(ctx, s, rows)
 	list := make([]Variables, len(rows))

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// PlanZones returns, for each row, the time zone with which the server computes the row's stored
-// generated values again. It is like PlanEvents, but for row events in the replicated log, which
-// can record no other session variable. The zone is empty if the row needs the server's default, or
-// if no zone reproduces the row.
+// PlanZones returns, for each row, the time zone that reproduces the row's stored generated values.
+// It is meant for row events in the replicated log, which can record no other session variable. A
+// row's zone is empty if the server's defaults reproduce the row. If PlanEvents returns ErrInexact
+// for any of the rows, all zones are empty.
 func (p *Planner) PlanZones(ctx context.Context, s Session, rows []Row) ([]string, error) {
 	zones := make([]string, len(rows))
 	if !p.table.HasStoredGenerated() {

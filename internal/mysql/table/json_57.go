@@ -12,10 +12,10 @@ const storageSizeVersion = 50722
 // looks up each value separately, which takes quadratic time. It handles at most 4,096 object
 // members and 4,096 array elements; parseDocument rejects an incomplete list of type codes.
 //
-// As a shortcut, a document gets no type codes if reparsing its text gives the same storage size. A
-// decimal can have the same size as a double, so the shortcut is not taken for short documents that
-// contain a fraction. The size does not show whether an integer is unsigned, so integers never get
-// a type code.
+// To save time, a document gets no type codes if its text alone preserves the types. This is
+// assumed if parsing the text again gives the same storage size. A DECIMAL can have the same size
+// as a DOUBLE, so a short document that contains a fraction always gets its codes. The size does
+// not show whether an integer is unsigned, so integers never get a type code.
 func jsonTypes57(name string, version int) string {
 	parts := []string{typeCode(name, scalarTypes)}
 	for _, path := range descendantPaths {

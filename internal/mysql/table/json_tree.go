@@ -4,8 +4,8 @@ package table
 type JSONNode struct {
 	// Key is the name of an object member, and Text is the value. Both are JSON text.
 	Key, Text []byte
-	// Code is the type code of a scalar; see typesSeparator. It is not used for strings, true,
-	// false and null.
+	// Code is the type code of a scalar, which distinguishes types with the same text, such as
+	// DECIMAL and DOUBLE; see scalarTypes. It is not used for strings, true, false and null.
 	Code     byte
 	Children []JSONNode
 }

@@ -7,11 +7,12 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// PinnedVariable is a session variable that must keep its global value in every session that uses a
-// table whose stored expressions depend on it. The server takes the variable's value from whichever
-// session opens the table, even for a read. Later sessions and the applier then reuse that open
-// table, and with it the value. The replicated log therefore cannot carry the value along with the
-// rows.
+// PinnedVariable is a session variable that a session must not change while it uses a table whose
+// stored expressions depend on the variable. An example is div_precision_increment, for a generated
+// column with a division. The server takes the value from whichever session opens the table, even
+// for a read. Later sessions and the applier then reuse that open table, and with it the value. The
+// replicated log therefore cannot carry the value along with the rows, and all sessions must use
+// the global value.
 type PinnedVariable struct {
 	Name string
 

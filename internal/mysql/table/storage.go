@@ -51,8 +51,8 @@ func (d Definition) Storage(ctx context.Context, s Session) ([]Storage, error) {
 	return list, nil
 }
 
-// Members returns the stored bytes of the members of an ENUM or SET column. It uses a temporary
-// table, so the session must be outside a transaction.
+// Members returns the members (permitted values) of an ENUM or SET column, in the column's
+// character set. It uses a temporary table, so the session must be outside a transaction.
 func (d Definition) Members(ctx context.Context, s Session, c Column) ([]string, error) {
 	members, err := d.members(ctx, s, c)
 	for i := 0; i < len(members) && err == nil; i++ {
