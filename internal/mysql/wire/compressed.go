@@ -60,8 +60,9 @@ func NewCompressed(c net.Conn, capabilities uint32) *Compressed {
 	return &Compressed{Conn: c, zstd: capabilities&CapCompress == 0}
 }
 
-// LoggedIn announces that the next Write contains the end of the login, after which compression
-// begins. Only the first call has an effect.
+// LoggedIn switches the connection to the compressed protocol. Call it just before the Write that
+// completes the login. That Write is still uncompressed, but all later data is compressed, in both
+// directions. Only the first call has an effect.
 func (c *Compressed) LoggedIn() {
 	if !c.decompressing.Swap(true) {
 		c.loginEnding.Store(true)

@@ -9,7 +9,8 @@ import (
 	"fmt"
 )
 
-// CachingSHA2 is the default authentication plugin.
+// CachingSHA2 is the name of the default authentication plugin, and the other constants belong to
+// its protocol.
 //
 // The server sends a nonce, and the client responds with Scramble. If the server has cached the
 // account's digest, it replies FastOK. Otherwise it replies AskFull, and the client sends the
