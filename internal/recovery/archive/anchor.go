@@ -22,10 +22,12 @@ const (
 	digestSize    = 16
 )
 
-// Anchor is a fingerprint of a log's history up to and including the instance Last. It is a digest
-// of a range of entries, which extends backward from Last to the nearest entry that contains a
-// timestamp. An entry with a timestamp is unique to one history. Two logs with the same anchor are
-// therefore equal up to Last. The zero Anchor means that the history is unknown.
+// Anchor is a fingerprint of a log's history up to and including the instance Last. Two logs with
+// the same anchor are equal up to Last. The zero Anchor means that the history is unknown.
+//
+// The fingerprint is a digest of the entries from First to Last. One entry is not always enough,
+// because some entries, such as no-ops, are identical in every history. The range therefore extends
+// backward to the nearest entry that contains a timestamp, which is unique to one history.
 type Anchor struct {
 	First  paxos.Instance `json:"first"`
 	Last   paxos.Instance `json:"last"`

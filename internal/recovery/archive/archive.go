@@ -14,7 +14,7 @@ import (
 //
 //	clusters/CLUSTER                             registers the archive of a cluster
 //	CLUSTER/log/LAST-FIRST-TIME                  a range of log entries
-//	CLUSTER/copies/THROUGH-FIRST-TIME-BYTES-ID   the manifest of a full backup
+//	CLUSTER/copies/THROUGH-NEXT-TIME-BYTES-ID    the manifest of a full backup
 //	CLUSTER/data/COPY.PART                       one part of a full backup's data
 //	CLUSTER/current                              how far the log has been archived
 //	CLUSTER/trial                                the result of the latest trial restore
@@ -58,7 +58,9 @@ func Register(ctx context.Context, store Store, cluster string) error {
 
 // Current records how far the log has been archived.
 type Current struct {
-	// Through is the last instance that had been chosen at the time Current.At.
+	// Through and At are a sample of the master's progress: at the time At, the last chosen
+	// instance was Through. An archive that reaches Through therefore contains every commit up to
+	// At, even if the cluster was idle then.
 	Through paxos.Instance `json:"through"`
 	At      time.Time      `json:"at"`
 	// End is the last instance written to the archive. It lets readers detect that the newest log
@@ -126,7 +128,7 @@ func (a *Archive) PutLogAfter(ctx context.Context, link Anchor, entries []paxos.
 	}
 	s.Size = int64(len(b))
 	if err = a.store.Put(ctx, name, b); err != nil {
-		a.keyCache.remove(name) // forget the key: after a failed write, the store may still hold an earlier version of the object that has a different key
+		a.keyCache.remove(name) // forget the encryption key, because the store may still hold an earlier version of the object, encrypted with another key
 	}
 	return s, err
 }

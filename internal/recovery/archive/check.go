@@ -46,9 +46,9 @@ type checker struct {
 	progress    func(done, total int64)
 	done, total int64
 	failed      map[string]error // by path
-	// wrongKey is the error from an object that could not be decrypted. The cause can be a wrong
-	// key or a damaged encryption header. If the same keys decrypt other objects, the keys are
-	// right, and the object counts as damaged.
+	// wrongKey is the error from an object that could not be decrypted. The cause is either a wrong
+	// key or a damaged encryption header. The field opened tells the two apart: it is true if the
+	// same keys have decrypted another object, in which case the header is damaged.
 	wrongKey error
 	opened   bool
 }

@@ -33,9 +33,10 @@ type Comparison struct {
 	At paxos.Instance
 }
 
-// Compare compares the archive's content with a member's log. It needs no decryption key, because
-// it uses the anchor stored in Current. For log objects that the anchor does not cover, Compare
-// uses the commit times in the objects' names.
+// Compare determines whether the archive holds the same history as a member's log. It needs no
+// decryption key, because it uses only unencrypted data. First it checks the fingerprint of the
+// archived log (Current.Anchor). For log objects that the fingerprint does not cover, it checks the
+// commit times in the objects' names.
 func (a *Archive) Compare(ctx context.Context, log journal.Log) (Comparison, error) {
 	current, err := a.current(ctx)
 	if err != nil && !IsLost(err) {
@@ -132,9 +133,10 @@ func compareTimes(log journal.Log, spans []Span, after paxos.Instance) (Comparis
 // maxCompared limits the spans that compareTimes reads.
 const maxCompared = 1024
 
-// ownsTime reports whether the time in the name of log object s (s.Newest) is certain to be the
-// time of a commit in that object. The time is only an upper bound, so it may instead have been
-// carried over from an earlier object.
+// ownsTime reports whether the time in the name of log object s is certain to be the time of a
+// commit in that object. The name holds the latest commit time so far, so an object without a later
+// commit repeats the time of its predecessor. The result is true if the list includes the direct
+// predecessor of s, and all listed objects have an earlier time than s.
 func ownsTime(s Span, earlier []Span) bool {
 	return slices.ContainsFunc(earlier, func(p Span) bool { return p.Last+1 == s.First }) &&
 		!slices.ContainsFunc(earlier, func(p Span) bool { return !p.Newest.Before(s.Newest) })

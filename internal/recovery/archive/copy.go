@@ -53,16 +53,16 @@ func parseCopy(o Object) (Copy, bool) {
 type Manifest struct {
 	Format  int    `json:"format"` // 1
 	Cluster string `json:"cluster"`
-	// Base is the journal's starting state for replaying the log after this backup; see package
-	// rebuild.
+	// Base is the encoded journal.Base: the log position, GTID set and settings with which the
+	// replay of the log begins after this backup is restored.
 	Base json.RawMessage `json:"base"`
 	// Executed is the server's executed GTID set when the backup was completed. It includes every
 	// transaction in the data, and possibly more.
 	Executed string `json:"executed"`
 	Engine   string `json:"engine"` // server version
 	Parts    int    `json:"parts"`
-	// Repaired is the log instance up to which the backup's data includes all row repairs; see
-	// Repair.
+	// Repaired tells which row repairs (see Repair) the backup's data includes: those that were
+	// started at or before this log instance.
 	Repaired paxos.Instance `json:"repaired,omitempty"`
 	// Anchor is the fingerprint of the log at Copy.Through. It identifies the history that the
 	// backup belongs to. Earlier releases omit it.

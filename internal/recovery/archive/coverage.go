@@ -144,8 +144,8 @@ func TooEarly(m Moment) error {
 	return hint.Add(fmt.Errorf("the archive has no usable full backup from before this point in time (%v)", m), listHint)
 }
 
-// Latest returns nil if the latest point in the archive can be restored, and otherwise an error
-// that explains why not.
+// Latest checks that the latest point in the archive can be restored. If it cannot, Latest returns
+// the reason.
 func (v *Inventory) Latest() error {
 	_, err := v.Candidates(Moment{})
 	return err

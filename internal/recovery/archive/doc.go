@@ -2,14 +2,14 @@
 // replicated log without gaps. It defines stores, object names and formats. Package backup decides
 // which node writes the archive and when, and package restore reads the archive.
 //
-// The chosen log is identical on all members, and an instance number identifies a value
-// permanently. Objects are therefore named after the instances that they contain, and any member
-// can write them: concurrent writers write the same content. A writer reads from the store where
-// the next object must begin.
+// Any member can write the archive. Paxos chooses one value for each instance (log position), so
+// the log is identical on all members. Objects are named after the instances that they contain, and
+// concurrent writers therefore write the same content. A writer lists the store to learn where the
+// next object must begin.
 //
-// If disks are reverted or copied, however, an instance can get a different value. Writers and
-// readers therefore verify content (see Anchor), and a history that differs gets an archive of its
-// own (see Timeline).
+// An instance can get a second value only if the cluster's disks are reverted to a snapshot or
+// copied. To detect this, writers and readers compare fingerprints of the log (see Anchor). A
+// history that has diverged gets an archive of its own (see Timeline).
 //
 // Invariants:
 //

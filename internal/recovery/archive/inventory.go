@@ -44,9 +44,9 @@ func (a *Archive) Inventory(ctx context.Context) (*Inventory, error) {
 	return v, err
 }
 
-// list builds the inventory. If the inventory includes an object, it also includes the objects on
-// which that object depends. This holds because writers store the dependencies first, and this
-// method lists the folders in the opposite order.
+// list builds the inventory. A concurrent upload must not look like a backup with missing objects.
+// Writers store the log first, then a backup's data, and then its manifest. This method lists the
+// folders in the opposite order, so it finds everything that a listed manifest depends on.
 func (a *Archive) list(ctx context.Context) (*Inventory, error) {
 	v := &Inventory{archive: a, parts: map[string][]Object{}, damaged: map[string]error{}, longTerm: map[string]bool{}}
 	if v.Current, v.currentErr = a.current(ctx); v.currentErr != nil && !IsLost(v.currentErr) {
@@ -241,9 +241,10 @@ func (v *Inventory) Defects() []error {
 	return defects
 }
 
-// lostManifest reports whether the manifest of a completed backup has been lost. A backup's
-// completion marker (its receipt) can exist without the manifest even if nothing was lost. Earlier
-// releases of this program leave that marker behind when they delete the oldest backup.
+// lostManifest reports whether the manifest of a backup has been lost, given that the backup's
+// completion marker (its receipt) exists. Earlier releases leave the marker behind when they delete
+// an expired backup. A backup therefore counts as expired rather than lost if its data is gone too,
+// and the oldest remaining backup is at least as new.
 func (v *Inventory) lostManifest(backup Copy) bool {
 	if slices.ContainsFunc(v.Copies, func(c Copy) bool { return c.ID == backup.ID }) {
 		return false

@@ -63,7 +63,8 @@ func checkAndSave(t tester, a *Archive) {
 	}
 }
 
-// damagedArchive is an archive in which objects were deleted or corrupted, and a model of what is left.
+// damagedArchive is an archive in which objects were deleted or corrupted, and a model of what is
+// left.
 type damagedArchive struct {
 	*Archive
 	spans   []Span
@@ -152,7 +153,7 @@ func TestPruningKeepsUsableBackupsInDamagedArchive(t *testing.T) {
 	})
 }
 
-func TestRestoringPastRepairRequiresNewerBackup(t *testing.T) {
+func TestRestoringPastRowRepairRequiresNewerBackup(t *testing.T) {
 	a := Of(newMemStore(), "C")
 	putLog(t, a, 1, 20)
 	putCopy(t, a, 1, 2)

@@ -17,11 +17,13 @@ var ErrKeyNotCached = errors.New("it can be decrypted only with the secret key, 
 // read back without the secret key.
 const maxCachedKeys = 200_000
 
-// KeyCache holds the per-object encryption keys of the objects that a process writes, so that the
-// process can read those objects back without the secret key. A key is dropped when its object is
-// deleted, or when a new full backup supersedes the object. The cache is never persisted. Its keys
-// decrypt only the newest full backup and the log after that backup, so they expose no more data
-// than a member already stores. KeyCache is safe for concurrent use.
+// KeyCache lets a process read back the objects that it has written, without the secret key. Each
+// object is encrypted with its own random key, which the cache keeps in memory only. KeyCache is
+// safe for concurrent use.
+//
+// A key is dropped when its object is deleted, or when a new full backup supersedes the object. The
+// cached keys thus decrypt only the newest full backup and the log after it, and expose no more
+// data than the member already stores.
 type KeyCache struct {
 	mu   sync.Mutex
 	keys map[string][]byte // the keys, indexed by the name of an object or of a backup's data; the key is nil if the object is not encrypted

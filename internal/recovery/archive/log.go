@@ -40,7 +40,7 @@ type Log struct {
 	mu      sync.Mutex
 	ctx     context.Context // the context passed to Advance
 	chosen  paxos.Instance
-	last    *paxos.Entry // a copy of the last entry, without its transactions after the point in time; nil unless that point falls within the entry
+	last    *paxos.Entry // if the point in time falls within an entry, a copy of that entry without the later transactions; otherwise nil
 	newest  time.Time
 	changed notify.Broadcast
 }
@@ -59,9 +59,9 @@ func (v *Inventory) Log(ctx context.Context, base journal.Base, m Moment, keys K
 	}
 }
 
-// Expect sets the anchor of the full backup that is being restored; see Manifest.Anchor. From then
-// on, reading fails if the log and the backup belong to different histories. Expect must be called
-// before Advance.
+// Expect makes reading fail if the log belongs to a different history than the full backup that is
+// being restored. The argument is that backup's Manifest.Anchor. Expect must be called before
+// Advance.
 func (l *Log) Expect(backup Anchor) { l.history.backup = backup }
 
 // First implements journal.Log.
@@ -212,7 +212,8 @@ func (l *Log) cut(i paxos.Instance, keep int, newest time.Time) (paxos.Instance,
 	return i, nil
 }
 
-// checkEnd returns nil if the end of the readable log is the requested point in time.
+// checkEnd is called when Advance has read the whole log without finding a transaction past the
+// requested point in time. It returns an error if the log may end before that point.
 func (l *Log) checkEnd() error {
 	switch m := l.moment; {
 	case !m.At.IsZero() && !m.At.After(l.to):

@@ -21,9 +21,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// script generates a log like those that masters write. It also tracks which transactions are
-// committed. A transaction is committed only if its value belongs to the epoch that is newest at
-// that log position. A large transaction commits with its last chunk.
+// script generates a log like those that masters write, and tracks which transactions are
+// committed. A transaction is committed only if it comes from the master whose epoch is current at
+// that log position. A transaction that is split into chunks commits with its last chunk.
 type script struct {
 	entries   []paxos.Entry
 	committed []committedTxn

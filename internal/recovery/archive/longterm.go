@@ -46,8 +46,9 @@ func (r Retention) longTerm(all []Coverage) map[string]bool {
 	return ids
 }
 
-// longTermPath returns the path of the marker for a long-term backup. The marker records that the
-// log after the backup has expired, so that the missing log is not reported as a defect.
+// longTermPath returns the path of the marker for a long-term backup: a backup that is kept after
+// the log that follows it has expired. The marker keeps the missing log from being reported as a
+// defect.
 func longTermPath(id string) string { return copiesFolder + "/" + longTermPrefix + id }
 
 // LongTerm returns the usable full backups that are kept without the later log, oldest first. Each

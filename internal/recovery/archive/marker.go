@@ -21,7 +21,8 @@ const (
 	damagedPrefix  = ".damaged-"
 )
 
-// receipt records that a full backup was completed.
+// receipt is the marker that records the completion of a full backup. It lets an Inventory detect a
+// lost manifest or lost data without decrypting anything.
 type receipt struct {
 	backup   Copy
 	stored   int64          // total size of its parts
@@ -44,9 +45,10 @@ func parseReceipt(name string) (receipt, bool) {
 	return receipt{backup, stored, repaired}, ok && err1 == nil && err2 == nil
 }
 
-// Repair records that a consistency check has changed rows without writing the change to the log. A
-// restore therefore lacks that change if it starts from a full backup that was taken before the
-// repair.
+// Repair records that replaying the log may not reproduce the master's rows. Typically, a
+// consistency check has repaired rows without writing the change to the log. A restore then lacks
+// that change if it starts from a full backup that was taken before the repair. A Repair is also
+// recorded if a follower could not apply the log, or if an import has voided transactions.
 type Repair struct {
 	Instance paxos.Instance // position of the log entry that started the repair
 	Exact    time.Time      // the last point in time before the rows diverged

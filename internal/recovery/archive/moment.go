@@ -100,8 +100,8 @@ func truncate(e paxos.Entry, keep int) (paxos.Entry, error) {
 }
 
 // CommitTimes returns the latest commit time in an entry, or zero if the entry has no transaction.
-// The result is only an upper bound, because the entry may hold a value from an outdated epoch,
-// whose transactions were never committed.
+// The result is only an upper bound, because the entry may come from a master that had already been
+// deposed. The transactions of such an entry were never committed.
 func CommitTimes(e paxos.Entry) (time.Time, error) {
 	var newest time.Time
 	if e.Kind != paxos.Normal {

@@ -64,8 +64,9 @@ func (b *bucket) transient(err error) bool {
 	}
 	switch r.Code {
 	case "ExpiredToken", "InvalidToken", "TokenRefreshRequired", "InvalidAccessKeyId", "SignatureDoesNotMatch":
-		// The store may reject the credentials only because they are being rotated. Retry if it has
-		// accepted credentials before, and if they come from a file or are temporary.
+		// The store may reject the credentials only because they are being rotated. A retry can
+		// help if the store has accepted credentials before, and new ones can arrive: from the
+		// credentials file, or from the token service.
 		return b.authorized.Load() && (b.options.CredentialsFile != "" || b.keys.temporary.Load())
 	case "RequestTimeout", "BadDigest", "IncompleteBody", "OperationAborted":
 		return true

@@ -175,7 +175,7 @@ func TestRealObjectStore(t *testing.T) {
 
 // Each failure of the object store is either retried successfully or reported promptly, with a hint
 // where one applies.
-func TestObjectStoreFailures(t *testing.T) {
+func TestObjectStoreFailuresAreRetriedOrReported(t *testing.T) {
 	ctx := t.Context()
 	s, b := openFakeS3(t, "vault")
 	if err := b.Put(ctx, "log/x", bytes.Repeat([]byte("x"), 1<<20)); err != nil {

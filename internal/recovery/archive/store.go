@@ -51,9 +51,9 @@ type Options struct {
 	RetryFor time.Duration
 	// OnRetry, if set, receives each failure that is retried, and nil when the retries end.
 	OnRetry func(error)
-	// InUse, if set, reports whether the target is known to hold backups. If it is known to hold
-	// backups, an empty directory is an error, because the directory is presumably the mount point
-	// of a file system that is not mounted.
+	// InUse, if set, reports whether the target is known to hold backups. If it returns true and
+	// the target directory has no backups, every operation fails: the directory is presumably the
+	// mount point of a file system that is not mounted.
 	InUse func() bool
 }
 
