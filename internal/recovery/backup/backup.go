@@ -73,12 +73,12 @@ type Options struct {
 	StagingDir string
 	// UsedByOthers reports whether another member has written backups to a target.
 	UsedByOthers func(target string) bool
-	// Repaired returns the log instance up to which the local server has performed all row repairs;
-	// see archive.Repair.
+	// Repaired tells which row repairs (see archive.Repair) the local server has performed: those
+	// that were started at or before the returned log instance.
 	Repaired func() paxos.Instance
-	// Settle waits until no concurrent ALTER TABLE is running, and prevents new ALTERs from
-	// starting until the returned function is called. The returned function may be called more than
-	// once. Settle may be nil.
+	// Settle waits until no concurrent ALTER TABLE (an ALTER that followers run at the same time as
+	// the master) is in progress. It prevents new ones from starting until the returned function is
+	// called. That function may be called more than once. Settle may be nil.
 	Settle func(ctx context.Context) (end func(), err error)
 	// Elected reports whether this node is the backup sender, the member that uploads the backups;
 	// see Elect.
@@ -136,7 +136,7 @@ func (b *Backup) Run(ctx context.Context) {
 		b.trackTarget(previous, c.Target)
 		if previous = c.Target; c.Target != "" && cluster != "" && b.o.Elected() {
 			b.serve(ctx, c, cluster)
-		} else if b.requests.get().copy { // this node is no longer the sender, so drop the pending request; a mere change of settings keeps the request
+		} else if b.requests.get().copy { // only the loss of the sender role cancels a pending request; a change of the settings does not
 			b.o.Logger.Warn("requested full backup canceled: this member no longer sends backups")
 			b.requests.remove(requestSet{copy: true})
 		}
@@ -178,8 +178,8 @@ func (b *Backup) open(c config.Backup, cluster string) (*session, error) {
 		return nil, err
 	}
 	if scope := c.Target + " " + c.PublicKey + " " + cluster; b.keyCacheScope != scope {
-		// Request a new full backup, because the public key may have changed. The existing backups
-		// cannot be decrypted with a new key alone.
+		// Request a new full backup when the settings change, because the public key may be new.
+		// The matching secret key cannot decrypt the existing backups.
 		if b.keyCacheScope != "" {
 			b.requests.add(requestSet{copy: true})
 		}

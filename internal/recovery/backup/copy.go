@@ -94,15 +94,16 @@ func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir str
 	if m.Anchor, err = archive.AnchorAt(o.Log, c.Through); err != nil {
 		return err
 	}
-	if err := s.resealLog(ctx, base.Next); err != nil { // upload the log again, because its objects may be encrypted for an earlier public key
+	if err := s.resealLog(ctx, base.Next); err != nil { // upload the log objects of other processes again, because they may be encrypted for an earlier public key
 		return err
 	}
 	_, err = s.archive.PutCopy(ctx, c, m, s.to, func(w io.Writer) error { return s.send(ctx, w, dir, total) })
 	return err
 }
 
-// locate returns the log position from which the log must be replayed onto the server's current
-// data. That position is also correct for a clone that is taken slightly later.
+// locate returns the log position at which a restore of the server's current data must begin to
+// replay the log. The position is also valid for a clone that is taken slightly later, because the
+// replay skips the transactions that the clone already has.
 func (s *session) locate(ctx context.Context) (base journal.Base, err error) {
 	set, err := s.b.o.Server.ExecutedSet(ctx)
 	if err != nil {

@@ -1,9 +1,8 @@
-// Package backup writes a cluster's log and full backups to an archive, from the node that is
-// responsible for backups. Package archive defines the contents.
+// Package backup writes a cluster's log and full backups to an archive. An elected member, the
+// backup sender, does this work; see Elect. Package archive defines the archive's format.
 //
-// The package decides neither which node is responsible nor what is restored. If the backup target
-// fails, hangs or is full, only the backups stop: the cluster keeps running and reports the
-// problem.
+// If the backup target fails, hangs or is full, only the backups stop: the cluster keeps running
+// and reports the problem. Restoring is the job of package restore.
 //
 // Invariants:
 //

@@ -28,8 +28,9 @@ type logWriter struct {
 	next     paxos.Instance // first instance that is not archived; 0 if unknown
 	newest   time.Time      // upper bound on the commit times of the archived transactions; see archive.Span
 	unmerged []unmergedSpan // consecutive objects that are not merged yet
-	// interrupted is set when a gap in the log or a row repair may have changed which points in
-	// time can be restored.
+	// interrupted tells the session to list the archive again, because the restorable points in
+	// time may have changed. It is set when the writer starts, which may leave a gap in the log,
+	// and when it records a row repair.
 	interrupted bool
 	diverged    divergence
 }
@@ -40,8 +41,8 @@ type unmergedSpan struct {
 }
 
 // locate positions the writer at the end of the archived log. If this node has already trimmed that
-// position, the writer starts at the beginning of this node's log instead. The archive then has a
-// gap; see session.survey.
+// position, the writer starts at the beginning of this node's log instead. This leaves a gap in the
+// archive, which session.survey detects.
 func (w *logWriter) locate(ctx context.Context, now time.Time) error {
 	first := w.log.First()
 	spans, err := w.archive.Spans(ctx, max(first, 2)-1)

@@ -9,9 +9,10 @@ import (
 // newest queued sample. The reported point in time is then less precise, but still correct.
 const maxMarks = 1000
 
-// marks is a queue of samples. Each sample holds a time and the master's last chosen instance at
-// that time. The samples tell which point in time the archive has reached. The latest sample alone
-// would not be enough, because under write load the archive always lags behind it.
+// marks determines which point in time the archive has reached. It is a queue of samples such as
+// "at 12:00:05, the master's last chosen instance was 900". Once instance 900 is archived, the
+// archive has every commit up to 12:00:05. Keeping only the latest sample would not work, because
+// under write load the archive never catches up with it.
 type marks struct{ list []archive.Current }
 
 func (m *marks) add(c archive.Current) {

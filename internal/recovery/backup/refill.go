@@ -43,9 +43,10 @@ func newestBefore(spans []archive.Span, i paxos.Instance, fallback time.Time) ti
 	return fallback
 }
 
-// resealLog uploads new versions of the log objects that another process wrote, starting at the
-// given instance. This is necessary because a trial restore can decrypt only objects that this
-// process wrote; see archive.KeyCache. Entries that this node has trimmed are skipped.
+// resealLog makes the archived log readable for a trial restore, starting at the given instance. A
+// trial restore can decrypt only the objects that this process has written; see archive.KeyCache.
+// resealLog therefore encrypts and uploads all other log objects again, using the entries in this
+// node's log. Entries that this node has trimmed are skipped.
 func (s *session) resealLog(ctx context.Context, next paxos.Instance) error {
 	s.rewriting.Lock()
 	defer s.rewriting.Unlock()

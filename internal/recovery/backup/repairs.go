@@ -34,18 +34,19 @@ type auditPass struct {
 	number uint64
 }
 
-// divergence caches the last time at which a table's rows were presumably identical on all servers;
-// see lastExact. A long row repair has many log entries, and the cache avoids a search of the log
-// for each of them.
+// divergence caches the result of lastExact for one table: the last time at which its rows were
+// presumably identical on all servers. A long row repair has many log entries, and the cache avoids
+// a search of the log for each of them.
 type divergence struct {
 	pass  auditPass
 	table consistency.Table
 	exact time.Time
 }
 
-// recordRepair archives a repair marker (see archive.Repair) in three cases: the entry starts a row
-// repair, reports that a follower could not apply the log, or voids imported transactions. The last
-// argument is the newest commit time so far.
+// recordRepair stores a marker (see archive.Repair) if the entry shows that a restore from an
+// earlier backup may be inexact or fail. This applies to three kinds of entries: the start of a row
+// repair, a report that a follower could not apply the log, and the cancellation of imported
+// transactions. The last argument is the newest commit time so far.
 func (w *logWriter) recordRepair(ctx context.Context, e paxos.Entry, now time.Time) error {
 	v := valueOf(e)
 	round, ok := auditRound(v)
@@ -69,11 +70,12 @@ func (w *logWriter) recordRepair(ctx context.Context, e paxos.Entry, now time.Ti
 	return w.archive.PutRepair(ctx, repair)
 }
 
-// lastExact returns the last time at which a repaired table's rows were presumably identical on all
-// servers. Rows typically begin to differ at an ALTER TABLE. lastExact therefore searches the log
-// backward for an ALTER of the table. The search starts at the instance notice, the entry that
-// begins the repair, and stops at the previous consistency check of that table. If it finds an
-// ALTER, it returns the time just before that ALTER. Otherwise it returns the given time.
+// lastExact estimates the last time at which a repaired table's rows were identical on all servers.
+// Rows typically begin to differ at an ALTER TABLE, so it returns the time just before the ALTER
+// that is the likely cause. If it finds no such ALTER, it returns the given time.
+//
+// The search runs backward from the given instance, where the repair begins, to the previous
+// consistency check of the table.
 func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, now time.Time) time.Time {
 	exact, altered, repairing := now, false, map[auditPass]bool{}
 	// reachedEnd records, for each pass of a consistency check, whether that pass covered the last
@@ -107,11 +109,10 @@ func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, 
 	return exact
 }
 
-// lastApplied returns the last point in time that a follower is known to have replayed. The two log
-// positions are the last entry that the follower applied, and the entry that reports its failure.
-// The result is the time just before the first transaction between these positions, or the given
-// time if there is no such transaction. If the log has been trimmed, the search starts at the log's
-// first entry.
+// lastApplied returns the last point in time that a failed follower is known to have replayed. The
+// two log positions are the last entry that the follower applied, and the entry that reports its
+// failure. The result is the time just before the first transaction between them, or the given time
+// if there is none. Trimmed entries are skipped.
 func lastApplied(log journal.Log, applied, notice paxos.Instance, now time.Time) time.Time {
 	for i := max(applied+1, log.First()); i < notice; i++ {
 		e, err := log.Read(i)

@@ -17,9 +17,10 @@ import (
 
 var orders = consistency.Table{Schema: "shop", Name: "orders"}
 
-// scriptedLog is a log described by one word per instance. The words "compareN" and "repairN" are
-// rounds of consistency check pass N on a table named "orders". Any other word is an ALTER of the
-// table with that name. Instance i commits at second i.
+// scriptedLog is a log described by one word per instance. The word "compare1" is a log entry of
+// consistency check number 1 that compares the table "orders", and "repair1" is an entry that
+// repairs it. Any other word is an ALTER of the table with that name. Instance i commits at second
+// i.
 type scriptedLog struct {
 	*fakeLog
 	words []string

@@ -85,9 +85,10 @@ func (s *session) sweep(ctx context.Context) (*archive.Inventory, error) {
 	return s.survey(ctx)
 }
 
-// untilDue returns the time until the next scheduled full backup. The time of the last backup is
-// known from two clocks, this node's and the store's, and untilDue uses the later time. If it
-// relied on a store's clock that is behind, the backup scheduled by backup.time could run twice.
+// untilDue returns the time until the next scheduled full backup. Two clocks record when the last
+// backup was completed, this node's and the store's, and untilDue uses the later time. Otherwise a
+// store with a slow clock could date a backup before backup.time, and that backup would be
+// repeated.
 func (s *session) untilDue(newest archive.Copy) time.Duration {
 	last := newest.Made
 	if s.copied.After(last) {

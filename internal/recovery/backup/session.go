@@ -22,8 +22,8 @@ type session struct {
 	to     archive.Recipients
 	end    func(cause error)
 
-	// The goroutine that sends the log initializes the next three fields before it sets
-	// session.archived. Other goroutines may read these fields only after session.archived is set.
+	// The goroutine that sends the log initializes the next three fields. Other goroutines may read
+	// them only after that goroutine has set session.archived.
 	timeline archive.Timeline
 	archive  *archive.Archive
 	anchor   archive.Anchor // the anchor that was last stored
@@ -71,7 +71,7 @@ func (s *session) followLog(ctx context.Context) error {
 		return err
 	}
 	s.b.o.Logger.Info("log archiving started", telemetry.KeyInstance, uint64(w.next))
-	stored, err := s.archive.Current(ctx) // start from the stored record, so that the recorded position is not lost while this node knows no master
+	stored, err := s.archive.Current(ctx) // keep the stored restorable time until the master reports a newer one; there may be no master now
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (s *session) awaitLog(ctx context.Context, next paxos.Instance) bool {
 }
 
 // advance records how far the log has been uploaded, first in the archive and then in the backup
-// status. The parameter stored holds the record that was last written to the archive, and advance
+// status. The last argument points to the record that was last written to the archive, and advance
 // keeps it up to date.
 func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Current) error {
 	if chosen, at, ok := s.b.o.Chosen(); ok {
@@ -142,8 +142,8 @@ func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Cur
 	return nil
 }
 
-// putCurrent stores the archive's end position with its anchor. It fails if a cluster with a
-// different history has written to the archive.
+// putCurrent stores the archive's end position, together with the fingerprint of the log at that
+// position. It fails if a cluster with a different history has written to the archive.
 func (s *session) putCurrent(ctx context.Context, c archive.Current) (err error) {
 	if err := s.verifyTimeline(ctx); err != nil {
 		return err

@@ -108,7 +108,7 @@ func TestNothingIsWrittenToUnmountedTarget(t *testing.T) {
 	}
 }
 
-func TestStatusReflectsArchiveState(t *testing.T) {
+func TestStatusReportsLostLogAndBackups(t *testing.T) {
 	for name, c := range map[string]struct {
 		first   paxos.Instance // first instance of the sender's log
 		deleted string

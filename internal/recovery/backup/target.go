@@ -15,10 +15,10 @@ import (
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
 
-// usedTargetName is the name of a file in the data directory. The file records which backup target
-// is known to hold backups. If that target is later found empty, its file system is presumably not
-// mounted. The record keeps the empty directory from being mistaken for a new target. Every member
-// keeps the file, so that the record is available after a restart, and on a new sender.
+// usedTargetName is the name of a file in the data directory that records which backup target is
+// known to hold backups. The file keeps an unmounted target, which appears as an empty directory,
+// from being mistaken for a new target. Every member has the file, so that the check also works
+// after a restart or a change of the backup sender.
 const usedTargetName = "backup-target"
 
 func (b *Backup) usedTargetFile() string { return filepath.Join(b.dataDir(), usedTargetName) }
@@ -41,10 +41,10 @@ func (b *Backup) setUsedTarget(target string) {
 	}
 }
 
-// trackTarget updates the record of which target holds backups. It records the configured target if
-// another member has written backups there. It clears the record when the setting changes from the
-// recorded target to another value. It ignores a change from an empty setting, because the setting
-// is temporarily empty while a node replays its log.
+// trackTarget updates the record of which target holds backups, given the previous and the current
+// value of backup.target. It records the current target if another member has written backups
+// there. It clears the record when the setting changes away from the recorded target. A change from
+// an empty value is ignored, because the setting is temporarily empty while a node replays its log.
 func (b *Backup) trackTarget(previous, target string) {
 	switch {
 	case target != "" && b.o.UsedByOthers(target):

@@ -16,9 +16,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// aheadConfirmDelay applies when the master reports a log that is shorter than the archived log. A
-// single report may be stale. The sender therefore accepts that the archive is ahead only if such
-// reports continue for this long.
+// aheadConfirmDelay is how long the master must keep reporting a log that is shorter than the
+// archived log, before the sender concludes that the cluster has lost entries. A single report is
+// not enough, because it may be stale.
 const aheadConfirmDelay = 5 * time.Second
 
 // errDiverged ends a session when another cluster has written a different history to the session's
@@ -117,9 +117,9 @@ func (s *session) awaitChosen(ctx context.Context, i paxos.Instance) (lost bool,
 	return false, nil
 }
 
-// verifyTimeline checks that no other cluster has written to the archive. If the archive's anchor
-// differs from the anchor that this member last wrote, verifyTimeline compares the archive with
-// this member's log. If the two histories differ, it ends the session.
+// verifyTimeline ends the session if another cluster has written a different history to the
+// archive. Usually the archive still has the fingerprint (anchor) that this member last wrote, and
+// no further check is needed. Otherwise verifyTimeline compares the archive with this member's log.
 func (s *session) verifyTimeline(ctx context.Context) error {
 	stored, err := s.archive.Anchor(ctx)
 	if err != nil || stored == s.anchor {

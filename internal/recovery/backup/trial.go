@@ -24,11 +24,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Backups are verified by restoring them. A follower periodically restores the newest backup from
-// the target into a scratch directory. It compares all rows with the results of a consistency check
-// of the cluster at the same log positions. The follower can decrypt only objects that it has
-// written itself; see archive.KeyCache. If the restore needs other objects, the follower takes a
-// new full backup first.
+// A trial restore verifies a backup. A follower periodically restores the newest backup from the
+// target into a scratch directory. Just before that, it runs a consistency check of the cluster and
+// records the row checksums. The restored rows must have the same checksums at the same log
+// positions.
+//
+// The follower can decrypt only objects that it has written itself; see archive.KeyCache. If the
+// restore needs other objects, the follower takes a new full backup first.
 
 const (
 	// trialName is the scratch directory of trial restores, in the staging or data directory.
@@ -51,8 +53,8 @@ type Trials struct {
 	Group   paxos.Group
 	// Serve starts the restored node, commits a write and stops the node; see restore.Trial.
 	Serve func(context.Context, config.Config) error
-	// Record runs a consistency check and returns this member's results. After the timeout it
-	// returns the results so far.
+	// Record runs a consistency check and returns the row checksums that this member has computed.
+	// After the timeout, it returns the checksums computed so far.
 	Record func(ctx context.Context, timeout time.Duration) (*consistency.Recording, error)
 	// Follows reports whether this node is a follower that is not about to become the master. Only
 	// such a node may run a trial restore, because a trial restore causes load.
