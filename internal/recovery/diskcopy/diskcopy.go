@@ -115,7 +115,7 @@ func (d *disk) fork(o ForkOptions) (Outcome, error) {
 	if err != nil {
 		return "", err
 	}
-	join, joins := wish.Get() // check the join request as well as the log: a node that joins a fork first replays entries with the original cluster's ID
+	join, joins := wish.Get() // a node that is joining a fork still replays entries with the original cluster's ID, so only its join request identifies the fork
 	m, member := d.Members.Find(d.Self)
 	switch {
 	case begun.From == o.From && begun.Cluster == d.Members.Cluster:

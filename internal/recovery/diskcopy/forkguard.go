@@ -35,9 +35,10 @@ const (
 	stepTimeout     = 30 * time.Second
 )
 
-// pendingFork is the stored record of a fork that still has the original cluster's settings. The
-// record is written before the log gets the fork's cluster ID, so a record can exist for a fork
-// that never happened. It is valid only if its Cluster field equals the log's cluster ID.
+// pendingFork is the content of a file that marks a new fork until the fork has removed the
+// original cluster's settings. The file is written before the log gets the fork's cluster ID, so a
+// crash can leave it behind although no fork was created. It is therefore valid only if its Cluster
+// field equals the log's cluster ID.
 type pendingFork struct {
 	Format  int            `json:"format"` // 1
 	From    string         `json:"from"`
