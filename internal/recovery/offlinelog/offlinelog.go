@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// reader holds the results of a first pass over the log files. It implements just enough of the log
-// interface that replica.Recover can determine which entries are chosen.
+// reader holds the results of a first pass over the log files. It also serves as a minimal
+// write-ahead log for replica.Recover, which determines which entries are chosen.
 type reader struct {
 	dir    string
 	states map[uint8][]byte
