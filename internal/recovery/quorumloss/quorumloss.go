@@ -150,8 +150,9 @@ func (r *Report) Complete() bool {
 	return r.Damaged == 0 && !r.majority(func(id paxos.NodeID) bool { return id != r.Self })
 }
 
-// majority reports whether the remaining members form a quorum, in the current membership or in any
-// in-flight membership. The given function says whether a member remains.
+// majority reports whether the members for which the given function returns true form a quorum. It
+// checks the current membership, and each membership change that may have been chosen
+// (Report.Changes).
 func (r *Report) majority(remaining func(paxos.NodeID) bool) bool {
 	for _, ms := range append(r.Changes, r.Members) {
 		votes := 0
@@ -167,7 +168,7 @@ func (r *Report) majority(remaining func(paxos.NodeID) bool) bool {
 	return false
 }
 
-// others returns all other nodes in the current or an in-flight membership.
+// others returns all other nodes in the current membership or in one of Report.Changes.
 func (r *Report) others() []paxos.Member {
 	var list []paxos.Member
 	for _, ms := range append([]paxos.Members{r.Members}, r.Changes...) {
@@ -234,7 +235,8 @@ func (s *Survivor) ForceNewCluster(lost []paxos.NodeID) (string, error) {
 	return ms.Cluster, s.Replace(ms)
 }
 
-// OtherIDs returns the IDs of all other nodes in the current or an in-flight membership.
+// OtherIDs returns the IDs of all other nodes in the current membership or in one of
+// Report.Changes.
 func (r *Report) OtherIDs() []paxos.NodeID {
 	var ids []paxos.NodeID
 	for _, o := range r.others() {
