@@ -55,7 +55,7 @@ func bootstrap(o bootstrapOptions) (cluster string, err error) {
 		return "", fmt.Errorf("create cluster: %w", err)
 	}
 	b := o.Base
-	b.Next = max(b.Next, 2) // start the log at instance 2 or later, so that at least one earlier instance represents the restored data
+	b.Next = max(b.Next, 2) // a log that began at instance 1 would look complete, although it lacks the restored data
 	b.Epoch, b.Members = journal.Epoch{}, ms.Encode()
 	store := rebuild.BaseStore{Dir: o.Dir, Log: l, Group: group}
 	if err := store.Write(b); err != nil {

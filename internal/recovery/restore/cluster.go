@@ -53,9 +53,12 @@ func (r *restorer) createCluster(ctx context.Context, p *replay, res *Result) er
 }
 
 // persistGTIDs ensures that the server keeps the GTIDs of all completed transactions across a
-// restart. A replica keeps some GTIDs only in memory, such as the GTID of an XA PREPARE, and the
+// restart. A replica holds some GTIDs only in memory, such as the GTID of an XA PREPARE, and the
 // new cluster has no log that could supply them again. persistGTIDs therefore restarts the server
-// to find out which GTIDs get lost, and then adds those GTIDs.
+// to find out which GTIDs get lost, and adds those to gtid_purged.
+//
+// The first set holds the completed transactions, and the second holds the XA transactions that are
+// still prepared.
 func persistGTIDs(ctx context.Context, s *mysqld.Server, decided, undecided *gtid.Set) error {
 	if _, err := s.Flush(ctx); err != nil {
 		return err

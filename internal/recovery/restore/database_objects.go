@@ -126,8 +126,8 @@ func (l *DatabaseLoader) readObject(ctx context.Context, source *tableSource, d 
 	return nil
 }
 
-// moveToStagedTable redirects CREATE TRIGGER to the staged copy of its table. RENAME TABLE later moves
-// the trigger with the table.
+// moveToStagedTable rewrites CREATE TRIGGER so that it refers to the temporary name under which its
+// table is loaded. RENAME TABLE later moves the trigger with the table.
 func (o *object) moveToStagedTable(name string, tables []*tableCopy) bool {
 	tokens := o.Tokens()
 	on := tokens.Find(0, "on")
@@ -140,10 +140,11 @@ func (o *object) moveToStagedTable(name string, tables []*tableCopy) bool {
 	return true
 }
 
-// namesakeColumns handles a table that has the same name as its database. It returns that table's
-// column names in lowercase. In a database shop with a table shop, the name shop.price refers to a
-// column, and is not qualified with the database. The result omits a column if the database has an
-// object with the same name, because such a reference is ambiguous.
+// namesakeColumns returns the lowercase column names of the table that has the same name as its
+// database, if there is such a table. They are needed to interpret qualified names: in a database
+// shop with a table shop, shop.price can mean a column rather than an object of the database. A
+// column is omitted if the database also has an object of that name, because the qualified name is
+// then ambiguous.
 func (d *database) namesakeColumns(schema string) map[string]bool {
 	columns := map[string]bool{}
 	for _, t := range d.tables {

@@ -82,7 +82,7 @@ func restoreDatabase(t *testing.T, source *mysqld.Server, cluster *mysql.Config,
 }
 
 // A database is restored with all its objects, although connections fail at random points.
-func TestRestoreDatabase(t *testing.T) {
+func TestDatabaseIsRestoredWithAllObjects(t *testing.T) {
 	s, conn := serverWithSession(t)
 	run(t, conn, shopObjects...)
 	names := []string{"users", "orders"}

@@ -19,8 +19,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The result of a logged statement can depend on the server's time zone and options. The server that
-// replays the log must therefore have the values that the master had at each position.
+// The result of a logged statement can depend on the server's time zone and options. The server
+// that replays the log must therefore have the values that the master had at each position.
 
 // clientOptions lists options that are equal on all members, but cannot affect a replay. Each of
 // them either concerns only client sessions, or is recorded in the binary log with every statement.
@@ -56,8 +56,9 @@ type optionHistory struct {
 }
 
 // newOptionHistory returns a history of the master's server options that begins at the log position
-// of base. The parameter first holds the earliest cluster-wide options that the log records, or
-// nil. These options also apply to the log before that record, because the master already had them.
+// of base. The second argument holds the earliest cluster-wide options that the log records, or
+// nil. They also apply to earlier log positions, because the master had them before it recorded
+// them.
 func newOptionHistory(file config.Config, first config.Common, base journal.Base) *optionHistory {
 	h := &optionHistory{file: file.WithCommon(first), epoch: base.Epoch.Instance}
 	h.observe(0, cmp.Or(base.Settings, &journal.Settings{}), false)
@@ -80,7 +81,7 @@ func (h *optionHistory) observe(i paxos.Instance, s *journal.Settings, newEpoch 
 	}
 	if running, ok := settings.Recorded(journal.Point{Instance: i, Epoch: h.epoch, Settings: s}); ok {
 		options = running.Over(options)
-	} else if !newEpoch && len(h.periods) > 0 { // a master of an earlier release keeps its values without recording them
+	} else if !newEpoch && len(h.periods) > 0 { // earlier releases do not record the master's running options; its startup options stay unchanged until the next epoch
 		options = mysqld.StartupOf(h.periods[len(h.periods)-1].options).Over(options)
 	}
 	if len(h.periods) == 0 || !maps.Equal(options, h.periods[len(h.periods)-1].options) {
@@ -88,16 +89,19 @@ func (h *optionHistory) observe(i paxos.Instance, s *journal.Settings, newEpoch 
 	}
 }
 
-// at returns the options in effect at an instance that the journal has processed. The caller holds mu.
+// at returns the options in effect at an instance that the journal has processed. The caller holds
+// h.mu.
 func (h *optionHistory) at(i paxos.Instance) config.Common {
 	next, _ := slices.BinarySearchFunc(h.periods, i+1, func(p optionPeriod, i paxos.Instance) int { return cmp.Compare(p.after, i) })
 	return h.periods[next-1].options
 }
 
 // differs reports whether the replaying server must restart, because the master had other options
-// at log instance i. It returns false for instances up to the one that caused the latest restart
-// (h.restartedAt). A restart can lose the transactions of those instances, and applying them again
-// must not cause another restart.
+// at log instance i. If the time zone tables now contain a default time zone that was missing, it
+// also sets that zone and returns true.
+//
+// The result is always false for instances up to h.restartedAt. The latest restart may have lost
+// their transactions, and applying them again must not cause another restart.
 func (h *optionHistory) differs(ctx context.Context, server *mysqld.Server, i paxos.Instance) (bool, error) {
 	h.mu.Lock()
 	later, changed, zone := i > h.restartedAt, !maps.Equal(h.at(i), h.applied), h.missingZone
@@ -111,9 +115,10 @@ func (h *optionHistory) differs(ctx context.Context, server *mysqld.Server, i pa
 // errUnknownTimeZone is ER_UNKNOWN_TIME_ZONE.
 const errUnknownTimeZone = 1298
 
-// setNamedZone sets the default time zone of a running server to a named zone, because mysqld
-// cannot be started with that name. It returns false if the time zone tables lack the name, which
-// is the case until a new cluster has loaded those tables.
+// setNamedZone sets the default time zone of a running server to a name such as Europe/Paris. It is
+// used instead of a startup option, because mysqld does not start if its time zone tables lack the
+// name. The tables are empty until a new cluster has loaded them. In that case, setNamedZone
+// returns false.
 func setNamedZone(ctx context.Context, server *mysqld.Server, zone string) (known bool, err error) {
 	err = server.Exec(ctx, "set the default time zone", "SET GLOBAL time_zone = ?", zone)
 	if wire.HasCode(err, errUnknownTimeZone) {
@@ -123,9 +128,8 @@ func setNamedZone(ctx context.Context, server *mysqld.Server, zone string) (know
 }
 
 // use returns the master's options at log instance i, and records that the replaying server is
-// being started with them. Only a restart sets h.restartedAt. The first start leaves it zero,
-// because the backup's data can be older than instance i, so that earlier instances may still
-// require a restart with other options.
+// being started with them. The first start leaves h.restartedAt zero: the backup's data can be
+// older than instance i, so earlier instances may still require a restart with other options.
 func (h *optionHistory) use(i paxos.Instance) config.Common {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -136,8 +140,9 @@ func (h *optionHistory) use(i paxos.Instance) config.Common {
 	return maps.Clone(h.applied)
 }
 
-// start starts the server with the options in effect at an instance. The parameter initial holds the
-// options with which the server was opened.
+// start starts the server with the options that the master had at a log instance. The map holds the
+// server's own configuration. It supplies the options that never change during a replay:
+// clientOptions, and those that are fixed when a data directory is initialized.
 func (h *optionHistory) start(ctx context.Context, server *mysqld.Server, initial map[string]string, i paxos.Instance) error {
 	options := h.use(i)
 	zone := options[config.ZoneOption]

@@ -23,9 +23,9 @@ const (
 
 var errUnreadable = errors.New("restored tables cannot be read")
 
-// checkReadable returns errUnreadable if the restored server cannot read one of its tables. The checksum
-// of a backup proves that the files are intact, but a server also starts if it cannot open some of
-// them, for example without the key of an encrypted table.
+// checkReadable returns errUnreadable if the restored server cannot read one of its tables. A
+// correct backup checksum and a successful start do not rule this out. For example, a server starts
+// even if it lacks the key of an encrypted table.
 func checkReadable(ctx context.Context, s *mysqld.Server) error {
 	conn, end, err := s.Session(ctx)
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 )
 
 // execute starts a server on the unpacked backup, replays the log, and then calls the given
-// finisher.
+// function to finish the restore.
 func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher) (res Result, err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -40,7 +40,8 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 		return res, cmp.Or(context.Cause(ctx), err)
 	}
 	_, _, res.Newest = p.log.Progress()
-	// Check again that the backup covers the restore point: for a point given as a GTID, the commit time is known only now.
+	// Check again that the backup covers the restore point. For a point given as a GTID, the commit
+	// time is known only now.
 	if from.Limit != nil && res.Newest.After(from.To) {
 		return res, from.Limit
 	}
@@ -58,7 +59,7 @@ func (r *restorer) replay(ctx context.Context, p *replay, fail func(error)) (*gt
 	end := make(chan paxos.Instance, 1)
 	reading, ended := context.WithCancel(ctx)
 	defer ended()
-	go func() { _ = p.journal.Follow(ctx) }() // keep the journal current while the log is read, so that no log object is fetched twice
+	go func() { _ = p.journal.Follow(ctx) }() // process each entry while its log object is still cached, so that no object is fetched twice
 	go func() {
 		defer ended()
 		if last, err := p.log.Advance(ctx); err != nil {
@@ -67,9 +68,9 @@ func (r *restorer) replay(ctx context.Context, p *replay, fail func(error)) (*gt
 			end <- last
 		}
 	}()
-	// The server must start with the options that were in effect at the end of the backup. The
-	// replay can begin at an earlier log position, so first read the log up to the end of the
-	// backup. The error is ignored, because the restore point can precede the end of the backup.
+	// The server must start with the options that were in effect at the end of the backup. To learn
+	// them, first read the log up to that position. The error is ignored, because the restore point
+	// can precede that position.
 	_ = p.log.WaitChosen(reading, p.from.Through)
 	if err := p.journal.Advance(ctx); err != nil {
 		return nil, err

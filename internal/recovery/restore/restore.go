@@ -47,9 +47,9 @@ type Options struct {
 	OnProgress func(Progress)
 	// Adjust, if set, modifies the configuration of the server that applies the log.
 	Adjust func(*mysqld.Config)
-	// AtAudit, if set, is called for each log entry that marks a round of a consistency check (an
-	// audit notice), with the entry's text. At the time of the call, the server has been sent
-	// exactly the transactions before that entry. An error aborts the restore.
+	// AtAudit, if set, is called at each log position at which a consistency check has compared
+	// rows. The text is that of the entry.Audit value at that position. At the time of the call,
+	// the server has been sent exactly the transactions before it. An error aborts the restore.
 	AtAudit func(ctx context.Context, s *mysqld.Server, text []byte) error
 	Logger  *slog.Logger
 }
@@ -63,7 +63,7 @@ type Progress struct {
 
 // Result describes a completed restore.
 type Result struct {
-	From    string    // ID of the old cluster
+	From    string    // name of the archive: the old cluster's ID, followed by the timeline number unless that is 1
 	Cluster string    // ID of the new cluster
 	Newest  time.Time // commit time of the last restored transaction; zero if that transaction is in the full backup
 	// Executed is the GTID set of the restored data.

@@ -134,7 +134,7 @@ func TestChooseClusterRejectsUnknownOrAmbiguousName(t *testing.T) {
 }
 
 // A node's data is never modified. The data of an interrupted restore is discarded.
-func TestPrepareRequiresEmptyDirectory(t *testing.T) {
+func TestRestoreRefusesDirectoryWithNodeData(t *testing.T) {
 	cfg := config.Default()
 	cfg.Node.ID, cfg.Node.DataDir = 1, filepath.Join(t.TempDir(), "data")
 	r := &restorer{o: Options{Config: cfg, Logger: slog.New(slog.DiscardHandler), Install: install.Install{Server: "mysqld"}}}

@@ -13,8 +13,8 @@ import (
 )
 
 // Inherited returns the settings that carry over to the new cluster. It omits the old cluster's
-// tokens and accounts. It also omits the backup settings, because the backup target may have been
-// lost, or the old cluster may still be using that target. The same applies to the virtual IP.
+// tokens and accounts. It also omits the backup settings and the virtual IP, because the old
+// cluster may still be using them, or the backup target may have been lost.
 func Inherited(s *journal.Settings) *journal.Settings {
 	n := &journal.Settings{At: s.At, Values: map[string]journal.Setting{}}
 	for key, v := range s.Values {
@@ -30,9 +30,9 @@ func pauseEvents(s *journal.Settings) {
 	s.Values[config.RunEventsKey] = journal.Setting{Value: "false", Instance: s.At, Time: time.Now().UTC(), By: "restore"}
 }
 
-// adoptDataOptions adds mysqld options to the given map: the options with which the backup's data
-// directory was initialized. The server starts only if these options keep their values. The second
-// argument is the value of the replicated setting settings.CommonKey, which records the options.
+// adoptDataOptions copies the options with which the backup's data directory was initialized, such
+// as lower_case_table_names, into the given map. The server does not start with other values. The
+// second argument holds the cluster-wide mysqld options, as returned by firstCommon.
 func adoptDataOptions(options map[string]string, recorded string) error {
 	if recorded == "" {
 		return nil
@@ -49,10 +49,11 @@ func adoptDataOptions(options map[string]string, recorded string) error {
 	return nil
 }
 
-// firstCommon returns the value of the replicated setting settings.CommonKey at the given log
-// position. The setting can be absent there, if the backup was taken just after the cluster was
-// created. In that case, firstCommon returns the first value in the later log, or "" if the log has
-// no value. It ignores unreadable log entries, because the replay may end before those entries.
+// firstCommon returns the encoded cluster-wide mysqld options (settings.CommonKey) at the given log
+// position. A backup taken just after the cluster was created may precede the first record of these
+// options. In that case, firstCommon returns the first record in the later log, or "" if there is
+// none. An unreadable log entry ends the search without an error, because the restore may not need
+// that entry.
 func (r *restorer) firstCommon(ctx context.Context, base journal.Base) string {
 	if value := commonValue(base.Settings); value != "" {
 		return value

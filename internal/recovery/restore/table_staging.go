@@ -22,9 +22,11 @@ import (
 )
 
 // staging builds tables in a running cluster under temporary names, and then renames them all at
-// once. The work continues after a failover. An additional marker table shows that the temporarily
-// named tables belong to a restore. If the restore is interrupted, a later restore can therefore
-// safely remove the leftover tables.
+// once. The work continues after a failover.
+//
+// An interrupted restore can leave these staged tables behind. So that a later restore can safely
+// remove them, an extra table, the marker, identifies the tables with its name prefix as belonging
+// to a restore.
 type staging struct {
 	marker  table.Name
 	db      *sql.DB
@@ -80,9 +82,9 @@ func (s *staging) exec(ctx context.Context, statements ...string) error {
 	return table.Exec(ctx, s.session.Conn, statements...)
 }
 
-// once makes f take effect exactly once, retrying it across failovers. A failed attempt may have
-// taken effect and only lost its response. Before each retry, this method therefore calls the
-// second callback, which reports whether f has already taken effect.
+// once makes f take effect exactly once, retrying it across failovers. An attempt can fail even
+// though it took effect, if only the response was lost. Before each retry, this method therefore
+// calls the second callback, which reports whether f has already taken effect.
 func (s *staging) once(ctx context.Context, what string, f func() error, done func() (bool, error)) error {
 	tried := false
 	return s.session.Retry(ctx, what, func(*sql.Conn) error {
