@@ -93,7 +93,8 @@ func (a *attempt) revertAll(ctx context.Context) error {
 	return nil
 }
 
-// recordAction records an action for the result and for the foreign key checks.
+// recordAction adds an applied or skipped row change to the result, and saves its foreign key
+// values for the later check. It refuses the undo if there are too many conflicts.
 func (a *attempt) recordAction(t *target, action *action) error {
 	a.report.add(t, action)
 	if a.report.conflicts > maxConflicts || a.violations > maxViolations {

@@ -118,7 +118,8 @@ func printable(text string) string {
 	}, text)
 }
 
-// confirm verifies that every transaction that the server has committed is in the replicated log.
+// confirm verifies that a committed undo cannot be lost in a failover. It checks that every
+// transaction that the server has committed is in the replicated log.
 func (r *Changes) confirm(ctx context.Context) error {
 	set, err := r.o.Server.ExecutedSet(ctx)
 	if err == nil {

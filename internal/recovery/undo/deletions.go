@@ -12,10 +12,11 @@ const maxDeletionBytes = 16 << 20
 // deletions tracks which rows a transaction deletes after the change that is currently being
 // examined. It holds the keys of those rows.
 //
-// It is needed for a foreign key cascade that leads back to the row whose deletion started the
-// cascade. MySQL first logs the cascaded update or deletion of that row. It then logs the original
-// deletion, with an outdated row image. The images of the two changes therefore differ. This
-// difference is not a conflict, because the transaction held the lock on the row throughout.
+// This prevents a false conflict when a foreign key cascade leads back to the row that is being
+// deleted. For example, a row refers to itself with ON DELETE SET NULL. MySQL first logs the
+// cascaded update of that row. It then logs the deletion, with a row image from before the update.
+// The two images do not fit together, although no other transaction can have changed the locked row
+// in between.
 type deletions struct {
 	transaction uint64
 	keys        map[string]bool

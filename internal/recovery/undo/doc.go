@@ -13,7 +13,8 @@
 // the log as row changes, and are reverted like any other change. Package table reads the table
 // definitions and compares values.
 //
-// The new transaction names the reverted transactions in a Rows_query event, called the marker. The
-// marker commits with the rows, and stays in the log at least as long as the transactions that it
-// names. Any master can therefore recognize a repeated undo.
+// To make a repeated undo harmless, the new transaction records the GTIDs of the reverted
+// transactions in a Rows_query event, called the marker. The marker commits with the rows, and
+// stays in the log at least as long as those transactions. Any master can therefore tell that they
+// are already reverted.
 package undo

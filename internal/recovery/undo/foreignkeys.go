@@ -33,8 +33,9 @@ type reference struct {
 	// tuples holds the key values to check: values that the undo has written to the child table, or
 	// has removed from the parent table.
 	tuples stack
-	// The field displaced is true if the undo has skipped a change that would have restored a
-	// parent row's former key.
+	// displaced is true if the undo has skipped a change that would have restored a parent row's
+	// former key. Another row may have that key now, so restored child rows could refer to the
+	// wrong parent.
 	displaced bool
 }
 
@@ -79,7 +80,7 @@ func (k *foreignKey) reset(s *spool) {
 func (r *reference) isParent() bool { return r == &r.constraint.parent }
 
 // tuple returns the row's values for the foreign key columns, as a comma-separated list of SQL
-// literals; see the function matching. It returns "" if any value is NULL or unknown.
+// literals. It returns "" if any value is NULL or unknown.
 func (r *reference) tuple(of row) string {
 	if of == nil {
 		return ""

@@ -56,7 +56,8 @@ func inEffect(ctx context.Context, r logReader, selected *gtid.Set) (pending, re
 }
 
 // reverted returns the transactions that earlier undos have reverted. An earlier undo does not
-// count if it has itself been reverted, or if the current request is about to revert it.
+// count if it has itself been reverted, or if the current request is about to revert it. The
+// request is refused if a selected transaction has been only partially reverted.
 func (h *history) reverted() (*gtid.Set, error) {
 	var complete, partial gtid.Set
 	for _, u := range slices.Backward(h.undos) {

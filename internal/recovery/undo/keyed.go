@@ -17,7 +17,7 @@ const (
 )
 
 // keyed reverts the changes of a table with a unique key. For each batch, it locks and reads the
-// affected rows, checks each step against an in-memory copy of those rows, and writes the result
+// affected rows, checks each change against an in-memory copy of those rows, and writes the result
 // with one statement.
 type keyed struct {
 	*attempt
@@ -223,8 +223,8 @@ func (k keyed) skip(a *action, reason string) {
 
 // keepsTimestamp reports whether column i is an ON UPDATE timestamp that the undo must leave
 // unchanged. This is the case if the logged change updated the timestamp as a side effect, and a
-// later change has updated it again. The column then does not count as a conflict, and is not
-// reverted.
+// later change has updated it again. The timestamp counts as a side effect if the logged change
+// also wrote an ordinary column. Such a timestamp is not a conflict, and is not reverted.
 func (k keyed) keepsTimestamp(a *action, i int) bool {
 	if !k.columns[i].OnUpdate || a.from == nil || a.to == nil || a.before[i] == a.expected[i] {
 		return false

@@ -16,8 +16,8 @@ const (
 	// keylessBytes limits the memory of a batch for a table without a key. The server scans the
 	// table once per batch, so batches are as large as the agent's memory allows.
 	keylessBytes = 32 << 20
-	// pairOverhead is the estimated memory use of a pair value in bytes, not counting its row
-	// images.
+	// pairOverhead is the estimated memory use of one row change in a batch (see the type pair) in
+	// bytes, not counting its row images.
 	pairOverhead = 120
 	// unpackBytes limits the total size of the row images that are decoded at a time.
 	unpackBytes = 128 << 10
@@ -32,8 +32,8 @@ type keyless struct {
 	*target
 }
 
-// pair is a step in compact form. It holds the step's two row images as encoded by appendImage; ""
-// stands for a nil image.
+// pair is the inverse of a row change in compact form: the row to delete (from) and the row to
+// insert (to). Both images are encoded by appendImage; "" stands for no row.
 type pair struct {
 	from, to string
 	missing  bool // the table has no row that equals the image in the from field

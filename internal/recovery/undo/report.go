@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/rowsearch"
 )
 
-// These constants limit each list in a result. Steps beyond the limits are counted but not listed.
+// These constants limit the size of an undo's result. Row changes beyond the limits are counted but
+// not listed.
 const (
 	maxListed      = 500
 	maxListedBytes = 256 << 10

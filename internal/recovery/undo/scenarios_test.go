@@ -141,8 +141,8 @@ const withParent = "CREATE TABLE p (id INT PRIMARY KEY); INSERT p VALUES (10), (
 
 const withLoops = withKey + "; UPDATE t SET b = 1; ALTER TABLE t ADD FOREIGN KEY (b) REFERENCES t (id) ON DELETE SET NULL"
 
-// testCycle deletes rows that refer to each other. MySQL logs one of the rows twice, which stops an
-// unmodified MySQL replica.
+// testCycle reverts the deletion of rows that refer to each other. MySQL logs one of these rows
+// twice, which stops an unmodified MySQL replica.
 func testCycle(f *fixture) {
 	if f.value("SELECT 0 /*!90600 + 1 */") == "0" {
 		f.Skip("the server does not log cascades")

@@ -17,8 +17,8 @@ const (
 	spoolStep = 64 << 20
 )
 
-// spool is an unlinked temporary file. It stores the records of any number of stack values, in
-// chunks.
+// spool is an unlinked temporary file that holds data too large for memory. Several stacks (see the
+// type stack) share the file, each writing its records in chunks.
 type spool struct {
 	dir  string
 	file *os.File

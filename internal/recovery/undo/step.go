@@ -17,10 +17,10 @@ type layout struct {
 	unloggedCascades  bool
 	removed, modified []string // removed lists the columns that later DDL has dropped or renamed; modified lists the redefined columns
 
-	// position and lost are slices with one element per logged column. An element of position is
-	// the column's index in the current table definition, or -1. An element of lost, if not nil,
-	// explains why the column cannot be restored. The index -1 with a nil error means that the
-	// server computes the column.
+	// These two slices have one element per logged column. position holds the column's index in the
+	// current table definition, or -1 if the undo does not write the column. In that case, lost
+	// holds the reason why the column cannot be restored, or nil if it is a generated column that
+	// the server computes.
 	position []int
 	lost     []error
 }
@@ -62,7 +62,7 @@ type step struct {
 	// transaction is a number that all steps of one transaction share.
 	transaction uint64
 	// superseded is set if the transaction that made this change later deleted the same row. The
-	// type deletions explains why this matters.
+	// row may then differ from step.from without being a conflict; see the type deletions.
 	superseded bool
 }
 

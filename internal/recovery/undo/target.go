@@ -176,10 +176,10 @@ func (t *target) read(ctx context.Context, s table.Session, columns []int, filte
 	})
 }
 
-// equals returns an SQL condition that tests a column for a value. For a literal with a positive
-// exponent, the condition can be a range instead of an equality. This works around a problem with
-// FLOAT(M,D): when the server stores the type's maximum value, it can round that value up to a
-// power of ten. An index lookup for the rounded value then fails as out of range.
+// equals returns an SQL condition that tests a column for a value. It works around a problem with
+// FLOAT(M,D): the server can round the type's maximum up to a power of ten when it stores it, and
+// an index lookup for that value then fails as out of range. For a power of ten such as 1e+09, the
+// condition therefore searches a narrow range, and compares the value as a DOUBLE.
 func equals(column, literal string) string {
 	if !strings.Contains(literal, "e+") {
 		return column + "=" + literal

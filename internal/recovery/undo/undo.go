@@ -121,8 +121,8 @@ func (u *undo) prepareSession(ctx context.Context) error {
 	if err := table.Exec(ctx, u.scratch, settings); err != nil {
 		return err
 	}
-	// Send a format description event, and then reset gtid_next. Without the reset, the server
-	// would expect an explicit GTID after that event.
+	// The server accepts row events in BINLOG statements only after a format description event.
+	// After that event it expects an explicit GTID, so reset gtid_next.
 	format := binlog.AppendFormatDescription(nil, u.serverVersion, u.serverID, time.Now(), time.Time{}, 0, 0)
 	return table.Exec(ctx, u.conn, settings, binlogStatement(format), "SET gtid_next = 'AUTOMATIC'")
 }
@@ -203,9 +203,9 @@ func readCharsets(ctx context.Context, s table.Session) (rowevent.Charsets, erro
 	})
 }
 
-// revert reverts all changes and leaves the transaction open. A partial undo may find that a row
-// conflicts only after it has reverted another change of the same row. A partial undo therefore
-// starts over, until an attempt finds no new conflicts.
+// revert reverts all changes and leaves the transaction open. A partial undo must skip all changes
+// of a conflicting row, but it may detect the conflict only after it has reverted one of them. It
+// therefore starts over, until an attempt finds no new conflicts.
 func (u *undo) revert(ctx context.Context) (api.UndoResult, error) {
 	prefix := completeMarker
 	for n := 0; n < maxAttempts+len(u.incomplete); n++ {

@@ -89,8 +89,8 @@ func (t *target) results(edits []edit) (rows []table.Row, positions []int) {
 }
 
 // encoder returns an encoder for the row events of one BINLOG statement. Every statement carries
-// the marker that names the reverted transactions. Putting the marker into only one statement could
-// lose it, because the server does not log a statement that changes nothing.
+// the marker that names the reverted transactions. One copy would not be enough, because the server
+// omits a statement from the binary log if it changes nothing.
 func (a *attempt) encoder(t *target) *rowevent.Encoder {
 	return rowevent.NewEncoder(t.encoding, a.marker, a.serverID, time.Now())
 }
