@@ -30,8 +30,8 @@ func (s *Server) statement(ctx context.Context, x Session, text string) error {
 	case statementGTIDMode:
 		return s.showGTIDMode(x, st.column)
 	case statementSnapshot:
-		// Return no rows, as MySQL does; Percona Server would return a position in its local binary log, which is
-		// not valid in the cluster's binary log.
+		// Return no rows, as MySQL does. Percona Server would return a position in its local binary
+		// log, which is not valid in the cluster's binary log.
 		return writeResultSet(x, []column{{"Variable_name", false}, {"Value", false}}, nil)
 	case statementSupersede:
 		return s.supersede(ctx, x)
@@ -80,7 +80,8 @@ func (s *Server) showReplicas(x Session, old bool) error {
 	return writeResultSet(x, columns, rows)
 }
 
-// showGrants answers SHOW GRANTS; see rewrite.ShownGrant.
+// showGrants answers SHOW GRANTS. The cluster grants narrower privileges in place of RELOAD and
+// REPLICATION SLAVE. The result shows the original names, because tools check for them.
 func showGrants(x Session, text string) error {
 	return x.Amend(text, rewrite.ShownGrant, rewrite.ShownGrantWarning)
 }

@@ -1,11 +1,11 @@
 // Package binlogserver serves the cluster's log to binary log readers, such as replicas and
 // mysqlbinlog. The readers never see the binary log of the mysqld that they are connected to.
 //
-// Readers see the files and positions of journal.Files, so they can resume on any member. Values
-// that are void or not chosen are never sent, and each transaction appears once. A transaction is
-// sent only after the local mysqld has executed it. Events keep their size; beyond small
-// corrections, they are converted only for the server that the cluster was migrated from; see
-// FormerSource.
+// The log is presented as binary log files whose names and positions are the same on all members
+// (see journal.Files), so a reader can resume on any member. Readers get each committed transaction
+// once, and only after the local mysqld has executed it. Events keep their size, and most are sent
+// with only small corrections. The exception is the server that the cluster was migrated from,
+// which gets converted events; see FormerSource.
 //
 // The package does not listen on a port. A proxy session passes it the commands for which
 // Server.Takes returns true. The reader's privileges and variables come from that session's

@@ -34,9 +34,10 @@ const (
 	flagIgnorable = 0x80 // flag of an event that a replica need not understand
 )
 
-// stopStatement makes a replica stop with an error, because it calls a procedure that does not exist.
-// The replaced statement is appended as a comment. A syntax error cannot be used instead, because
-// MySQL 5.7 parses even a transaction that the operator has skipped by its GTID.
+// stopStatement replaces DDL that the former source must not execute. It makes replication stop
+// with an error, because it calls a procedure that does not exist. The replaced statement is
+// appended as a comment. A syntax error would not work, because the operator could not skip it:
+// MySQL 5.7 parses even a transaction that is skipped by its GTID.
 const stopStatement = "CALL phxsql.excluded_from_import # "
 
 // downgrader converts a stream of transactions for the server that the cluster was migrated from;

@@ -45,8 +45,9 @@ func (f *FormerSource) isHousekeeping(q queryevent.Query) bool {
 }
 
 // changesExcluded reports whether a statement may change or drop an object that was excluded from
-// the import. Some statements succeed and are logged even though the cluster lacks the object, for
-// example DROP DATABASE, DROP TABLE IF EXISTS and CREATE OR REPLACE VIEW.
+// the import, and thus exists only on the former source. The log can contain such statements,
+// because some succeed even though the cluster lacks the object: for example DROP DATABASE, DROP
+// TABLE IF EXISTS and CREATE OR REPLACE VIEW.
 func (f *FormerSource) changesExcluded(q queryevent.Query) bool {
 	if f.Migrated == nil {
 		return false

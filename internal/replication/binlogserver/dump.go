@@ -33,7 +33,8 @@ type midResponseError struct {
 func (e *midResponseError) Error() string { return e.err.Error() }
 func (e *midResponseError) Unwrap() error { return e.err }
 
-// reader holds the options that a client has set through its session variables.
+// reader describes the client of a dump, with the options that the client has set through user
+// variables.
 type reader struct {
 	Reader
 	checksum  bool // the reader expects a checksum even on the first event of the dump
@@ -76,8 +77,8 @@ func queryReaderOptions(x Session, serverID uint32) (reader, error) {
 }
 
 // maxName is the length in bytes to which the name of a binary log reader is truncated. An operator
-// can name a reader for which the cluster must retain the log. Such a name must be shorter than
-// maxName, so a truncated name never matches it by accident.
+// can make the cluster retain the log for a named reader. The names in that setting are shorter
+// than maxName, so a truncated name never matches one by accident.
 const maxName = 200
 
 func readerName(given []byte) string {
@@ -96,7 +97,7 @@ type dump struct {
 	out        *eventWriter
 	from       *journal.Reader
 	file       journal.Files // the latest file that was visited
-	start      fileStart     // see startOf
+	start      fileStart     // cached result of startOf
 	last       progress      // position after the latest transaction that was visited
 	lastSent   time.Time     // time of the last event sent
 	begun      bool          // the requested start position has been reached
@@ -242,10 +243,10 @@ func (s *Server) containsReaderSet(set *gtid.Set) bool {
 // errAhead means that the wait for the log to catch up with a reader timed out.
 var errAhead = errors.New("the reader is ahead of this member's log")
 
-// await waits until this member's log has caught up with a reader. A reader can legitimately be
-// ahead of this member, because the reader may have come from a more up-to-date member. This member
-// can never be sure that no other member is ahead, because its information about their logs is
-// always slightly stale.
+// await waits until this member's log has caught up with a reader, that is, until the given
+// function returns true. A reader can be ahead because it has come from a more up-to-date member.
+// Even a member that seems up to date must wait, because its information about the other members'
+// logs is always slightly stale.
 func (s *Server) await(ctx context.Context, done func() bool) error {
 	ok, err := retry.Within(ctx, s.o.CatchUpTimeout, min(s.o.CatchUpTimeout, 50*time.Millisecond), func() (bool, error) { return done(), nil })
 	if ok || err != nil {
@@ -395,7 +396,8 @@ func (d *dump) startOf(number uint64) (_ fileStart, err error) {
 }
 
 // closeFile sends the rotate event that ends the current file. It first waits until the local
-// server has executed the first transaction of the next file.
+// server has executed the first transaction of the next file, because SHOW BINARY LOGS does not
+// list that file before then.
 func (d *dump) closeFile(next journal.Files) error {
 	start, err := d.startOf(next.Number)
 	if err == nil && next.End > next.Start() && start.gtid.GNO != 0 {
@@ -418,8 +420,8 @@ func withoutChecksum(event []byte) []byte {
 // File implements journal.Visitor.
 func (d *dump) File(f journal.Files) error {
 	want := d.r.from
-	// The requested file has ended before the dump began, so the requested position is valid only if it is the
-	// end of that file.
+	// The requested file ends here, and none of its transactions contained the requested position.
+	// That position is valid only if it is the end of the file.
 	if !d.begun && want.File == d.file.Number {
 		if end := d.last.get().Pos; want.Pos != end && want.Pos != end+closingSize(f.Number) {
 			return fatal("Client requested source to start replication from position > file size")

@@ -160,7 +160,7 @@ func TestDumpResumesAtAnyPosition(t *testing.T) {
 
 // Only the very first event of a dump lacks a checksum. The rotate event of a later file must keep
 // its checksum, whichever of the 256 packet sequence numbers it is sent with.
-func TestRotateEventIsCompleteAtAnySequenceNumber(t *testing.T) {
+func TestLaterRotateEventsKeepTheirChecksum(t *testing.T) {
 	for events := range 256 {
 		l := newLog()
 		l.master()
@@ -283,7 +283,7 @@ func TestDumpIsNotAheadOfLocalServer(t *testing.T) {
 
 // A file begins with the commit time of its first transaction, and ends with a rotate event that
 // has a time. A reader can resume at the size that SHOW BINARY LOGS reports.
-func TestFilesBeginAndEndWithTimedEvents(t *testing.T) {
+func TestFirstAndLastEventsOfFileHaveTimestamps(t *testing.T) {
 	s := newTestServer(t, busyLog())
 	x := &session{grants: reads, checksum: "CRC32"}
 	command := dumpCommand("", 4, 0, 0)

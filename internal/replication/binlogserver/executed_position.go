@@ -49,8 +49,8 @@ func (s *Server) findExecutedPosition(ctx context.Context, x Session) (executedP
 }
 
 // File implements journal.Visitor. It is called when the log continues in another binary log file.
-// If the same log entry has a transaction, the position stays unchanged until that transaction is
-// visited.
+// The position moves to that file immediately only if the file is empty. Otherwise it moves when
+// the file's first transaction turns out to be executed.
 func (r *executedPosition) File(f journal.Files) error {
 	if f.End == f.Start() {
 		r.at = journal.Position{File: f.Number, Pos: f.End}

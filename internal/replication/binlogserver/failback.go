@@ -14,8 +14,8 @@ import (
 type FormerSource struct {
 	// UUID is the former source's server_uuid, by which its requests for the log are recognized.
 	UUID string
-	// Users are the accounts with which the former source may log in. The UUID alone would identify
-	// the former source too late: a replica queries the GTID mode before it reveals its own UUID.
+	// Users are the accounts with which the former source may log in. They identify it when it
+	// queries gtid_mode, which a replica does before it sends its UUID.
 	Users []string
 	// Version is the former source's MySQL version, as a number such as 50720.
 	Version int

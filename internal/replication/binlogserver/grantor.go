@@ -10,11 +10,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
 
-// withoutGrantor removes the agent's account as the grantor from the events of a transaction. For a
-// global GRANT, the server logs the grantor (GRANT ... AS account WITH ROLE ...). The first
-// accounts of a cluster get their privileges from the agent's account. The log never creates that
-// account, so a replica would stop at the statement. The clause is overwritten with spaces, so that
-// no position changes.
+// withoutGrantor removes the grantor clause from a GRANT if the grantor is the agent's account. The
+// server logs a global GRANT as GRANT ... AS account WITH ROLE ..., and a cluster's first accounts
+// get their privileges from the agent. A replica would stop at such a statement, because the log
+// never creates the agent's account. The clause is overwritten with spaces, so that no position
+// changes.
 //
 // The slice b must start at the beginning of the transaction. It is not modified.
 func withoutGrantor(b []byte, agent string) []byte {

@@ -17,7 +17,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// chosen is a log in memory.
+// chosen is an in-memory journal.Log in which every entry is chosen.
 type chosen struct {
 	mu      sync.Mutex
 	entries []paxos.Entry

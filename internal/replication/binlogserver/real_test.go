@@ -96,9 +96,9 @@ func (s *server) transactions(t *testing.T) (list []entry.Txn, events [][]byte) 
 
 var clusterUUID = gtid.UUID{0xcc}
 
-// front starts a master node, and a second node that forwards clients to the master. It returns
-// their addresses. The master node uses s as its mysqld and l as its log. The log holds the
-// transactions of s.
+// front starts two proxies and returns their addresses: that of a master node, and that of a second
+// node that forwards clients to the master. The master uses s as its mysqld and serves the log l,
+// which holds the transactions of s.
 func front(t *testing.T, s *server, l *binlogserver.Chosen, beats *atomic.Int64) (master, other string) {
 	t.Helper()
 	j := journal.New(l, journal.Base{}, slog.New(slog.DiscardHandler))

@@ -66,7 +66,8 @@ type Options struct {
 	// Supersede, if set, records that a standby cluster is taking over from this cluster; see
 	// SupersedeStatement.
 	Supersede func(ctx context.Context) error
-	// SettleGTIDs, if set, is called before each query of the server's GTID set.
+	// SettleGTIDs, if set, waits until the server's GTID set has no gaps from batched apply. It is
+	// called before the server's binary log position is derived from that set.
 	SettleGTIDs func(ctx context.Context) error
 	// CatchUpTimeout is how long a reader that is ahead of this member waits for the log to catch up.
 	// Zero selects the default.
@@ -134,8 +135,8 @@ func (s *Server) Takes(command byte, argument []byte) bool {
 }
 
 // takesStatement reports whether this package handles a statement. Some statements, such as SHOW
-// GRANTS and the query for the port, can also be answered by mysqld. This package leaves them to mysqld
-// if the client prepares them, or sends them as part of a multi-statement query.
+// GRANTS and SELECT @@GLOBAL.port, can also be answered by mysqld. This package leaves them to
+// mysqld if the client prepares them, or sends them as part of a multi-statement query.
 func (s *Server) takesStatement(st statement, command byte) bool {
 	switch st.kind {
 	case statementOther:
@@ -191,7 +192,7 @@ func (s *Server) answer(ctx context.Context, x Session, command byte, argument [
 	return s.dump(ctx, x, r)
 }
 
-// mayRead asks the server whether the session may read the binary log.
+// mayRead returns an error if the session's account lacks the privilege to read the binary log.
 func mayRead(x Session) error { return queryOf(x).mayRead() }
 
 // query runs a statement in a client's session, and returns its rows.

@@ -33,8 +33,8 @@ func mayUseVariables(text []byte) bool {
 	return beginsWithShow(text)
 }
 
-// variableQuery is a parsed query, which can have several statements. It holds those statements in
-// which references to clusterVariables must be replaced.
+// variableQuery is a parsed query, which can have several statements. It holds the statements that
+// may read a variable for which clients must get the cluster's value; see clusterVariables.
 type variableQuery struct {
 	text       string
 	statements []sqltext.Tokens
@@ -93,9 +93,10 @@ func parseVariableQuery(text string) variableQuery {
 }
 
 // syntaxOf chooses a lexer mode for a text whose sql_mode and character set are unknown. These
-// settings determine where a token with a backslash or a multibyte character ends. syntaxOf
-// considers all modes in which the text can be valid. It returns one of them, and the length of the
-// prefix that all of them tokenize identically. For most texts, that prefix is the whole text.
+// settings can change where a token ends: for example, '\' is a complete string only with
+// NO_BACKSLASH_ESCAPES. syntaxOf considers all modes in which the text can be valid. It returns one
+// of them, and the length of the prefix that all of them tokenize identically. For most texts, that
+// prefix is the whole text.
 func syntaxOf(text string) (mode sqltext.Mode, certain int) {
 	modes := []sqltext.Mode{{}}
 	if strings.Contains(text, `\`) {

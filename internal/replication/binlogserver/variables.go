@@ -21,17 +21,18 @@ var clusterVariables = append([]string{"gtid_purged", "log_replica_updates", "lo
 // mysqld's own values, by which they can tell the members apart.
 var readerVariables = []string{"binlog_expire_logs_seconds", "log_bin_basename", "log_bin_index", "server_id", "server_uuid"}
 
-// earlierResults are the expressions that describe the session's previous statement. The node
-// sometimes runs additional statements in the session before a client's query, which changes these
-// values. It must therefore read them first, and substitute them in the client's query.
+// earlierResults are the expressions that describe the session's previous statement. Before it
+// forwards a client's query, the node may run its own statements in the session, such as SHOW
+// GRANTS, and these change the values. The node therefore reads the values first, and substitutes
+// them in the client's query.
 var earlierResults = []string{"row_count()", "found_rows()", "@@warning_count", "@@error_count"}
 
 // values holds values as text, by their name in clusterVariables or earlierResults.
 type values map[string]string
 
-// valuesFor returns the cluster's values of the named variables; see clusterVariables. If earlier
-// is set, it also returns the values that describe the session's previous statement, such as
-// ROW_COUNT().
+// valuesFor returns the cluster's values of the named variables; see clusterVariables. If the last
+// argument is true, it also returns the values that describe the session's previous statement, such
+// as ROW_COUNT().
 func (s *Server) valuesFor(run query, names []string, earlier bool) (values, error) {
 	v := values{}
 	if earlier {
@@ -132,8 +133,9 @@ func (s *Server) Bind(variables []string, run func(sql string) (rows [][][]byte,
 
 func userVariable(name string) string { return "@phxsql_" + strings.Trim(name, "@()") }
 
-// source returns a string expression for one of clusterVariables or earlierResults, or "" if mysqld's
-// own value applies. The parameter own is an expression for mysqld's value.
+// source is a function that supplies the replacement for one of clusterVariables or earlierResults,
+// as an SQL expression of string type. It returns "" if mysqld's own value applies. Its second
+// argument is an SQL expression for mysqld's value.
 type source func(name, own string) string
 
 // typed returns the SQL expression that replaces a reference to the named variable or function in a

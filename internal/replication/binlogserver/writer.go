@@ -20,8 +20,8 @@ type eventWriter struct {
 	prefix  []byte // precedes each event: the semi-sync header, or empty
 	pos     uint64 // position of the next event in its file
 	from    uint64 // events before this position are skipped
-	// Events with the server ID replicaID are sent with sourceID instead, because a replica silently
-	// skips events that have its own ID. Both are 0 for other readers.
+	// Events with the server ID replicaID are sent with sourceID instead, because a replica
+	// silently skips events that have its own ID. Both fields are 0 if the reader is not a replica.
 	replicaID, sourceID uint32
 
 	split   binlog.Splitter
