@@ -1,20 +1,22 @@
-// Package discarded preserves the transactions in a server's binary log that were never chosen. The
-// node deletes the binary log before each start of the server. This package keeps a copy of the
-// unchosen transactions, and records whether any of them had been acknowledged.
+// Package discarded preserves the transactions in a server's binary log that Paxos never chose for
+// the replicated log, for example because the master failed first. They would otherwise be lost,
+// because the node deletes the binary log before each start of the server. The package also records
+// whether any of them had been acknowledged.
 //
 // Before the server starts, its latest binary log is hard-linked into the directory "discarded",
 // with an Origin that identifies the server run. Once the node has caught up with the replicated
-// log, Judge compares the file with that log. It drops the chosen transactions and keeps the rest
-// in a subdirectory:
+// log, Folder.Judge compares the file with that log. It keeps the file's transactions from the
+// first unchosen one onward, in a subdirectory:
 //
 //	discarded/1-binlog.000007           hard link, not yet checked
 //	discarded/1-binlog.000007.life      its Origin, as JSON
-//	discarded/2026-11-22T20.01.02-2/    checked
+//	discarded/2026-11-22T20.01.02.000Z/ checked
 //	    tail.binlog                     the transactions, readable by mysqlbinlog
 //	    evidence.json                   the result of the check
 //
-// Invariants: only complete transactions count, and a torn file is read up to the damage. MaxOne,
-// MaxAll and MaxFolders limit the size of the directory; the oldest entries are removed first.
+// Invariants: only complete transactions count, and a partially written file is read up to the
+// damage. MaxOne, MaxAll and MaxFolders limit the size of the directory; the oldest entries are
+// removed first.
 package discarded
 
 import (

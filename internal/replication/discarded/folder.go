@@ -155,9 +155,10 @@ func (f Folder) names(want func(string) bool) ([]string, error) {
 	return names, nil
 }
 
-// Judge compares a saved binary log with the replicated log. It copies the transactions that the
-// replicated log lacks (those that were never chosen) into a new subdirectory, and removes the
-// saved file. It returns the subdirectory's path, or "" if all transactions were chosen.
+// Judge compares a saved binary log with the replicated log, and then removes the saved file. If
+// the replicated log lacks a transaction (it was never chosen), Judge copies that transaction and
+// all later ones into a new subdirectory. It returns the subdirectory's path, or "" if all
+// transactions were chosen.
 func (f Folder) Judge(p Pending, known Known, through uint64, now time.Time) (k Kept, path string, err error) {
 	r, err := os.Open(p.path)
 	if err != nil {
