@@ -10,8 +10,8 @@ import (
 const MaxChange = 64 << 10
 
 // Change is the body of a Settings value: one change of the cluster-wide settings. It works like a
-// compare-and-swap: the change takes effect only if its After field names the instance of the
-// previous effective change. This prevents two independently validated changes from being combined.
+// compare-and-swap: it takes effect only if no other change has taken effect since it was computed;
+// see Change.After. Otherwise two changes that are each valid could combine into invalid settings.
 //
 // It is encoded as JSON. Older releases ignore unknown fields, so any new field must be safe to
 // ignore.

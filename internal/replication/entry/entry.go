@@ -1,13 +1,13 @@
 // Package entry encodes and decodes the application's values in the replicated log, such as a
 // master's binary log events and the start of its epoch.
 //
-// The package does not store the log, and does not decide which values are void; see package
-// journal.
+// The package does not store the log. It also does not decide which values are void, such as those
+// that a deposed master proposed; package journal does that.
 //
-// Invariants: no input causes a panic, and sizes are checked before allocation. The Events of a
-// decoded value share memory with the input. Events are the unchanged bytes that the master's
-// server wrote, including their CRC32s. A golden test freezes the layout; a different layout needs
-// a new version.
+// Invariants: decoding never panics, and sizes are checked before allocation. The Events of a
+// decoded value share memory with the input. Events are stored in binary log format, including
+// their CRC32s, and this package never changes them. A golden test freezes the layout; a different
+// layout needs a new version.
 package entry
 
 import (
@@ -36,7 +36,7 @@ const (
 	// therefore skip notices of unknown kinds.
 	FirstNotice Kind = 128
 	Event       Kind = 128 // a cluster event and its cause; see package events
-	Audit       Kind = 129 // the position of a consistency check round; see package consistency
+	Audit       Kind = 129 // marks the log position at which a consistency check compares rows; see package consistency
 	Alter       Kind = 130 // announces an ALTER TABLE that is running on the master; see package alter
 )
 
