@@ -19,8 +19,8 @@ type Match struct {
 }
 
 // matchKey reports whether the row matches all values of the key, either before or after the
-// change. A row that does not match might still be the row that the user is looking for. In that
-// case, the second result explains why.
+// change. A row that does not match might still be the row that the user is looking for, for
+// example if a value differs only in case. The second result then explains why.
 func matchKey(c *rowevent.Change, key []Match) (match bool, doubt string) {
 	for _, row := range []rowevent.Row{c.Before, c.After} {
 		if row == nil {

@@ -1,5 +1,6 @@
 // Package rowsearch finds row changes and statements in the replicated log by commit time, GTID,
-// table and key. Whatever cannot be searched is reported in a note, and the search continues.
+// table and key. If a part of the log cannot be searched, the results include a note that says so,
+// and the search continues.
 package rowsearch
 
 import (

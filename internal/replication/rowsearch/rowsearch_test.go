@@ -58,7 +58,7 @@ func TestSearchExplainsWhyKeyCannotMatch(t *testing.T) {
 	}
 }
 
-func TestTrimmedRangeIsReported(t *testing.T) {
+func TestSearchReportsTrimmedPartOfLog(t *testing.T) {
 	log, err := os.ReadFile("../../mysql/rowevent/testdata/kinds.binlog")
 	if err != nil {
 		t.Fatal(err)
