@@ -158,7 +158,11 @@ func (d *localServer) OwnPrepared(ctx context.Context) error {
 	if l == nil {
 		return sqladmin.ErrNotRunning
 	}
-	_, err = d.Server.AdoptPrepared(ctx)
+	_, err = d.Server.AdoptPrepared(ctx, func(executed *gtid.Set) {
+		// Only the binary log can show that an errant transaction is harmless. Record that now,
+		// because the restart discards the binary log.
+		d.removeHarmless(ctx, executed)
+	})
 	if d.PID() == 0 {
 		l.exited(d.lastReason())
 		return errors.Join(err, sqladmin.ErrNotRunning)
@@ -324,10 +328,18 @@ func (d *localServer) renewSource(ctx context.Context, password string) error {
 // executed returns the server's GTID set, excluding those errant transactions that changed no data.
 func (d *localServer) executed(ctx context.Context) (*gtid.Set, error) {
 	set, err := d.ExecutedSet(ctx)
-	if err == nil && d.errant != nil {
-		d.errant.Without(ctx, set)
+	if err == nil {
+		d.removeHarmless(ctx, set)
 	}
 	return set, err
+}
+
+// removeHarmless removes from a GTID set of the server the errant transactions that changed no data.
+// It also stores their GTIDs durably.
+func (d *localServer) removeHarmless(ctx context.Context, set *gtid.Set) {
+	if d.errant != nil {
+		d.errant.Without(ctx, set)
+	}
 }
 
 // Observe queries the server's GTID set, read-only mode and replication status.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
 // A replica does not write a prepared XA transaction to its own binary log. This has two
@@ -24,21 +25,31 @@ import (
 var errNotQuiesced = errors.New("the server is writable or replicating")
 
 // AdoptPrepared restarts the server with a binary log that lists the server's prepared XA
-// transactions. The server must be read-only,
-// with replication stopped. After an error, the server might be stopped.
+// transactions. The server must be read-only, with replication stopped. After an error, the server
+// might be stopped.
+//
+// The restart discards the current binary log. If inspect is not nil, it is called before that,
+// with the GTID set that the restarted server will have.
 //
 // The restart also puts the desired StartupOptions into effect. If the server already has them and no
 // transaction is prepared, AdoptPrepared does nothing.
-func (s *Server) AdoptPrepared(ctx context.Context) (restarted bool, err error) {
+func (s *Server) AdoptPrepared(ctx context.Context, inspect func(executed *gtid.Set)) (restarted bool, err error) {
 	s.Options.Pin(nil)
 	list, err := s.Prepared(ctx)
 	outdated := s.Options.outdated()
 	if err != nil || len(list) == 0 && !outdated {
 		return false, err
 	}
-	file, err := s.preparedFile(ctx, list)
+	executed, err := s.finalGTIDs(ctx)
 	if err != nil {
 		return false, fmt.Errorf("adopt prepared transactions: %w", err)
+	}
+	file, err := binlog.PreparedFile(s.cfg.Install.Version.Release(), s.cfg.ServerID, time.Now(), executed, list)
+	if err != nil {
+		return false, fmt.Errorf("adopt prepared transactions: %w", err)
+	}
+	if inspect != nil {
+		inspect(executed)
 	}
 	s.work.Lock()
 	defer s.work.Unlock()
@@ -66,9 +77,9 @@ func (s *Server) AdoptPrepared(ctx context.Context) (restarted bool, err error) 
 	return true, s.stillPrepared(ctx, list)
 }
 
-// preparedFile builds a binary log file that lists the given prepared XA transactions. It first
-// checks that the server is read-only and not replicating, because any later write would be lost.
-func (s *Server) preparedFile(ctx context.Context, list []binlog.XAID) ([]byte, error) {
+// finalGTIDs returns the GTID set of a server that is about to be killed. It first checks that the
+// server is read-only and not replicating, because any later write would be lost.
+func (s *Server) finalGTIDs(ctx context.Context) (*gtid.Set, error) {
 	quiet, err := s.ReadOnly(ctx)
 	if err != nil {
 		return nil, err
@@ -80,16 +91,13 @@ func (s *Server) preparedFile(ctx context.Context, list []binlog.XAID) ([]byte, 
 	if !quiet || st.IO || st.SQL {
 		return nil, errNotQuiesced
 	}
-	executed, err := s.ExecutedSet(ctx)
+	// The restarted server counts these GTIDs as executed, even if it has lost their transactions.
+	// The transactions must therefore be durable before the server is killed.
+	executed, err := s.Flush(ctx)
 	if err != nil {
 		return nil, err
 	}
-	// The restarted server takes its GTID set from this file, even if it has lost the transactions.
-	// They must therefore be durable before the server is killed.
-	if _, err := s.Flush(ctx); err != nil {
-		return nil, err
-	}
-	return binlog.PreparedFile(s.cfg.Install.Version.Release(), s.cfg.ServerID, time.Now(), executed, list)
+	return gtid.ParseSet(executed)
 }
 
 // stillPrepared checks that the given XA transactions are still prepared after a restart. If any is

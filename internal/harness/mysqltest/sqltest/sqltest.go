@@ -15,6 +15,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -33,7 +34,7 @@ type Process interface {
 	Shutdown(context.Context) error
 	Kill() error
 	PID() int
-	AdoptPrepared(context.Context) (restarted bool, err error)
+	AdoptPrepared(context.Context, func(*gtid.Set)) (restarted bool, err error)
 }
 
 // Config holds fields of mysqld.Config. A zero field selects the default for tests.
