@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
 // convergeTimeout is how long members may have different GTID sets while no client writes. The sets
@@ -98,25 +100,48 @@ func Difference(a, b string) string {
 	return strings.Join(out[:min(20, len(out))], "\n")
 }
 
-// checksums returns the checksums of the tables that match a condition on
-// information_schema.tables.
+// checksums returns the row count and a checksum of each table that matches a condition on
+// information_schema.tables. It does not use CHECKSUM TABLE, which can give a different result at
+// each call for a table with a multi-valued index.
 func checksums(ctx context.Context, db *sql.DB, which string) (string, error) {
-	tables, err := query(ctx, db,
-		"SELECT CONCAT('`', REPLACE(table_schema, '`', '``'), '`.`', REPLACE(table_name, '`', '``'), '`') "+
-			"FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND "+
-			which+" ORDER BY 1")
+	var tables []string
+	hashes := map[string][]string{} // for each table, expressions that hash its columns
+	err := eachRow(ctx, db, "SELECT table_schema, table_name, column_name, data_type FROM information_schema.tables "+
+		"JOIN information_schema.columns USING (table_schema, table_name) WHERE table_type = 'BASE TABLE' AND "+which+
+		" ORDER BY table_schema, table_name, ordinal_position", func(_ []string, v []sql.NullString) {
+		t := sqltext.Name(v[0].String) + "." + sqltext.Name(v[1].String)
+		if hashes[t] == nil {
+			tables = append(tables, t)
+		}
+		hashes[t] = append(hashes[t], columnHash(sqltext.Name(v[2].String), v[3].String))
+	})
 	if err != nil {
 		return "", err
 	}
 	var out strings.Builder
 	for _, t := range tables {
-		sum, err := query(ctx, db, "CHECKSUM TABLE "+t+" EXTENDED")
+		row := "SHA2(CONCAT_WS(',', " + strings.Join(hashes[t], ", ") + "), 256)"
+		sum, err := query(ctx, db, "SELECT COUNT(*), SUM(CAST(CONV(LEFT("+row+", 16), 16, 10) AS UNSIGNED)) FROM "+t+" USE INDEX ()")
 		if err != nil {
-			return "", err
+			return "", fmt.Errorf("read %s: %w", t, err)
 		}
-		out.WriteString(strings.Join(sum, "\n") + "\n")
+		out.WriteString(t + " | " + sum[0] + "\n")
 	}
 	return out.String(), nil
+}
+
+// columnHash returns an SQL expression that hashes the value of a column. For some types, different
+// values have the same text, so the expression converts them first.
+func columnHash(column, dataType string) string {
+	switch dataType {
+	case "float", "double":
+		column = "CAST(" + column + " AS DOUBLE)"
+	case "enum", "set":
+		column = "CAST(" + column + " AS UNSIGNED)"
+	case "timestamp":
+		column = "UNIX_TIMESTAMP(" + column + ")"
+	}
+	return "IFNULL(SHA2(" + column + ", 256), 'NULL')"
 }
 
 // query returns the rows of a query, one line per row.

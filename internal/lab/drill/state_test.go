@@ -33,7 +33,21 @@ func TestDumpedStateReflectsChangesOnServer(t *testing.T) {
 			t.Errorf("%s: the state did not change", s)
 		}
 	}
-	if diff := step("GRANT SELECT ON d.* TO u", "REVOKE SELECT ON d.* FROM u", "ALTER USER r COMMENT 'x'", "ANALYZE TABLE d.t",
+	step(`CREATE TABLE d.v (f FLOAT, e ENUM('', 'a'), at TIMESTAMP(6) NULL, s VARCHAR(9), u VARCHAR(9) CHARSET utf16, l VARCHAR(9) CHARSET latin1,
+		b BIT(64), g POINT, j JSON, x LONGBLOB INVISIBLE, tags JSON AS (j->'$.tags'), KEY ((CAST(j->'$.tags' AS UNSIGNED ARRAY))))`,
+		`INSERT INTO d.v (f, e, at, s, u, l, b, g, j, x) VALUES (16777216, '', '2020-01-01', 'a', 'a', 'a', 1, POINT(1, 1), '{"tags": [1, 2]}', '')`)
+	for _, change := range []string{
+		"f = 16777218", "e = 0", "at = '2020-01-01 00:00:00.000001'", "s = 'A'", "s = 'A '", "s = 'NULL'", "s = NULL", "s = ''", "u = 'A'", "l = x'81'",
+		"b = 1 << 63", "g = POINT(1, 2)", `j = '{"tags": [1, 3]}'`, "x = x'ff'", "x = x'fe'",
+	} {
+		if step("UPDATE IGNORE d.v SET "+change) == "" {
+			t.Errorf("%s: the state did not change", change)
+		}
+	}
+	if step("INSERT INTO d.v (f) VALUES (1), (1)") == "" {
+		t.Error("two equal rows cancel each other")
+	}
+	if diff := step("GRANT SELECT ON d.* TO u", "REVOKE SELECT ON d.* FROM u", "ALTER USER r COMMENT 'x'", "ANALYZE TABLE d.t", "OPTIMIZE TABLE d.v",
 		"CREATE USER phxsql_agent@localhost"); diff != "" {
 		t.Errorf("the state shows changes that it must ignore:\n%s", diff)
 	}

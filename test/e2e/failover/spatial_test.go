@@ -48,7 +48,6 @@ func changeSpatialTables(t *testing.T, c *drill.Cluster) {
 		"CREATE TABLE copy LIKE bare", "RENAME TABLE bare TO renamed", "DELETE FROM renamed WHERE ST_X(g) = 7 LIMIT 1",
 		"XA START 'x'", "DELETE FROM renamed WHERE ST_X(g) = 8", "XA END 'x'", "XA COMMIT 'x' ONE PHASE",
 		"DELETE FROM renamed WHERE ST_X(g) = 9", "XA START 'y'", "INSERT INTO renamed VALUES (POINT(9, 9))", "XA END 'y'", "XA PREPARE 'y'", "XA COMMIT 'y'",
-		"ALTER TABLE t2 DROP KEY multi", // drop this index, because it makes CHECKSUM TABLE differ even for equal rows
 		"ALTER TABLE t4 DROP KEY c", "UPDATE t4 SET n = 7 WHERE ST_X(g) = 3",
 		"BEGIN", "UPDATE t5 SET c = REPEAT('large', 13000)", "UPDATE t0 SET n = 8 WHERE ST_X(g) = 4", "COMMIT")
 	fixture.MySQLClient(t, fixture.Timeout(t, time.Minute), c, c.Nodes[0].RW, strings.Join(statements, ";"))
