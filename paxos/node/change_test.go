@@ -190,8 +190,8 @@ func TestLeaderTransfersLeadershipBeforeBeingRemoved(t *testing.T) {
 	}
 }
 
-// TestLeaseDurationCanBeChangedDuringBootstrap changes the lease duration while the group is still bootstrapping,
-// and checks that the change is kept.
+// TestLeaseDurationCanBeChangedDuringBootstrap changes the lease duration while the group is still
+// bootstrapping, and checks that the change is kept.
 func TestLeaseDurationCanBeChangedDuringBootstrap(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()

@@ -10,19 +10,21 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A value larger than chunkSize is proposed in chunks: consecutive values of its group, each with a
-// header and at most chunkSize bytes. The value takes effect when its last chunk is chosen,
-// provided that all other chunks precede it with no other value in between (instances without a
-// value are allowed). Otherwise it is void on every member. If a leader fails after some chunks,
-// nothing needs to be cleaned up, and a state machine never sees a partial value.
+// A value larger than chunkSize is split into chunks of at most chunkSize bytes. Each chunk gets a
+// header and is proposed as a separate entry. The value takes effect when its last chunk is chosen,
+// provided that its other chunks directly precede that chunk in the log; only no-ops and membership
+// changes may lie in between. Otherwise the value is void, and every member skips it. If a leader
+// fails after some chunks, nothing needs to be cleaned up, and a state machine never sees a partial
+// value.
 //
 //	0        8               24       28       32              40
 //	+--------+---------------+--------+--------+---------------+----------
 //	| magic  | value, random | index  | count  | size in bytes | the chunk
 //	+--------+---------------+--------+--------+---------------+----------
 //
-// Numbers are little-endian. A small value that happens to begin with the magic is proposed as a
-// single chunk.
+// Numbers are little-endian. The field "value" is a random ID that all chunks of a value share. A
+// small value that happens to begin with the magic bytes is wrapped in a single chunk, so that it
+// is not mistaken for a chunk header.
 const (
 	chunkSize   = 1 << 20
 	chunkHeader = 40

@@ -220,9 +220,9 @@ func TestLargeValueIsAtomicAcrossTransfer(t *testing.T) {
 	t.Logf("the proposer got: %v", err)
 }
 
-// TestPropose200MiBValue replicates a very large value, and logs the memory used by the proposer
-// and three members.
-func TestPropose200MiBValue(t *testing.T) {
+// TestValueOf200MiBIsReplicated replicates a very large value, and logs the memory used by the
+// proposer and three members.
+func TestValueOf200MiBIsReplicated(t *testing.T) {
 	testenv.NotShort(t) // 600 MiB of log
 	c, all := newSums(t)
 	size := 200 << 20

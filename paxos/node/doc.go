@@ -38,7 +38,7 @@
 //
 // # What it assumes
 //
-//   - Machines crash but do not lie: there are no Byzantine faults.
+//   - Machines may crash, but there are no Byzantine faults.
 //   - fdatasync makes data durable. If it fails, the Node stops permanently (Options.Failed), because a
 //     second attempt may succeed without having written the data.
 //   - The rates of the clocks differ by at most Options.ClockError; the time they show does not
@@ -53,8 +53,8 @@
 //     value, so each member needs memory for the largest one.
 //   - After ErrUnknown the caller cannot find out whether a value was chosen. Values that must not be
 //     applied twice need a unique id that the state machine remembers.
-//   - The log is kept for members that lack it, up to Group.Retain instances if the state machine is
-//     a Snapshotter. Otherwise the log grows until a member that is down returns or is removed.
+//   - Log entries are kept until all members have them, so the log grows while a member is down. If
+//     the state machine is a Snapshotter, Group.Retain can limit that growth.
 //   - Only the leader accepts proposals. Other members fail with ErrNotLeader, and Leader returns
 //     the node to retry on.
 package node

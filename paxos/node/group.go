@@ -52,10 +52,10 @@ type chosenCall struct {
 
 // group is one group of a node: its replicated log, and the applier that feeds the state machine.
 //
-// Three kinds of goroutines use it. Proposers queue values. The event loop of package host reports
-// which values are chosen, by calling the methods chosen and advanced. The applier reads the log in
-// order, applies the values and returns results to the proposers. If only one proposer is waiting,
-// that proposer applies its value itself, which saves two goroutine switches.
+// Three kinds of goroutines use a group. Proposers queue values. The event loop of package host
+// reports which values are chosen, by calling group.chosen and group.advanced. The applier reads
+// the log in order, applies the values and returns results to the proposers. If only one proposer
+// is waiting, that proposer applies its value itself, which saves two goroutine switches.
 type group struct {
 	node        *Node
 	opt         Group
@@ -368,8 +368,8 @@ func (g *group) applyEntry(e paxos.Entry) (outcome, error) {
 
 func (g *group) stopped() bool { return g.ended.Load() || g.node.ctx.Err() != nil }
 
-// abandon returns an outcome to all proposers that are still waiting when the applier goroutine
-// exits.
+// abandon marks the applier as stopped, and fails the proposals that are chosen but not applied:
+// those in rest, and those still queued.
 func (g *group) abandon(rest []chosenCall) {
 	g.mu.Lock()
 	rest = append(rest, g.queue...)

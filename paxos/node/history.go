@@ -24,8 +24,8 @@ type membership struct {
 }
 
 // maxHistory limits the number of memberships that a history keeps. A snapshot that is older than
-// all of them cannot be offered, because its membership is unknown. The state machine then takes a
-// new checkpoint.
+// all of them cannot be sent to another member, because its membership is unknown. The state
+// machine is then asked for a new checkpoint.
 const maxHistory = 16
 
 // begin resets the history. Its arguments are the state machine's applied instance, the log's last
@@ -58,9 +58,9 @@ func (h *history) readAhead(read func(paxos.Instance) (paxos.Entry, error)) erro
 
 // add records a membership change that was applied at instance i.
 //
-// The history begins with the newest membership that was known at that time, and assumes that this
-// membership was in effect at instance h.base. The assumption is wrong if the change at i had
-// already been chosen by then. In that case, add drops the initial membership.
+// begin assumes that the newest known membership was already in effect at instance h.base. That
+// assumption is wrong if the applier then replays a change that was chosen before begin was called.
+// In that case, add drops the assumed membership.
 func (h *history) add(i paxos.Instance, data []byte) {
 	ms, err := paxos.DecodeMembers(data)
 	if err != nil {

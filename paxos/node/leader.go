@@ -141,10 +141,11 @@ func (n *Node) Transfer(id paxos.Group, to paxos.NodeID) error {
 // closed; the next Open starts with Options.Lease. It returns ErrLease for less than three
 // heartbeats or more than paxos.MaxLease.
 //
-// A longer lease survives longer pauses; a shorter one lets another node take over sooner. Change
-// it on all nodes, in any order and while they run: each node sends the duration with each grant,
-// and the leader's lease lasts as long as a majority, including itself, grants it. Existing leases
-// are not shortened, so the first election after a reduction may take as long as before.
+// A longer lease lets the leader survive longer pauses; a shorter lease makes failover faster.
+// Change the duration on all nodes, in any order and while they run. No coordination is needed,
+// because each grant states its duration, and the leader's lease lasts as long as the grants of a
+// majority are valid. Existing leases are not shortened, so the first election after a reduction
+// may take as long as before.
 func (n *Node) SetLease(id paxos.Group, length time.Duration) error {
 	g, err := n.group(id)
 	if err == nil {

@@ -434,9 +434,9 @@ func TestProposalsWithoutAMajorityHaveAnUnknownOutcome(t *testing.T) {
 	testenv.Eventually(t, "end of the lease", func() bool { return !lead.LeaseValid(0) })
 }
 
-// TestOpenReportsAllInvalidOptionsAtOnce checks that Open reports all invalid options in one error. The
-// options include a lease that is too long to encode. Open must reject that lease before persisting
-// it; otherwise the node could never be opened again.
+// TestOpenReportsAllInvalidOptionsAtOnce checks that Open reports all invalid options in one error.
+// The options include a lease that is too long to encode. Open must reject that lease before
+// persisting it; otherwise the node could never be opened again.
 func TestOpenReportsAllInvalidOptionsAtOnce(t *testing.T) {
 	_, err := Open(Options{Groups: []Group{{ID: 1}, {ID: 1}}, Lease: 2 * paxos.MaxLease})
 	if !errors.Is(err, ErrLease) {

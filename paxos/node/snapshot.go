@@ -200,7 +200,8 @@ func (g *group) restore(s Snapshotter, from paxos.NodeID, o offer) error {
 	}
 	// Install the snapshot in the log before publishing the applied instance. A reader that sees an
 	// instance as applied then also sees the membership at that instance. Record the state
-	// machine's position even if Install fails, so that nothing is applied twice.
+	// machine's new position even if Install fails, so that values in the snapshot are not applied
+	// again.
 	err := g.log.Install(n.ctx, o.Through, o.Members)
 	g.history.begin(o.Through, o.Through, o.Members)
 	g.saved.Store(uint64(o.Through))
