@@ -45,8 +45,9 @@ func (a *acceptor) unchosenEntries(first Instance) []Entry {
 	return out
 }
 
-// follow switches the acceptor to a leader's ballot. Entries accepted under another ballot remain
-// valid only if they are chosen.
+// follow switches the acceptor to a leader's ballot. Entries accepted under another ballot do not
+// count as votes under the new ballot. The leader must send those instances again, unless they are
+// already chosen.
 func (a *acceptor) follow(b Ballot) {
 	if a.ballot != b {
 		a.lead(b)
@@ -161,8 +162,8 @@ func (a *acceptor) provenChosen() Instance {
 func (a *acceptor) learned() { a.held = max(a.held, a.log.chosen) }
 
 // preempted reports whether another leader may have superseded this leader's proposals. That is the
-// case if any of the given entries has a higher ballot than this leader's, and is not yet known to
-// be chosen.
+// case if one of the given entries lies after the last instance known to be chosen, and has a
+// higher ballot than this leader's.
 func (a *acceptor) preempted(es []Entry) bool {
 	for i := range es {
 		if es[i].Instance > a.log.chosen && a.ballot.Less(es[i].Ballot) {

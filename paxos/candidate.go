@@ -18,7 +18,7 @@ type candidate struct {
 	at          Time          // time of the next campaign
 	timeout     time.Duration // how long the next attempt waits for responses; 0 means the minimum
 	consent     Ballot        // ballot that the previous leader renounced when it transferred leadership to this member
-	transferred bool          // the last election won by this member followed a leadership transfer
+	transferred bool          // this member won its last election through a leadership transfer
 	try         attempt
 }
 
@@ -77,9 +77,9 @@ func (d *candidate) postpone(t Time) {
 func (d *candidate) campaignNow() { d.at = d.env.now }
 
 // startTimeout gives the election attempt time to collect responses, and schedules a retry for when
-// that time is up. If less than a majority responds in time, the members may be distant, so the
-// next attempt waits twice as long (see backOff). The timeout is capped: members that need longer
-// than a lease to respond could not renew a leader's lease anyway.
+// that time is up. The timeout grows while attempts get too few responses (see backOff), because
+// the other members may have a high network latency. It is capped at the grace period, normally one
+// lease duration: members that take longer to respond could not renew a leader's lease anyway.
 func (d *candidate) startTimeout() {
 	least := d.env.cfg.Spread + 2*d.env.cfg.Heartbeat
 	d.timeout = min(max(d.timeout, least), max(d.grants.grace(), least))
@@ -214,9 +214,10 @@ func (d *candidate) onRejection(m *Message) {
 	}
 }
 
-// retryIfCaughtUp restarts the election if this member was rejected for lacking entries, and now
-// has those entries. Normally the entries arrive in a MsgLearn, which triggers the retry. This
-// method covers the case in which the member finds the entries on its own disk instead.
+// retryIfCaughtUp restarts the election if this member was rejected for lacking chosen entries, and
+// has caught up since. Normally the missing entries arrive in a MsgLearn, and Core.onLearn starts
+// the retry. This method also covers a member that had already accepted the entries, and only
+// needed to find out that they are chosen.
 func (d *candidate) retryIfCaughtUp() {
 	if d.try.behind != 0 && d.try.behind <= d.log.chosen && !d.try.raising {
 		d.abandon()
@@ -249,6 +250,7 @@ func (d *candidate) finish() attempt {
 	return try
 }
 
-// setConsent records the ballot that the previous leader renounced when it gave up leadership. The
-// lease under that ballot then no longer keeps this member from being elected.
+// setConsent records the ballot that the previous leader renounced when it transferred leadership
+// to this member. Election requests carry this ballot, so that voters ignore the leases that they
+// granted under it.
 func (d *candidate) setConsent(renounced Ballot) { d.consent = renounced }

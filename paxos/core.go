@@ -1,10 +1,13 @@
 // Package paxos is a Multi-Paxos core: a stable leader, phase 1 once per leadership, a pipelined
 // phase 2, leases, leadership transfer, catch-up, and membership as a value in the log.
 //
-// A Core has no goroutines, clocks, sockets or files. The caller (the "shell") passes every input
-// to Step, and collects the resulting Effects with Take. The types in Effects enforce the order
-// that safety requires: a message that asserts durability is a PendingAck, which may be sent only
-// after the preceding records are on disk.
+// A Core has no goroutines, clocks, sockets or files. The caller passes every input to Step, and
+// collects the resulting Effects with Take. The types in Effects enforce the order that safety
+// requires: a promise or an acceptance is a PendingAck, which may be sent only after the preceding
+// log records are on disk.
+//
+// An instance is a position in the log. A value is chosen (committed) once a majority of the voters
+// has durably accepted it under the same ballot.
 //
 // The protocol is that of Lamport's "Paxos Made Simple", with these choices:
 //
@@ -15,8 +18,8 @@
 //   - "Chosen through i" is always announced together with a ballot. A member treats
 //     an accepted value as chosen only if it accepted the value at exactly that
 //     ballot, or learned the value from a member that knew the value to be chosen.
-//   - A membership value is a barrier. It is proposed alone, and after it is
-//     chosen, phase 1 runs again under the new members.
+//   - A membership change is a barrier: no other proposal is in flight with it. After
+//     it is chosen, phase 1 runs again under the new members.
 //
 // Invariants: at most one value is ever chosen per instance; a promise never decreases; at most one
 // member at a time holds a valid lease, as long as clock rates differ by no more than
@@ -43,7 +46,7 @@ type Config struct {
 	// Spread is the range of the random delay before a member campaigns.
 	Spread time.Duration
 	// MaxInflight limits the bytes proposed but not chosen. At the limit, Room returns false and
-	// the shell must hold back further proposals.
+	// the caller must hold back further proposals.
 	MaxInflight int64
 	// MaxMessage limits the bytes of entries in one message, except that a
 	// message always carries at least one entry.
@@ -125,8 +128,9 @@ const (
 	// It is for a member that has lost its stored promises or votes, and could therefore contradict
 	// them.
 	//
-	// EventResume ends this state. It is safe once the member has learned a membership that was
-	// proposed after EventAbstain, because a membership change invalidates all earlier votes.
+	// EventResume ends this state. Resuming is safe once the member has learned that a membership
+	// proposed after EventAbstain is chosen. Phase 1 runs again after every membership change, so
+	// the lost promises and votes no longer count.
 	EventAbstain EventKind = 10
 	EventResume  EventKind = 11
 )
@@ -438,8 +442,9 @@ func (c *Core) onHigherBallot(m *Message) {
 	}
 }
 
-// changeMembers continues to lead after a membership change is chosen. It repeats phase 1, because
-// the promises of the old members do not cover the instances after the membership entry.
+// changeMembers runs on the leader after a membership change is chosen. The leader steps down if it
+// is no longer a voter. Otherwise it repeats phase 1, because the promises of the old members do
+// not cover the instances after the membership entry.
 func (c *Core) changeMembers() {
 	c.lead.replicate(true)
 	if me, ok := c.log.members.Find(c.env.cfg.Self); !ok || me.Role != Voter {
@@ -485,9 +490,9 @@ func (c *Core) prepare(raising bool) {
 	c.onPrepare(&own)
 }
 
-// win completes phase 1. A member that is already the leader also runs phase 1, to get a higher
-// ballot. It can then discover that another leader has proposed values for the same instances. In
-// that case, this member's term is already over, and the member steps down.
+// win completes phase 1, and makes this member lead under the new ballot. A member that is already
+// the leader also runs phase 1, to raise its ballot. If the promises then show that another leader
+// has proposed values under a higher ballot, this member's term is already over, and it steps down.
 func (c *Core) win() {
 	if try := &c.candidate.try; try.raising && c.acceptor.preempted(try.found) {
 		c.stepDown()
@@ -518,10 +523,10 @@ func (c *Core) stepDown() {
 // transfer gives up leadership immediately, and then names a successor. The successor need not wait
 // for the lease to expire. If the argument is 0, transfer picks the best eligible member.
 //
-// The leader announces this by renouncing the ballot under which its leases were granted. It does
-// so even while it is trying to get a higher ballot promised. It must not renounce that higher
-// ballot, which might not be on disk yet. After a restart, this member could otherwise win an
-// election with a ballot that it has renounced.
+// The leader tells the successor which ballot it renounces, so that voters can ignore the leases
+// granted under that ballot. This is always the ballot that the leader last won, even if it is
+// currently running phase 1 for a higher ballot. The higher ballot might not be on disk yet, so
+// this member could use it again after a restart, and would then lead under a renounced ballot.
 func (c *Core) transfer(to NodeID) {
 	if to == 0 {
 		to = c.lead.successor()

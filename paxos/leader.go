@@ -42,9 +42,10 @@ type leadership struct {
 type term struct {
 	won   Ballot // the ballot with which the term began
 	since Time
-	// start is the first instance of this leader's term. Once it is chosen, the leader knows all
-	// earlier instances. It is set when phase 1 completes, and is 0 until then. If phase 1 finds a
-	// membership change that is not chosen yet, start stays 0 until a later phase 1.
+	// start is the instance of the no-op that opens this leader's term. Once the no-op is chosen,
+	// the leader knows the values of all earlier instances. start is 0 until the no-op is proposed,
+	// at the end of phase 1. If phase 1 finds a membership change that is not chosen yet, the no-op
+	// is proposed only after the next phase 1, which follows that change.
 	start          Instance
 	last           Instance // newest proposal
 	peers          []peer
@@ -182,8 +183,8 @@ func (l *leadership) append(k EntryKind, data []byte) {
 }
 
 // requestMembers schedules the membership ms to be proposed once all earlier proposals are chosen.
-// The parameter was is the membership from which ms was derived. If the membership has changed by
-// then, the request is dropped.
+// The parameter was is the membership from which ms was derived. The request is dropped if another
+// change replaces that membership first.
 func (l *leadership) requestMembers(ms, was *Members) {
 	if l.active() && ms.Check() == nil && l.stillValid(was) {
 		l.pendingMembers, l.baseMembers = ms, was
@@ -228,9 +229,10 @@ func (l *leadership) replicate(force bool) {
 	}
 }
 
-// maxWindow limits the bytes in flight to one member. After messages are lost or reordered, the
-// window shrinks to one message, and then doubles with each acknowledgment. It shrinks because
-// everything sent after a gap must be resent, which wastes most of a large window.
+// maxWindow is the largest send window, which limits the unacknowledged bytes sent to one member.
+// After messages are lost or reordered, the window shrinks to one message, and then doubles with
+// each acknowledgment. A large window would waste bandwidth on such a link, because everything sent
+// after a gap must be resent.
 const maxWindow = 16 << 20
 
 // sendEntries sends entries to a member as far as its window allows.

@@ -48,9 +48,9 @@ func newLeaderOfThree(t testing.TB, cfg Config) (*Core, Time) {
 	return nil, 0
 }
 
-// TestSendWindowShrinksAfterFollowerReportsGap tests a link that reorders messages. The follower discards all entries
-// after a gap. The leader must therefore shrink its send window: if it resent all entries each
-// time, it would make no progress.
+// TestSendWindowShrinksAfterFollowerReportsGap simulates a link that reorders messages. The
+// follower discards all entries after a gap. The leader must therefore shrink its send window,
+// instead of resending all entries after each gap.
 func TestSendWindowShrinksAfterFollowerReportsGap(t *testing.T) {
 	cfg := Defaults(1, func(int64) int64 { return 0 })
 	cfg.MaxMessage = 1 // one entry each

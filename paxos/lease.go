@@ -54,10 +54,9 @@ type grants struct {
 	// may still be valid. It is stored in the newest RecordLease, and is 0 if there is no such
 	// record yet.
 	bound time.Duration
-	// durableBound is the lease duration that is certain to be covered on disk. Recent RecordLease
-	// records may be lost in a crash, so durableBound is the shortest duration that this member
-	// could find after a restart. A response that is sent without waiting for a sync must not grant
-	// a longer lease.
+	// durableBound is the shortest bound that this member could find on disk if it crashed now. It
+	// can be lower than bound, because unsynced RecordLease records may be lost. A response that is
+	// sent without waiting for a sync must not grant a lease longer than durableBound.
 	durableBound time.Duration
 	records      uint64 // sequence number of the newest RecordLease since the start
 	// longUntil is the time by which all leases that are longer than the current duration have
@@ -128,9 +127,9 @@ func (g *grants) recordBound(d time.Duration) {
 	g.env.record(Record{Kind: RecordLease, Lease: d})
 }
 
-// onBoundDurable records that a lease duration has reached the disk, in a RecordLease. It has no
-// effect if a newer RecordLease has been written since, because that record could replace the
-// duration.
+// onBoundDurable is called when a RecordLease has reached the disk, and allows grants of that
+// duration without a sync. It does nothing if a newer RecordLease has been written since, because
+// the newer record could replace that duration with a shorter one.
 func (g *grants) onBoundDurable(m *Message) {
 	if m.Through == Instance(g.records) {
 		g.durableBound = m.Lease
@@ -139,11 +138,11 @@ func (g *grants) onBoundDurable(m *Message) {
 
 // grant grants the sender a new lease and returns its duration.
 //
-// Earlier grants stay valid, including grants to other members. During a membership change, a
-// majority of the old membership may follow the sender while a majority of the new membership
-// follows another leader. This member may be the only one in both majorities. It must therefore
-// keep the sender from completing phase 1 under the new membership until the other leader's lease
-// has expired.
+// Earlier grants stay valid, including grants to other members. This matters during a membership
+// change: leader A may have a majority of the old members, while leader B holds a lease from a
+// majority of the new members. This member may be the only one in both majorities. If it forgot B's
+// lease on hearing from A, then A could win phase 1 under the new membership while B's lease is
+// still valid.
 func (g *grants) grant(m *Message) time.Duration {
 	d := g.length
 	if m.Lease == 0 {
@@ -279,8 +278,8 @@ func (l *leadership) countGrants() {
 	l.lease = ends[n-l.log.members.Quorum()]
 }
 
-// leaseEnd returns when the leader's lease expires, or 0 if its term has not started yet. A term
-// starts when phase 1 completes without finding a membership change that is still to be chosen.
+// leaseEnd returns when the leader's lease expires. It returns 0 until the leader has proposed the
+// no-op that opens its term; see term.start.
 func (l *leadership) leaseEnd() Time {
 	if l.start == 0 {
 		return 0
@@ -288,8 +287,8 @@ func (l *leadership) leaseEnd() Time {
 	return l.lease
 }
 
-// lapsedForLong reports whether the leader should step down because its lease has stayed expired
-// for too long; see grants.grace. Until then, the leader may still regain the lease.
+// lapsedForLong reports whether the leader should step down because its lease has been expired for
+// a whole grace period (grants.grace). During that period, the leader may still regain the lease.
 func (l *leadership) lapsedForLong() bool {
 	l.countGrants()
 	if l.env.now < l.lease {

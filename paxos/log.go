@@ -201,6 +201,6 @@ func (c *Core) Kept() int64 { return c.log.kept() }
 func (c *Core) KeptFrom() Instance { return c.log.win.base + 1 }
 
 // Shed drops the oldest chosen entries from memory until the rest fit in the given number of bytes.
-// Members that lag are then served from the log. Shed is not an Event because it affects only
+// Lagging members then get those entries from disk. Shed is not an Event because it affects only
 // memory use and speed.
 func (c *Core) Shed(bytes int64) { c.log.evict(bytes) }

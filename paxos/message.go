@@ -73,7 +73,7 @@ const (
 	RejectBallot Reject = 2 // a higher ballot is promised: see Promised
 	RejectBehind Reject = 3 // the candidate lacks chosen instances: see Chosen
 	RejectGap    Reject = 4 // entries before First are missing: see Received
-	RejectBlank  Reject = 5 // the sender of the rejection knows no membership yet, so it is allowed to vote only on the first instance
+	RejectBlank  Reject = 5 // the rejecting member knows no membership yet, so it votes only in a new group's first election
 )
 
 var rejectNames = [...]string{"none", "lease", "ballot", "behind", "gap", "blank"}
@@ -91,7 +91,7 @@ func (r Reject) String() string {
 type Message struct {
 	Kind     MessageKind
 	Reject   Reject
-	Able     bool // in MsgAccepted and MsgPreVoteResp: the sender could lead, because its application is healthy
+	Able     bool // in MsgAccepted, MsgRenewed and MsgPreVoteResp: the sender could lead, because its application is healthy
 	Guarded  bool // the sender supports MsgHistory, and answers such messages
 	From, To NodeID
 	Ballot   Ballot // the ballot that the message refers to
@@ -105,7 +105,7 @@ type Message struct {
 	Through  Instance // in MsgAccepted: all entries up to this instance are durable under Ballot
 	Received Instance // in MsgAccepted: all entries up to this instance were received under Ballot, but might not be durable yet
 	Chosen   Instance // all entries up to this instance are chosen, as far as the sender knows
-	Sent     Time     // in MsgAccept: the leader's send time, which MsgAccepted echoes; in MsgReadIndex and MsgReadAt: a token
+	Sent     Time     // in MsgAccept and MsgRenew: the leader's send time, which the response echoes; in MsgReadIndex and MsgReadAt: a token
 	// Lease is a lease duration, whose meaning depends on the kind of message.
 	//
 	// In MsgAccepted and MsgRenewed, it is the duration that the sender grants. The duration counts

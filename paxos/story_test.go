@@ -10,14 +10,15 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// TestProtocolScenarios runs the data-driven scripts ("stories") in testdata. Each covers one rule of the
-// protocol and begins with the reason for that rule. Time, messages and disks advance only by
-// command.
+// TestProtocolScenarios runs the data-driven scripts ("stories") in testdata. Each covers one rule
+// of the protocol and begins with the reason for that rule. Time, messages and disks advance only
+// by command.
 //
-//	new n=3 [witness=..] [learner=..] [spare=..] [blank] [keep=bytes] [chosen=i]
-//	        members 1 to n, all with the membership chosen at 1; with blank, only
-//	        member 1 has it, accepted; spares are not members
-//	campaign n=..           the member's election timeout expires
+//	new n=3 [witness=..] [learner=..] [spare=..] [blank] [keep=bytes]
+//	        create members 1 to n, with the membership chosen at instance 1; with
+//	        blank, member 1 has only accepted the membership, and the other logs
+//	        are empty; spares are running nodes that are not members
+//	campaign n=..           make the member's election timeout expire
 //	lead n=..               campaign, then settle
 //	tick n=.. / advance by=..   tick the member / advance the clock
 //	beat n=..               advance by 100 ms, tick the member, then settle
@@ -28,6 +29,7 @@ import (
 //	settle                  deliver and sync until nothing changes
 //	propose n=.. [a b c]    members n=.. voters=.. [witnesses=.. learners=..]
 //	transfer n=.. to=..     able n=.. [no]
+//	read n=.. token=..      request a read index
 //	crash n=..              the member stops and loses unsynced records
 //	restart n=.. [lease=..] restart, optionally with another configured lease duration
 //	length n=.. is=..       change the duration of the leases that the member grants

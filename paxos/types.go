@@ -78,8 +78,8 @@ type Entry struct {
 func (e Entry) size() int { return len(e.Data) + entryOverhead }
 
 // entryOverhead is the number of bytes that are added to each entry's size when memory and message
-// limits are checked. It makes a limit in bytes also limit the number of tiny entries. With the
-// default Config.MaxInflight, a MsgPromise therefore has at most MaxMessageEntries entries.
+// limits are checked. A limit in bytes thus also limits the number of tiny entries. For example,
+// the default Config.MaxInflight keeps a MsgPromise within MaxMessageEntries entries.
 const entryOverhead = 64
 
 // RecordKind is the type of a Record.
@@ -99,9 +99,10 @@ const (
 	// Everything through that instance is chosen and was recorded earlier. The membership and its
 	// instance share one record, so that a crash cannot separate them.
 	RecordMembers RecordKind = 4
-	// RecordLease stores the duration of the longest lease that the member may have granted. It has
-	// its own durable slot. The record is durable before a lease of that duration is granted. A
-	// shorter duration replaces it only after all longer leases have expired.
+	// RecordLease stores the duration of the longest lease that the member may have granted. Like
+	// the promised ballot, it is stored separately from the entries. The record is durable before a
+	// lease of that duration is granted. A shorter duration replaces it only after all longer
+	// leases have expired.
 	RecordLease RecordKind = 5
 )
 
