@@ -95,8 +95,8 @@ func (b *batch) each(f func(piece []byte)) {
 	f(b.buf[from:])
 }
 
-// blanks counts the batch's blank sectors. A file sector is blank if the batch writes only zeros to
-// it.
+// blanks counts the batch's blank sectors, which are the disk sectors to which the batch writes
+// only zeros. Recovery uses the count to tell a torn write from later damage; see scanner.torn.
 func (b *batch) blanks() uint32 {
 	c := blankCounter{off: b.off}
 	b.each(c.add)
@@ -140,10 +140,11 @@ func (c *blankCounter) total() uint32 {
 // cachePage is the unit in which the system caches files: 4 KiB, or up to 64 KiB on arm64.
 var cachePage = int64(os.Getpagesize())
 
-// padding returns how many zeros to write after the batch, to fill the batch's last page. Without
-// padding, the kernel would read the uncached page from disk before the partial write, which would
-// delay the commit. The padding does not change the file, which already contains zeros there. The
-// result is 0 if an earlier batch has already written to the page.
+// padding returns how many zeros to write after the batch, so that the write covers the batch's
+// whole last page. For a partial write to an uncached page, the kernel would first read the page
+// from disk, which would delay the commit. The padding does not change the file, which already
+// contains zeros there. The result is 0 if an earlier batch has written to the page, which is then
+// cached.
 func (b *batch) padding() int64 {
 	if page := (b.end() - 1) / cachePage * cachePage; page >= b.off {
 		return min(page+cachePage, b.seg.size) - b.end()

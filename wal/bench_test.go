@@ -12,7 +12,7 @@ import (
 
 const benchPayload = 1024
 
-// BenchmarkFloor measures the raw device, as a baseline for the log. Each iteration writes n
+// BenchmarkFloor measures plain file writes, as a baseline for the log. Each iteration writes n
 // records with one write and one fdatasync, either to a previously written file or to a new file.
 func BenchmarkFloor(b *testing.B) {
 	for _, written := range []bool{true, false} {

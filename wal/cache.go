@@ -2,16 +2,17 @@ package wal
 
 import "sync/atomic"
 
-// pageCache decides which segments are dropped from the operating system's page cache. Written data
-// stays cached as long as there is free memory, so a write-heavy log fills the machine's memory
-// with data that is never read again. That is costly even while memory is free. Other files are
-// evicted, and on a virtual machine, writing to a page that the host must first allocate costs
-// twenty times as much as copying the data.
+// pageCache decides which segments are dropped from the operating system's page cache. Otherwise a
+// write-heavy log would fill the machine's memory with data that is never read again, and push
+// other files out of the cache. Even using free memory is costly on a virtual machine: writing to a
+// page that the host must first allocate costs twenty times as much as copying the data.
 //
-// While each sync writes a lot of data, all but the newest segments are therefore dropped. A
-// lagging reader should not have to read from disk, so nothing is dropped while old segments are
-// being read; newer segments stay cached until the reader has passed them. While syncs are small,
-// nothing is dropped, because the log then fills memory slowly.
+// All but the newest segments are dropped, with two exceptions:
+//
+//   - Nothing is dropped while old segments are being read, so that a lagging reader finds the
+//     following segments in the cache.
+//   - Nothing is dropped while each sync writes little data, because the log then fills memory
+//     slowly.
 type pageCache struct {
 	decided   uint64        // for segments up to this number, the decision to drop or keep is final; used by only one goroutine
 	lastReads uint64        // value of pageCache.reads when pageCache.decided last advanced

@@ -113,8 +113,8 @@ func TestLaggingReaderKeepsSegmentsCached(t *testing.T) {
 	l.wantDropped(7)
 }
 
-// TestSegmentsStayCachedIfEachSyncWritesFewBytes checks that such segments are not dropped,
-// even if later syncs write many bytes.
+// TestSegmentsStayCachedIfEachSyncWritesFewBytes checks that segments filled by small syncs stay in
+// the page cache, even if later syncs are large.
 func TestSegmentsStayCachedIfEachSyncWritesFewBytes(t *testing.T) {
 	l := newCacheLog(t, true)
 	l.fill(4)
@@ -126,8 +126,7 @@ func TestSegmentsStayCachedIfEachSyncWritesFewBytes(t *testing.T) {
 }
 
 // TestPreexistingSegmentsStayCached checks that segments from before Open stay in the page cache.
-// These segments might be read again soon. They cannot fill the memory, because the set of these
-// segments never grows.
+// They might be read again soon, and their total size does not grow.
 func TestPreexistingSegmentsStayCached(t *testing.T) {
 	l := newCacheLog(t, true)
 	l.fill(4)
@@ -146,8 +145,8 @@ func TestPreexistingSegmentsStayCached(t *testing.T) {
 	l.wantDropped(4)
 }
 
-// TestSegmentsAreDroppedFromPageCacheInBackground checks that the background goroutine drops segments without an
-// explicit call.
+// TestSegmentsAreDroppedFromPageCacheInBackground checks that the background goroutine drops
+// segments without an explicit call.
 func TestSegmentsAreDroppedFromPageCacheInBackground(t *testing.T) {
 	l := newCacheLog(t, false)
 	l.prep.bulk.Store(true) // preset this flag, because the background goroutine might run before the log has detected large syncs

@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// TestLogIsSafeForConcurrentUse appends to several groups, syncs, reads and trims at the same
-// time, over many segments; run it with -race.
+// TestLogIsSafeForConcurrentUse appends to several groups, syncs, reads and trims at the same time,
+// across many segments. Run it with -race.
 func TestLogIsSafeForConcurrentUse(t *testing.T) {
 	for _, fs := range []struct {
 		name string

@@ -158,8 +158,9 @@ func TestTornTailIsTruncated(t *testing.T) {
 	}
 }
 
-// TestCorruptionAmongZerosIsNotMistakenForTornWrite covers values full of zeros, which look like unwritten sectors. A flipped
-// bit in a synced batch with such a value must be reported as damage, not as a torn write.
+// TestCorruptionAmongZerosIsNotMistakenForTornWrite covers values full of zeros, which look like
+// unwritten sectors. A flipped bit in a synced batch with such a value must be reported as damage,
+// not as a torn write.
 func TestCorruptionAmongZerosIsNotMistakenForTornWrite(t *testing.T) {
 	value := strings.Repeat("a", 1000) + strings.Repeat("\x00", 4000) + strings.Repeat("b", 1000)
 	for _, test := range []struct {

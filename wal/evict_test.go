@@ -125,7 +125,7 @@ func TestReadsStayCorrectAfterIndexEviction(t *testing.T) {
 	}
 }
 
-func TestIndexOfCompleteSegmentsIsEvicted(t *testing.T) {
+func TestEntryLocationsOfCompleteSegmentsAreEvictedFromMemory(t *testing.T) {
 	m := newModelLog(t)
 	for range 60 {
 		m.extend(0, 1000)

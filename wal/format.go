@@ -88,9 +88,10 @@ func (r *Record) whole() []byte {
 //	         24  index u64
 //	         32  payload, then zeros up to a multiple of 8 bytes
 //
-// A position is the offset in the file divided by 8. The seeds are CRC-32C of
-// identity, segment number and one letter ('b' or 'r'). So a header is valid only at the
-// offset, and in the file and log, for which it was written.
+// A position is a file offset divided by 8. A seed is the initial value of a header's checksum: the
+// CRC-32C of the log's identity, the segment number and one letter ('b' for batches, 'r' for
+// records). A header is therefore valid only in the log, in the segment and at the offset for which
+// it was written.
 const (
 	formatVersion = 1
 

@@ -44,9 +44,9 @@ func (s *segment) locationAt(offset int64, length int) location {
 // page holds the locations of consecutive entries.
 type page struct {
 	locations *[pageSize]location // nil if all locations in the page are zero
-	// evictedTo tells why an entry of this index page has no location. If evictedTo is 0, the entry
-	// does not exist. Otherwise the entry's location was evicted from memory, and evictedTo is the
-	// number of the segment that holds the entry.
+	// evictedTo is the number of the segment that holds this page's entries, if their locations
+	// were evicted from memory. It is 0 if nothing was evicted; an entry without a location then
+	// does not exist.
 	evictedTo uint32
 }
 

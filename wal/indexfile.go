@@ -145,9 +145,8 @@ func (r *recovery) fromIndex(seg *segment) (bool, error) {
 }
 
 // requireStates returns an error if the state records have been lost. Index files contain no state
-// records, so Open does not get them from a segment that it recovers from an index file. It relies
-// on the copies in the first batch of the following segment. The segment after the last indexed one
-// must therefore have a durable first batch.
+// records. For segments that have an index file, Open relies on the copies of those records in the
+// first batch of the next segment. That batch must therefore exist.
 func (r *recovery) requireStates() error {
 	if r.indexed == 0 || r.indexed < r.appender.active().number && r.appender.segment(uint32(r.indexed+1)).durable {
 		return nil

@@ -92,8 +92,9 @@ func TestDamagedIndexIsReplaced(t *testing.T) {
 	}
 }
 
-// TestReadFromIndexedSegmentNeverReturnsDamagedData corrupts bytes throughout an indexed segment. Reading an
-// entry must either return the correct data or report damage. A damaged entry must be repairable.
+// TestReadFromIndexedSegmentNeverReturnsDamagedData corrupts bytes throughout an indexed segment.
+// Reading an entry must either return the correct data or report damage. A damaged entry must be
+// repairable.
 func TestReadFromIndexedSegmentNeverReturnsDamagedData(t *testing.T) {
 	reported := 0
 	for off := int64(4096); off < 8<<10; off += 29 {

@@ -195,7 +195,7 @@ func TestStateRecordsSurviveRemovalOfTrimmedSegments(t *testing.T) {
 	}
 }
 
-func TestLargeRecordsAndBatches(t *testing.T) {
+func TestLargeRecordsAndBatchesSurviveReopen(t *testing.T) {
 	testenv.NotShort(t)
 	opt := wal.Options{FS: vfs.NewMem(), Inline: true, SegmentSize: 8 << 10}
 	l := open(t, opt)

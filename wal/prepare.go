@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// preparer creates the file of the next segment in advance and fills it with zeros. An fdatasync of
-// previously written blocks needs no file system journal commit, which nearly doubles the rate of
-// small syncs.
+// preparer creates the file of the next segment (the spare segment) in advance and fills it with
+// zeros. An fdatasync of previously written blocks needs no file system journal commit, which
+// nearly doubles the rate of small syncs.
 //
 // The zeros are written at about twice the write rate of the log, not in a burst that would delay a
 // sync. While syncs are large, no zeros are written: disk bandwidth is then the bottleneck, and a
@@ -45,7 +45,7 @@ type files struct {
 	fail        func(error) error // marks the log as permanently failed
 }
 
-// bulkSync is the number of bytes per sync from which a sync counts as large. While syncs are
+// bulkSync is the minimum number of bytes that a sync must write to count as large. While syncs are
 // large, new segments are not filled with zeros in advance, because that would cost more than it
 // saves.
 const bulkSync = 48 << 10

@@ -176,8 +176,8 @@ func (r *recovery) segment(seg *segment) error {
 	return nil
 }
 
-// batch processes the next batch that the scan has found. The existence of this batch proves that
-// the previous batch was synced.
+// batch processes the next batch that the scan has found. A batch is written only after its
+// predecessor was synced, so the previous batch cannot be torn and is now applied.
 func (r *recovery) batch(seg *segment, b *foundBatch) error {
 	if err := r.accept(); err != nil {
 		return err
@@ -397,11 +397,11 @@ func (r *recovery) cut(seg *segment, off int64, cause string) {
 	r.opt.Logger.Info("torn tail of the log cut", "file", segmentName(r.opt.Dir, seg.number), "offset", off, "cause", cause)
 }
 
-// rewrite writes the last batch of a segment again, byte for byte; the caller must then sync the
-// file. This is needed because the batch's original sync may have failed. The kernel then treats
-// the pages as clean although the disk does not have them: reads return them, but no sync writes
-// them unless they are written again. Unreadable parts of the batch have already been reported as
-// damage.
+// rewrite writes the last batch of a segment again, byte for byte, so that the caller's next sync
+// makes it durable. The batch's original sync may have failed. Linux then marks the pages as clean
+// although the disk does not have them: reads return the data, but no sync writes it unless the
+// pages are dirtied again. rewrite stops at an unreadable part of the batch, which has already been
+// reported as damage.
 func rewrite(seg *segment, from, end int64) error {
 	if end <= from {
 		return nil

@@ -306,8 +306,9 @@ func (s *scanner) torn(b *foundBatch) (bool, error) {
 	return c.total() > blanks, nil
 }
 
-// lostSector reports whether any sector in the range [off, end) reads as zeros, which suggests an
-// unfinished write. It checks only bytes that belong to the batch, whose range is [lo, hi).
+// lostSector reports whether any sector in the range [off, end) reads as zeros, which suggests a
+// torn write. In a sector that the batch shares with its neighbors, it checks only the batch's own
+// bytes, which are the range [lo, hi).
 func (s *scanner) lostSector(off, end, lo, hi int64) (bool, error) {
 	for sector := off / vfs.SectorSize; sector*vfs.SectorSize < min(end, hi); sector++ {
 		a, z := max(sector*vfs.SectorSize, lo), min((sector+1)*vfs.SectorSize, hi)
