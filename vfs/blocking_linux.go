@@ -5,10 +5,11 @@ import (
 	_ "unsafe" // for go:linkname
 )
 
-// The Go scheduler assumes that a system call is short. The calling goroutine keeps its processor
-// until the runtime's monitor thread has seen the same call twice, so a process with one processor
-// does nothing else meanwhile. The two functions below tell the scheduler that a call will block on
-// the disk. The runtime keeps them available for go:linkname.
+// The two functions below tell the Go scheduler that a system call will block on the disk, so that
+// other goroutines can run immediately. By default, the scheduler assumes that a system call is
+// short, and leaves the processor (P) with the calling goroutine until the runtime's monitor thread
+// has seen the same call twice. A process with one processor does nothing else meanwhile. Both
+// functions are internal to the runtime, which keeps them available for go:linkname.
 
 //go:linkname enterBlocking runtime.entersyscallblock
 func enterBlocking()

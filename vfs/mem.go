@@ -71,8 +71,8 @@ func (o dirOp) apply(names map[string]*memNode) {
 	}
 }
 
-// Written returns the length of the file prefix that was ever written; the rest of the file is
-// zeros. It returns 0 if the file does not exist.
+// Written returns the offset at which a file's written data ends. The rest of the file is
+// preallocated and reads as zeros. Written returns 0 if the file does not exist.
 func (m *Mem) Written(name string) int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -51,7 +51,8 @@ func create(t testing.TB, fsys vfs.FS, name string) vfs.File {
 	return f
 }
 
-// TestAllImplementationsBehaveAlike checks that all implementations behave the same.
+// TestAllImplementationsBehaveAlike runs the same file operations on OS, Mem and Faulty, and
+// expects the same results.
 func TestAllImplementationsBehaveAlike(t *testing.T) {
 	none := func(vfs.Op) vfs.Fault { return vfs.Fault{} }
 	for _, test := range []struct {
@@ -344,7 +345,8 @@ func TestDropCachePreservesContent(t *testing.T) {
 	}
 }
 
-// TestFaultInjectionTreatsVectoredWriteAsOneOperation injects a short write that ends in the middle of a buffer.
+// TestFaultInjectionTreatsVectoredWriteAsOneOperation injects a short write that ends in the middle
+// of a buffer.
 func TestFaultInjectionTreatsVectoredWriteAsOneOperation(t *testing.T) {
 	ops := 0
 	y := &vfs.Faulty{FS: vfs.NewMem(), Inject: func(op vfs.Op) vfs.Fault {
