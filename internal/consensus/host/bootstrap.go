@@ -49,10 +49,10 @@ func (g *Group) install(through paxos.Instance, ms paxos.Members) error {
 	return nil
 }
 
-// bootstrap implements Bootstrap within a turn of the event loop. It opens a new replica from the
-// log, in the same way as at process start. The membership record needs no separate sync. It
-// precedes every later record in the log, so it becomes durable before any dependent message is
-// sent.
+// bootstrap implements Bootstrap within a turn of the event loop. It appends the membership to the
+// log, and then opens a new replica from the log, as at process start. It need not wait for a sync:
+// the log is written in order, so the membership is durable before any promise or vote that depends
+// on it.
 func (g *Group) bootstrap(ms paxos.Members) error {
 	if c := g.rep.Core(); !c.Members().Blank() || c.Chosen() != 0 {
 		return fmt.Errorf("bootstrap group %d: %w", g.id, ErrNotBlank)

@@ -13,8 +13,8 @@ import (
 // lease also expires during a suspend.
 //
 // Boottime is called for every response to a client, so it must be cheap. The system call never
-// blocks, and is therefore made without notifying the Go scheduler. Package socket explains why
-// that notification is expensive.
+// blocks, so Boottime uses RawSyscall, which avoids the cost of notifying the Go scheduler (see
+// package socket).
 func Boottime() paxos.Time {
 	var ts unix.Timespec
 	if _, _, errno := syscall.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&ts)), 0); errno != 0 {

@@ -190,7 +190,8 @@ func (g *Group) turn() error {
 		g.hasWork.Store(true)
 	}
 	// Read the clock after taking the messages from the inbox. Otherwise a message could arrive
-	// after the clock was read, and the lease granted for it would be backdated.
+	// after the clock was read. The lease granted for that message would then start too early, and
+	// could expire while the leader still relies on it.
 	now := g.host.opt.Clock()
 	g.rep.Synced(now, g.host.opt.Log.Durable())
 	g.stepInbox(now, &in)

@@ -1,8 +1,9 @@
 // Package host runs replicas in production. It owns their goroutines, their clock and the syncs of
 // the log that they share.
 //
-// Goroutines: one loop per group; one syncer, the only caller of Sync, so that all groups share
-// each fdatasync; one ticker. Close stops them all.
+// A host has one event loop goroutine per group, one syncer and one ticker. The syncer syncs the
+// log for all groups, so that they share each fdatasync (group commit). The ticker runs the groups'
+// timers. Close stops all of these goroutines.
 //
 // The input of a group is processed in turns. A turn is one iteration of the event loop, run either
 // by the group's goroutine or by the goroutine that delivered the input (see runTurns). Turns
@@ -206,8 +207,8 @@ func (h *Host) syncer() {
 		case <-h.kick:
 		}
 		// Yield, so that the network goroutines send their messages before the sync starts, and the
-		// disks of all members work in parallel. Without the yield, the scheduler would run the
-		// most recently woken goroutine first.
+		// disks of all members work in parallel. Without the yield, this goroutine would run first,
+		// because the Go scheduler prefers the most recently woken goroutine.
 		runtime.Gosched()
 		if !h.sync() {
 			return

@@ -373,9 +373,9 @@ func BenchmarkCommit(b *testing.B) {
 	}
 }
 
-// TestSetLeaseOnRunningGroup raises the lease duration on one member after another while proposals
-// continue, and checks that the leader's lease grows accordingly.
-func TestSetLeaseOnRunningGroup(t *testing.T) {
+// TestLeaseDurationCanBeRaisedWhileGroupRuns raises the lease duration on one member after another
+// while proposals continue, and checks that the leader's lease grows accordingly.
+func TestLeaseDurationCanBeRaisedWhileGroupRuns(t *testing.T) {
 	t.Parallel()
 	_, nodes := startThree(t, onDisk(t))
 	lead := waitLeader(t, nodes...)

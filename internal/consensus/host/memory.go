@@ -20,9 +20,9 @@ type memory struct {
 	groups atomic.Int64
 }
 
-// share updates the total cache size for a group whose cache has changed from had to has bytes. It
-// returns how many bytes the group may keep: all of them if the total is within the limit, and
-// otherwise at most an equal share.
+// share records that a group's cache has changed size; the arguments are the old and the new size
+// in bytes. It returns how many bytes the group may keep: all of them if the total is within the
+// limit, and otherwise at most an equal share.
 func (m *memory) share(had, has int64) int64 {
 	if m.used.Add(has-had) <= m.limit {
 		return has

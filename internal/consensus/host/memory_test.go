@@ -64,8 +64,8 @@ func fill(t *testing.T, g *Group, count, size int) (through paxos.Instance) {
 	return through
 }
 
-// TestPaxosGroupsShareMemoryLimit checks that a single busy group may use the whole limit, that several
-// groups together stay within it, and that all entries stay readable.
+// TestPaxosGroupsShareMemoryLimit checks that a single busy group may use the whole limit, that
+// several groups together stay within it, and that all entries stay readable.
 func TestPaxosGroupsShareMemoryLimit(t *testing.T) {
 	const size, keep = 20 << 10, 1 << 20
 	h, list := startSingleMemberGroups(t, 5, keep, unwrapped)

@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// TestBulkLoadDoesNotBlockLeaseRenewal saturates the disks for several lease durations, and checks that
-// the leader keeps its lease. A busy machine can also make a lease expire, so the test fails only
-// if that happens in every attempt.
+// TestBulkLoadDoesNotBlockLeaseRenewal saturates the disks for several lease durations, and checks
+// that the leader keeps its lease. A busy machine can also make a lease expire, so the test fails
+// only if that happens in every attempt.
 func TestBulkLoadDoesNotBlockLeaseRenewal(t *testing.T) {
 	testenv.NotShort(t)
 	net := newNetwork(time.Second)

@@ -4,15 +4,15 @@ package host
 // group never overlap, but they do not always run in the same goroutine. If no turn is running, the
 // goroutine that delivers input runs the turn itself (runTurns). This saves the latency and CPU
 // cost of waking a goroutine for each message, sync and proposal. The group's own goroutine runs
-// the turn if the caller is not allowed to, or has already run maxInline turns in a row.
+// the turn if the caller uses wake instead, or has already run maxInline turns in a row.
 
 // maxInline limits how many consecutive turns of the event loop one caller runs in its own
 // goroutine.
 const maxInline = 8
 
-// runTurns makes the group's event loop process its pending input: a new iteration (a turn) begins
-// after this call has started. The calling goroutine normally runs that iteration itself. If
-// another goroutine is already running the loop, that goroutine runs it instead.
+// runTurns ensures that the event loop processes all input that was queued before the call. The
+// calling goroutine normally runs the turn itself. If another goroutine is already running a turn,
+// runTurns returns immediately, and that goroutine runs one more turn.
 func (g *Group) runTurns() {
 	g.hasWork.Store(true)
 	for n := 0; g.hasWork.Load(); n++ {
