@@ -12,7 +12,9 @@ import (
 )
 
 // Paxos assumes that a disk never reverts to an earlier state. The guard detects a disk that has
-// reverted, for example after a snapshot restore. See docs/internals/consensus.md for the correctness argument.
+// reverted, for example after a virtual machine was restored from a snapshot. It also detects logs
+// that have diverged. See docs/internals/consensus.md for the correctness argument. Members
+// periodically exchange reports, which carry the data for both checks.
 //
 //   - Each member remembers a mark for every other member: the latest state known to have been on
 //     that member's disk. A member whose own state is behind the mark that a peer holds for it has
@@ -32,8 +34,9 @@ const (
 	// until it answers.
 	askEvery = 20 * time.Millisecond
 	// maxStarts limits how many start IDs a member remembers. Each start of the member's process
-	// gets a random ID. If a peer reports an older start, the member cannot verify the ID of that
-	// start.
+	// gets a random ID, which peers remember. If a peer knows a different ID for the same start
+	// number, the member's disk has reverted. Only the latest maxStarts starts can be checked this
+	// way.
 	maxStarts = 64
 	// maxReplay limits the entries that are read at startup to bring the history checksum up to
 	// date. If the checksum is further behind, the history is reset.
@@ -125,8 +128,8 @@ type guard struct {
 	recorded paxos.Instance
 }
 
-// Guard makes the member detect lost state and conflicting histories. Call it before the first Step.
-// Members without a guard are trusted.
+// Guard makes the member detect a loss of its durable state, and chosen entries that differ from a
+// peer's. Call it before the first Step. Peers that run no guard are not checked.
 func (r *Replica) Guard(now paxos.Time, rand func(n int64) int64) error {
 	rec := guardRecord{ownRecord: ownRecord{history: historyAfter(0)}}
 	if b, ok := r.log.State(r.group, stateGuard); ok {
@@ -208,9 +211,9 @@ func (g *guard) peer(id paxos.NodeID) *peer {
 	return p
 }
 
-// admit reports whether a message from another member may be passed to the Paxos core. It consumes
-// the guard's own reports. It drops messages from a peer whose log conflicts with this member's, or
-// that has not been checked yet on this connection.
+// admit reports whether a message from another member may be passed to the Paxos core. Reports
+// (MsgHistory) are handled here and never passed on. Other messages are dropped if the peer's log
+// conflicts with this member's, or if the peer has not yet answered a report on this connection.
 func (g *guard) admit(now paxos.Time, m *paxos.Message) bool {
 	p := g.peer(m.From)
 	p.unguarded = !m.Guarded
@@ -347,9 +350,10 @@ func (g *guard) abstain(now paxos.Time, by paxos.NodeID) {
 	g.r.core.Step(now, paxos.Event{Kind: paxos.EventAbstain})
 }
 
-// proposeRecovery lets a member vote again that has abstained since it lost durable state. The
-// member has sent a token that identifies this loss. The leader proposes the current membership
-// with that token added. The member resumes voting once that membership is chosen.
+// proposeRecovery runs on the leader, and lets a member resume voting after a loss of durable
+// state. That member has sent a random token that identifies the loss. The leader proposes the
+// current membership again, with the token in Member.Recovery. The member resumes voting once it
+// sees its token in a chosen membership.
 func (g *guard) proposeRecovery(now paxos.Time, id paxos.NodeID, token uint64) {
 	was := g.r.core.Members()
 	k := slices.IndexFunc(was.List, func(m paxos.Member) bool { return m.ID == id })
@@ -366,9 +370,10 @@ func (g *guard) send(now paxos.Time, p *peer) {
 	if g.lostBy != 0 {
 		rep.token = g.token
 	}
-	// Send the summary of this member's durable state only to a peer that has answered on this
-	// connection. Until then, the peer may hold a newer summary, which would prove that this member
-	// has lost state. Sending earlier could overwrite that proof.
+	// Send this member's own mark (the summary of its durable state) only after the peer has
+	// answered on this connection. The answer contains the mark that the peer holds for this
+	// member, which may prove a loss of state. Sending a new mark earlier could overwrite that
+	// proof.
 	if p.verified {
 		rep.sender = g.durable
 	}

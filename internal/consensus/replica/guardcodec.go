@@ -16,7 +16,8 @@ import (
 //	report:  challenge, echo, asks, token, conflict, sender's mark, receiver's mark, history
 //	record:  lost by, recovered, start, list of start IDs, history, list of (member, mark, conflict)
 
-// report is the data of a paxos.MsgHistory.
+// report is the payload of a paxos.MsgHistory. The guards of two members exchange reports to detect
+// lost state and diverged logs.
 type report struct {
 	challenge, echo  uint64
 	asks             bool   // the sender waits for an answer

@@ -13,9 +13,11 @@ const maxCheckpoints = 64
 
 // history is a running checksum of the chosen entries. It survives log trimming.
 //
-// Members start summing at different instances, so only the differences between two sums can be
-// compared. The history keeps a checkpoint, an intermediate sum, at each no-op and at the entry
-// after each no-op. Histories can diverge at those points, because every term begins with a no-op.
+// The checksum is a sum of per-entry checksums. Members start summing at different instances, so
+// their totals differ even if their logs agree. Two members therefore compare how much their sums
+// grew between the same two instances. For this purpose, the history saves the intermediate sum (a
+// checkpoint) at each no-op and at the entry after it. Those are the points where logs can diverge,
+// because every term begins with a no-op.
 type history struct {
 	from        paxos.Instance // the history has all checkpoints from this instance on
 	through     paxos.Instance // the last instance included in the checksum

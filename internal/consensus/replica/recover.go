@@ -46,8 +46,8 @@ func recoverVotes(log Reader, group wal.Group, chosen paxos.Instance) ([]paxos.E
 
 // checkFirstInstance returns an error if votes are missing at the beginning of the log. Entries are
 // written without gaps, so each instance before the first entry was either trimmed or lost. Only
-// chosen entries are trimmed. If a missing entry is not known to be chosen, it was a vote, and a
-// member must never forget a vote.
+// chosen entries are trimmed. A missing entry after the last chosen instance is therefore a lost
+// vote, and Paxos is unsafe if a member forgets a vote.
 func checkFirstInstance(log Reader, group wal.Group, chosen paxos.Instance) error {
 	first, last := log.Bounds(group)
 	if first <= last && paxos.Instance(first) > chosen+1 {
@@ -186,7 +186,8 @@ func snapshotPending(log Reader, group wal.Group, through paxos.Instance) bool {
 // Install installs a snapshot on a running member; see the function Install. It shuts down this
 // replica, and returns a new replica and the results of all pending proposals. If the member is the
 // leader or already has everything that the snapshot covers, Install returns ErrOldSnapshot and the
-// member keeps running. After any other error, the log must be reopened.
+// member keeps running. After wal.ErrNoSpace, the call may be repeated. After any other error, the
+// log must be reopened.
 func (r *Replica) Install(log SyncedLog, cfg paxos.Config, through paxos.Instance, ms paxos.Members, now paxos.Time) (*Replica, []Answer, error) {
 	if chosen := r.core.Chosen(); chosen >= through || r.core.Leadership().Leader == r.self {
 		return nil, nil, fmt.Errorf("install snapshot through %d, chosen is %d: %w", through, chosen, ErrOldSnapshot)

@@ -83,8 +83,8 @@ func salvage(t *testing.T, fs vfs.FS) *wal.Log {
 	return l
 }
 
-// TestLogDamageIsClassifiedByRepairability flips one bit in each kind of record, and checks which damage Assess
-// reports as repairable.
+// TestLogDamageIsClassifiedByRepairability flips one bit in each kind of record, and checks which
+// damage Assess reports as repairable.
 func TestLogDamageIsClassifiedByRepairability(t *testing.T) {
 	const recordHead = 32 // size of a record header, whose last eight bytes are the index
 	in := func(what []byte, off int64) func(*testing.T, *vfs.Mem) {
@@ -139,7 +139,8 @@ func TestLogDamageIsClassifiedByRepairability(t *testing.T) {
 	}
 }
 
-// TestDamagedVoteAffectsOnlyOnePaxosGroup checks that groups sharing a log are assessed independently.
+// TestDamagedVoteAffectsOnlyOnePaxosGroup checks that groups sharing a log are assessed
+// independently.
 func TestDamagedVoteAffectsOnlyOnePaxosGroup(t *testing.T) {
 	mem := damagedLog(t)
 	mem.Rot(firstSegment, 8*find(t, mem, value(1001)))
@@ -152,8 +153,8 @@ func TestDamagedVoteAffectsOnlyOnePaxosGroup(t *testing.T) {
 	}
 }
 
-// TestRecoveryDetectsLostEntriesAtStartOfLog checks that entries missing at the start of a log count
-// as chosen only if they were trimmed.
+// TestRecoveryDetectsLostEntriesAtStartOfLog checks that entries missing at the start of a log
+// count as chosen only if they were trimmed.
 func TestRecoveryDetectsLostEntriesAtStartOfLog(t *testing.T) {
 	l := openLog(t, vfs.NewMem())
 	for i := uint64(6); i <= 9; i++ {
@@ -201,8 +202,8 @@ func asks(out Output) (first []paxos.Instance) {
 	return first
 }
 
-// TestUnrepairableEntryDoesNotBlockOtherRepairs checks that instance 4 is repaired even though no member
-// has instance 2.
+// TestUnrepairableEntryDoesNotBlockOtherRepairs checks that instance 4 is repaired even though no
+// member has instance 2.
 func TestUnrepairableEntryDoesNotBlockOtherRepairs(t *testing.T) {
 	r, l := corruptedReplica(t, 2, 4)
 	now := paxos.Time(3 * time.Second)
@@ -281,8 +282,8 @@ func TestRepairUsesOnlyChosenEntries(t *testing.T) {
 	}
 }
 
-// TestSnapshotIsInstalledOnceDiskSpaceIsFreed checks that Install fails on a full disk without changing
-// anything, and succeeds once there is free space.
+// TestSnapshotIsInstalledOnceDiskSpaceIsFreed checks that Install fails on a full disk without
+// changing anything, and succeeds once there is free space.
 func TestSnapshotIsInstalledOnceDiskSpaceIsFreed(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
@@ -307,9 +308,9 @@ func TestSnapshotIsInstalledOnceDiskSpaceIsFreed(t *testing.T) {
 	}
 }
 
-// TestSnapshotInstallToleratesDamagedVotes checks that Install discards damaged entries that the snapshot
-// covers. If a damaged vote comes after the snapshot, a running member must rewrite that vote from
-// memory.
+// TestSnapshotInstallToleratesDamagedVotes checks that Install discards damaged entries that the
+// snapshot covers. If a damaged vote comes after the snapshot, a running member must rewrite that
+// vote from memory.
 func TestSnapshotInstallToleratesDamagedVotes(t *testing.T) {
 	mem := damagedLog(t)
 	l := salvage(t, mem)
@@ -329,8 +330,8 @@ func TestSnapshotInstallToleratesDamagedVotes(t *testing.T) {
 	}
 }
 
-// TestDamagedVotePreventsInstallingSnapshotOffline checks that Install fails at startup if a vote is damaged,
-// because there is no copy in memory to repair it from.
+// TestDamagedVotePreventsInstallingSnapshotOffline checks that Install fails at startup if a vote
+// is damaged, because there is no copy in memory to repair it from.
 func TestDamagedVotePreventsInstallingSnapshotOffline(t *testing.T) {
 	mem := damagedLog(t)
 	mem.Rot(firstSegment, 8*find(t, mem, value(5)))

@@ -41,7 +41,8 @@ type Log interface {
 	TrimBelow(group wal.Group, index uint64)
 }
 
-// maxRecordHead is the maximum size of a record, excluding its data.
+// maxRecordHead is the maximum size of the prefix (wal.Record.Head) that persist encodes for one
+// record.
 const maxRecordHead = 64
 
 // Keys of the state records that a group stores in the log.
@@ -227,8 +228,9 @@ const lazySync = time.Second
 
 // lazyDue reports whether a sync is due because records have been unsynced for longer than
 // lazySync. Under load, the sync for the next vote makes those records durable anyway. When the
-// load ends, however, the record of the newest chosen instance remains unsynced. Syncing it is
-// worthwhile: if earlier entries are damaged later, the record proves that they were chosen.
+// load ends, however, the record of the newest chosen instance remains unsynced. That record is
+// worth a sync: if an entry is damaged later, it can be repaired from another member only if the
+// log proves that the entry was chosen.
 func (r *Replica) lazyDue(now paxos.Time) bool {
 	switch {
 	case r.appended <= r.durable:
@@ -404,7 +406,7 @@ func (r *Replica) fetch(now paxos.Time, f paxos.Fetch) {
 // Read returns a chosen entry from the log.
 func (r *Replica) Read(i paxos.Instance) (paxos.Entry, error) { return readEntry(r.log, r.group, i) }
 
-// ReadEntry reads an entry of a group from its log; tools that print logs use it.
+// ReadEntry reads an entry of a group from its log, without a running Replica.
 func ReadEntry(log Reader, group wal.Group, i paxos.Instance) (paxos.Entry, error) {
 	return readEntry(log, group, i)
 }

@@ -109,8 +109,9 @@ func TestAbandonedProposalsFailWithErrTermLost(t *testing.T) {
 	}
 }
 
-// TestRecoveryTreatsTrimmedEntriesAsChosen trims the log before the log has recorded the newest chosen instance.
-// Recovery must count the trimmed entries as chosen, because only chosen entries are trimmed.
+// TestRecoveryTreatsTrimmedEntriesAsChosen trims the log before the log has recorded the newest
+// chosen instance. Recovery must count the trimmed entries as chosen, because only chosen entries
+// are trimmed.
 func TestRecoveryTreatsTrimmedEntriesAsChosen(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
@@ -216,9 +217,9 @@ func TestInstallRejectsOldSnapshot(t *testing.T) {
 	}
 }
 
-// TestSnapshotInstallIsAtomic cuts the power during the sync, at many offsets in a segment.
-// After recovery, the member must have either the snapshot and none of the entries it covers, or no
-// snapshot and the whole log.
+// TestSnapshotInstallIsAtomic interrupts Install at each disk operation, and at many offsets in a
+// segment. After recovery, the member must have either the snapshot and none of the entries it
+// covers, or no snapshot and the whole log.
 func TestSnapshotInstallIsAtomic(t *testing.T) {
 	with, without := 0, 0
 	for pad := 0; pad < 1200; pad += 16 {
