@@ -7,7 +7,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// counter is a handler that puts a token into a channel for every message that it receives.
+// counter is a handler that takes a token from a channel for every message that it receives. The
+// sender adds a token for each message, so the channel's capacity limits the messages in flight.
 type counter struct{ tokens chan struct{} }
 
 func (c *counter) HandleMessages(_ paxos.NodeID, _ paxos.Group, msgs []paxos.Message) {

@@ -113,10 +113,10 @@ func (t *Transport) handshake(ctx context.Context, raw net.Conn, dial paxos.Node
 	return c, nil
 }
 
-// explainHandshake converts a TLS handshake error into one that states the cause; see explain. The
-// connecting node sends the same TLS alert whether it has a different cluster secret or expected a
-// different node at this address. The TLS server name that it requested (asked) tells the two cases
-// apart.
+// explainHandshake converts a TLS handshake error into one that states the cause; see explain. On
+// the accepting side, two causes produce the same TLS alert: the dialer has a different cluster
+// secret, or it expected a different node at this address. The parameter asked, the TLS server name
+// that the dialer requested, tells them apart.
 func (t *Transport) explainHandshake(err error, asked string, dial paxos.NodeID) error {
 	err = explain(err)
 	if dial == 0 && errors.Is(err, ErrWrongSecret) && asked != "" && asked != t.opt.Credentials.ClientConfig(t.opt.Node).ServerName {

@@ -2,16 +2,17 @@
 // agents of a cluster, over TCP with mutual TLS.
 //
 // Each pair of nodes has one connection per direction. The dialer writes and the acceptor reads, so
-// a node that reads slowly never blocks its own messages. Only pongs and call results flow back on
-// a connection. docs/internals/transport.md describes the frames.
+// a node that reads slowly can still send its own messages. Only pongs (responses to pings) and
+// call results flow back on a connection. docs/internals/transport.md describes the frames.
 //
 // Delivery is not reliable. A message that is lost (full queue, broken connection) is counted and
 // never resent: consensus retransmits what it still needs. Messages arrive complete or not at all.
 // Messages with entries, MsgAccept and MsgHandover arrive in the order sent; votes and
 // acknowledgments may overtake them.
 //
-// Frames have no checksum. TLS authenticates every record, a checksum computed at the same point
-// would not detect bit flips in memory before or after it, and entries have end-to-end checksums.
+// Frames have no checksum, because TLS already authenticates the bytes in transit. A frame checksum
+// would cover the same part of the path, and would also miss bit flips in memory before sending or
+// after receiving. Entries have end-to-end checksums.
 //
 // Invariants: the sender of a message is the node in its certificate, not the one in the message;
 // every size from the wire is checked before memory is allocated; Send never blocks; every queue

@@ -42,7 +42,7 @@ const (
 	// paxos.Config.MaxInflight plus one value, because the limit is checked before a value is
 	// added. MaxInflight and a value are each at most 64 MiB.
 	MaxMessage = 2*paxos.MaxEntryData + 4<<20
-	// MaxApp is the largest announcement.
+	// MaxApp is the size of the largest announcement; see Transport.SendApp.
 	MaxApp = 1 << 20
 	// MaxCall is the largest request or result of a call.
 	MaxCall = 4 << 20

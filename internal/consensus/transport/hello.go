@@ -16,7 +16,7 @@ const Version = 1
 type Hello struct {
 	// Version is the protocol version; the transport fills it in.
 	Version int `json:"version"`
-	// Cluster is the cluster's identity; empty on a blank node.
+	// Cluster is the cluster's identity; empty if the node has not joined a cluster yet.
 	Cluster string `json:"cluster,omitempty"`
 	// Node is the sender; the transport fills it in and checks it against the
 	// certificate.

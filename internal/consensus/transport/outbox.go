@@ -19,9 +19,8 @@ const (
 	// a time. Urgent messages, such as votes, are written between two chunks. A larger message
 	// forms its own chunk.
 	chunkSize = 256 << 10
-	// refData is the mean entry size, in bytes, from which a message counts as large. The entry
-	// data of a large message is not copied into the queue, but is written from the sender's own
-	// buffers.
+	// refData is the minimum average entry size, in bytes, of a large message. The entry data of a
+	// large message is not copied into the queue, but is written from the sender's own buffers.
 	refData = 8 << 10
 	// keepChunks is how many chunk buffers a busy outbox retains for reuse. keepBuffer is the size
 	// of the largest buffer that an idle outbox retains.
@@ -36,9 +35,9 @@ const (
 // that it reports as sent.
 //
 // Frames are encoded when they are queued, so their size is exact and the caller may reuse its
-// memory immediately. The exception is the data of large messages, which is immutable. That data is
-// written in place, or copied chunk by chunk if the writer needs contiguous buffers, so it takes no
-// extra memory however many messages are queued.
+// memory immediately. The exception is the entry data of large messages. That data is immutable, so
+// the queue only refers to it. It is written directly from the caller's memory, or copied one chunk
+// at a time if TLS is used.
 //
 // The field named writing acts as the write lock. It is held by the writer goroutine, or by a
 // sender that writes directly.
@@ -287,8 +286,9 @@ func (o *outbox) takePieces() [][]byte {
 	return o.burst
 }
 
-// takeChunk removes the next chunk from the ordered lane and returns its frames. If the chunk is
-// one large frame, takeChunk instead stores it in o.large, to be written in pieces.
+// takeChunk removes and returns the next frames to write: the whole urgent lane if it has any
+// frames, and otherwise the next chunk of the ordered lane. If that chunk is one large frame,
+// takeChunk stores it in o.large, to be written in pieces, and returns nil.
 func (o *outbox) takeChunk() []byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -312,7 +312,8 @@ func (o *outbox) takeChunk() []byte {
 	return o.taken
 }
 
-// trim releases most buffers. It is called when the writer has been idle for a while.
+// trim releases most buffers, so that an idle connection uses little memory. It does nothing while
+// data is queued or being written.
 func (o *outbox) trim() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -180,9 +180,8 @@ func accepts(from, to paxos.NodeID, n, size int) []paxos.Message {
 	return msgs
 }
 
-// relay is a TCP relay that injects faults. Cutting it closes all connections and refuses new
-// connections. Freezing it simulates a partition: connections stay open, but no bytes are
-// forwarded.
+// relay is a TCP proxy that injects faults. The method cut closes all current connections. The
+// method freeze simulates a network partition: connections stay open, but no bytes are forwarded.
 type relay struct {
 	ln     net.Listener
 	target string

@@ -43,10 +43,12 @@ type Options struct {
 	Self func() Hello
 	// Admit decides whether to accept another node, given that node's Hello. If Admit returns an
 	// error, the node is refused, and both sides report the error. The error should wrap a reason
-	// such as ErrWrongCluster. Admit is called for connections in both directions. After SetPeers
-	// and Recheck, it is called again for each accepted connection, with the original Hello. A peer
-	// that was blank when it connected therefore still appears blank. Calls can occur at any time,
-	// and concurrently.
+	// such as ErrWrongCluster. Admit is called for connections in both directions, at any time and
+	// concurrently.
+	//
+	// After SetPeers and Recheck, Admit is called again for each accepted connection, with the
+	// original Hello. If the peer has joined a cluster since it connected, Hello.Cluster is
+	// therefore still empty.
 	Admit       func(Hello) error
 	Credentials Credentials
 	// Insecure disables TLS, for benchmarks that measure its cost. Node IDs are then not
@@ -268,8 +270,9 @@ func (t *Transport) Send(to paxos.NodeID, group paxos.Group, msgs []paxos.Messag
 	}
 }
 
-// SendApp queues an announcement for a peer. It never blocks. An error means that the announcement
-// was dropped; nil does not guarantee delivery.
+// SendApp queues an announcement for a peer. An announcement is an opaque, one-way message of the
+// application. SendApp never blocks. An error means that the announcement was dropped; nil does not
+// guarantee delivery.
 func (t *Transport) SendApp(to paxos.NodeID, payload []byte) error {
 	p := (*t.peers.Load())[to]
 	switch {

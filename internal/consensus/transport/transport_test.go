@@ -78,7 +78,7 @@ func TestMessageWithWrongSenderOrReceiverIsDropped(t *testing.T) {
 	}
 }
 
-func TestMessageSizeLimit(t *testing.T) {
+func TestLargestEntryIsDeliveredAndOversizedMessageIsDropped(t *testing.T) {
 	checkLeaks(t)
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	connect(t, one, two)
@@ -261,7 +261,7 @@ func TestRecheckDisconnectsRemovedMember(t *testing.T) {
 	waitPeer(t, two, 1, func(s PeerStatus) bool { return s.Connected })
 }
 
-func TestOptionsAreChecked(t *testing.T) {
+func TestInvalidOptionsAreRejected(t *testing.T) {
 	for name, invalidate := range map[string]func(*Options){
 		"node":        func(o *Options) { o.Node = 0 },
 		"listener":    func(o *Options) { o.Listener = nil },
