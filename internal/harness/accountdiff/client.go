@@ -40,7 +40,8 @@ func (o outcome) code() uint16 {
 	return 0
 }
 
-// says reports whether the outcome is an error with the given code whose message contains the text.
+// says reports whether the outcome is an error with the given code, and whether its message
+// contains the text.
 func (o outcome) says(code uint16, text string) bool {
 	return o.code() == code && strings.Contains(o.err.Error(), text)
 }
@@ -63,7 +64,7 @@ type client struct {
 	conn       *sql.Conn
 	greeting   greetingRecorder
 	loginID    string // CONNECTION_ID() directly after the login
-	failedCall bool   // see possibleTransaction
+	failedCall bool   // a CALL or EXECUTE has failed, and no statement has succeeded since
 }
 
 // greetingRecorder keeps the first bytes that a server sends, because the driver does not expose
@@ -81,7 +82,8 @@ func (g *greetingRecorder) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// connectionID returns the ID that follows the packet header and the server's version.
+// connectionID returns the connection ID from the handshake packet. The ID follows the packet
+// header and the server version.
 func (g *greetingRecorder) connectionID() string {
 	_, rest, _ := bytes.Cut(g.first[4:], []byte{0})
 	return fmt.Sprint(binary.LittleEndian.Uint32(rest))

@@ -14,8 +14,9 @@ type exception string
 const (
 	// forbiddenGrant is a GRANT of one of forbiddenPrivileges. It must fail and change nothing.
 	forbiddenGrant exception = "GRANT of a privilege that clients cannot hold"
-	// untranslatedGrant is a GRANT or REVOKE in a routine's dynamic SQL, where the proxy cannot
-	// translate privileges (see equivalents). It may fail, and must then change nothing.
+	// untranslatedGrant is a GRANT or REVOKE of ALL, RELOAD or REPLICATION SLAVE in a routine's
+	// dynamic SQL. The proxy normally replaces these privileges (see equivalents), but cannot do so
+	// inside a routine. The statement may fail, and must then change nothing.
 	untranslatedGrant exception = "ALL, RELOAD or REPLICATION SLAVE in the dynamic SQL of a routine"
 	// outdatedID is a KILL inside a stored routine that names a connection ID from before a change
 	// of master. The KILL may fail with error 1094, or with 1095 if one of the node's own threads
@@ -46,7 +47,8 @@ const (
 	undefinedOrder exception = "overlapping patterns whose order MySQL does not define"
 )
 
-// errUndefinedOrder ends a sequence without a difference; see undefinedOrder.
+// errUndefinedOrder ends a sequence whose outcome depends on the undefined order of grant patterns
+// (see undefinedOrder). It is not reported as a difference.
 var errUndefinedOrder = errors.New(string(undefinedOrder))
 
 // accessDenied lists the errors for missing privileges on a schema, table, column or routine.

@@ -37,9 +37,10 @@ func (r *runner) crossFault() error {
 	return r.compareGrants(admin)
 }
 
-// replayInterrupted executes the interrupted statement on the stock server, unless the cluster's
-// response shows that it was not executed. If the response does not tell, the statement is skipped
-// and uncertain is true.
+// replayInterrupted keeps the stock server in step with the cluster, after a change of master may
+// have interrupted a statement. If the cluster's response shows that the statement ran, the stock
+// server executes it too, and the outcomes are compared. Otherwise the stock server skips it. The
+// result uncertain is true if the response leaves open whether the statement ran.
 func (r *runner) replayInterrupted(admin *session, got outcome) (uncertain bool, err error) {
 	switch {
 	case got.says(errDeadlock, "phxsql") && !r.fault.Planned, got.says(errShutdown, "nothing was done"):
@@ -55,7 +56,8 @@ func (r *runner) replayInterrupted(admin *session, got outcome) (uncertain bool,
 	return uncertain, nil
 }
 
-// resume checks that a session has survived the fault, unless an exception applies.
+// resume checks that a session has survived the change of master. A closed session is accepted only
+// if one of the documented exceptions applies.
 func (r *runner) resume(user string) error {
 	s := r.sessions[user]
 	got := s.cluster.query(r.ctx, "DO 0")

@@ -31,8 +31,8 @@ type generator struct {
 	// The field passwords is true if this sequence's accounts have passwords. Only some sequences
 	// use them, because hashing passwords takes most of a sequence's run time.
 	passwords bool
-	// The field tracked is true if the server tracks failed logins, so that one failed login locks
-	// an account. The sequence then never uses a wrong password.
+	// The field tracked is true if the accounts are created with FAILED_LOGIN_ATTEMPTS 1. One
+	// failed login would lock such an account, so the sequence never uses a wrong password.
 	tracked bool
 }
 
@@ -186,7 +186,8 @@ func (g *generator) revoke() statement {
 		g.maybe(10, " IGNORE UNKNOWN USER")))
 }
 
-// createRoles returns a statement that is not prepared, because MySQL cannot prepare CREATE ROLE.
+// createRoles returns a CREATE ROLE statement for the sequence's roles. The statement is never sent
+// as a prepared statement, because MySQL cannot prepare CREATE ROLE.
 func (g *generator) createRoles() statement {
 	s := g.asAdmin(fmt.Sprintf("CREATE ROLE %v, %v", g.roles[0], g.roles[1]))
 	if s.form != inRoutine {

@@ -31,7 +31,8 @@ type kill struct {
 
 func (k kill) withID(id string) string { return k.text + " " + fmt.Sprintf(k.operand, id) }
 
-// killOutcome is what the killer and the victim observe.
+// killOutcome holds the response to a KILL, and the state of the target session (the victim)
+// afterward.
 type killOutcome struct {
 	outcome
 	victim string
@@ -52,9 +53,10 @@ func (k kill) run(r *runner) error {
 		return err
 	}
 	killer := admin
-	// Send the KILL through a new connection in two cases. If the sender is an ordinary user, that
-	// is what drivers do. If the KILL is in dynamic SQL, it could close an existing session that
-	// has survived a failover; see lostValue.
+	// Send the KILL through a new connection in two cases. An ordinary user does so to imitate
+	// drivers, which open a second connection to cancel a statement. A KILL in a routine's dynamic
+	// SQL needs a new connection because the proxy may refuse that call in a session that has
+	// survived a failover; see lostValue.
 	if k.user != "" || k.form == inDynamicRoutine {
 		if killer, err = r.openAs(k.user); killer == nil {
 			return err
@@ -130,7 +132,8 @@ func (k kill) execute(r *runner, admin, killer, victim *client) (o killOutcome, 
 	} else {
 		o.outcome = killer.send(r.ctx, k.form, k.withID(id), r.seed)
 	}
-	// MySQL can deliver a KILL QUERY to the next statement of a session that has just become idle.
+	// Check whether the victim is still connected. Error 1317 counts as connected, because a KILL
+	// QUERY can interrupt the next statement of a session that has just become idle.
 	switch next := victim.query(r.ctx, "DO 0"); {
 	case next.disconnected():
 		o.victim = victimClosed

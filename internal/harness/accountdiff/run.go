@@ -62,9 +62,9 @@ type batch struct {
 	spread          time.Duration
 }
 
-// Run runs the sequences concurrently, and injects the fault when each has reached its middle. At
-// the end, it compares the grants on every member and drops what the sequences have created. The
-// seeds of the sequences must differ.
+// Run runs the sequences concurrently. When all of them have finished their first half, it injects
+// the fault. At the end, it compares the grants on every member and drops what the sequences have
+// created. The seeds of the sequences must differ.
 func (t *Tester) Run(ctx context.Context, sequences []Sequence, fault sessiondiff.Fault) ([]Result, error) {
 	endpoints, err := t.Target.Endpoints(ctx)
 	if err != nil {

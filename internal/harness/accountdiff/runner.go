@@ -14,8 +14,8 @@ type session struct {
 	address        string // of the cluster's node
 	roles          string // the argument of the last successful SET ROLE
 	migrated       bool
-	accountChanged bool // see changedAccount
-	usedRoutine    bool // see lostState
+	accountChanged bool // the account has changed since the login; see changedAccount
+	usedRoutine    bool // the session has called a stored routine; see lostState
 }
 
 func (s *session) close() {
@@ -34,7 +34,7 @@ type runner struct {
 	lostIDs     []string // handshake IDs of the sessions that the fault has closed on surviving nodes
 	result      Result
 
-	grantedAdminOption bool // see statement.outdatesCache
+	grantedAdminOption bool // the sequence has granted a role WITH ADMIN OPTION
 }
 
 func (r *runner) logf(format string, args ...any) {
@@ -75,8 +75,8 @@ func (r *runner) open(user, password string) (*session, error) {
 	return s, nil
 }
 
-// openAs is like open, but uses the current password. An empty user means the administrator, whose
-// login must succeed.
+// openAs logs in to both systems with the user's current password. An empty user means the
+// administrator, whose login must succeed.
 func (r *runner) openAs(user string) (*session, error) {
 	if user != "" {
 		return r.open(user, r.credentials[r.credentials.match(user)].current)

@@ -13,7 +13,7 @@ type statement struct {
 	form       form
 	accounts   []account         // the accounts whose logins the statement can affect
 	effect     func(credentials) // if not nil, is called when the statement has succeeded
-	forbidden  bool              // see forbiddenGrant
+	forbidden  bool              // the cluster must refuse the statement; see forbiddenGrant
 	equivalent string            // if not empty, the stock server executes this text; see equivalents
 }
 
@@ -57,20 +57,22 @@ func (st statement) run(r *runner) error {
 	return r.query(admin, "FLUSH PRIVILEGES")
 }
 
-// outdatesCache reports whether the statement may leave MySQL's privilege cache inconsistent with
-// the grant tables. The test cannot use such a statement. Any failed account statement reloads the
-// cache, including one from a concurrent test sequence. The stock server's later results would
-// therefore depend on timing.
+// outdatesCache reports whether the statement may leave MySQL's in-memory privilege cache
+// inconsistent with the grant tables. The caller then runs FLUSH PRIVILEGES, to keep later results
+// independent of timing. Otherwise the cache would be reloaded at an unpredictable moment, because
+// any failed account statement reloads it, even one from a concurrent sequence.
 func (st statement) outdatesCache(r *runner) bool {
 	switch {
 	case strings.HasSuffix(st.text, " WITH ADMIN OPTION"):
 		r.grantedAdminOption = true
-	case strings.HasPrefix(st.text, "GRANT '"): // only the cache loses an existing ADMIN OPTION
+	case strings.HasPrefix(st.text, "GRANT '"): // granting a role again drops its ADMIN OPTION, but only in the cache
 		return r.grantedAdminOption
 	case strings.HasPrefix(st.text, "RENAME USER"): // the cache keeps the grants sorted by the account's former host
 		return true
 	}
-	return strings.Contains(st.text, "GRANT OPTION ON *.*") // the cache keeps the option for dynamic privileges
+	// After REVOKE GRANT OPTION ON *.*, the cache still has the grant option for dynamic
+	// privileges.
+	return strings.Contains(st.text, "GRANT OPTION ON *.*")
 }
 
 // record updates the test's model of roles, passwords and sessions after a statement has succeeded.
