@@ -18,8 +18,8 @@ var (
 	testsRow   = regexp.MustCompile(`(?m)^\| (\d+) \| (.*?) \|(.*)\|$`)
 )
 
-// testsInGate returns all test names. The value for each name is true if 'make test' runs that
-// test.
+// testsInGate returns a map with the names of all tests in the module. The value is true if 'make
+// test' runs that test.
 func testsInGate(t *testing.T) map[string]bool {
 	tests := map[string]bool{}
 	for _, file := range files(t, "_test.go") {

@@ -166,8 +166,8 @@ func foreignWrites(f *ast.FuncDecl, parts map[string]bool) []string {
 	return found
 }
 
-// TestExternalAssignmentsToNestedStructsAreDetected checks that foreignWrites detects assignments to the fields of a nested
-// struct.
+// TestExternalAssignmentsToNestedStructsAreDetected checks that foreignWrites detects assignments
+// to the fields of a nested struct.
 func TestExternalAssignmentsToNestedStructsAreDetected(t *testing.T) {
 	const text = "package p\nfunc f() { l.data.lost = 1; d := &l.data; d.count++; d.view.x = 2; l.now = 3; x := &y; x.z = 4 }"
 	f, err := parser.ParseFile(token.NewFileSet(), "p.go", text, 0)
