@@ -137,10 +137,10 @@ func (r *reader) index(table, name string, predicates []string) {
 	for i, p := range predicates {
 		selects = append(selects, fmt.Sprintf("SELECT %d, k, v FROM %s FORCE INDEX (`%s`) WHERE %s", i, table, name, p))
 	}
-	// unused reports whether the query plan ignores the index. That happens for an index on a
-	// string function if the session's collation differs from the one with which the index was
-	// defined. A plan without a table does not count: EXPLAIN shows that when a lookup in a unique
-	// index finds no row.
+	// unused reports whether the query plan ignores the index. The optimizer ignores an index on a
+	// string function if the session's collation differs from the collation at the time of the
+	// index's creation, so the loop below tries other collations. A plan without a table is
+	// accepted: EXPLAIN shows such a plan when a lookup in a unique index finds no row.
 	unused := func() bool {
 		plan := r.query("EXPLAIN FORMAT = TRADITIONAL " + selects[0])
 		return r.err == nil && plan.value(0, "key") != name && plan.value(0, "table") != null

@@ -69,10 +69,12 @@ func (g *generator) rebuild(table string) transaction {
 		"OPTIMIZE TABLE %s", "ALTER TABLE %s ORDER BY v"), table), "")
 }
 
-// ddl returns a transaction that sends a DDL statement. A proxy must recognize DDL in any form, so
-// ddl picks a form at random: sent directly, prepared, after another statement, or in a procedure.
-// The last argument is optional marker text. The table's definition contains that text if and only
-// if the statement has committed.
+// ddl returns a transaction that sends a DDL statement. The proxy must recognize DDL in any form,
+// so ddl picks a form at random: sent directly, prepared, after another statement, or in a
+// procedure.
+//
+// The argument adds is optional. It is text, such as the name of a new column, that appears in SHOW
+// CREATE TABLE if and only if the statement has committed.
 func (g *generator) ddl(table, statement, adds string) transaction {
 	last := step{sql: statement}
 	var before []step

@@ -38,7 +38,8 @@ func Compare(want, got Answers) []Difference {
 	for _, q := range slices.SortedFunc(maps.Keys(all), func(a, b readKey) int {
 		return cmp.Or(strings.Compare(a.table, b.table), strings.Compare(a.through, b.through))
 	}) {
-		if q.through != modelColumns { // Skip the read of the model's columns, because the full table scan includes them.
+		// Skip the result for the columns k and v, because the table scan includes those columns.
+		if q.through != modelColumns {
 			found = append(found, compare(q, want[q], got[q])...)
 		}
 	}

@@ -89,8 +89,9 @@ func checkRows(s *Scene, records []record, got Answers) []Difference {
 	return closest
 }
 
-// replay builds a model by applying the acknowledged transactions. The second argument is a bit
-// mask that selects which transactions with an unknown outcome are also applied.
+// replay builds a model by applying the acknowledged transactions. The argument committed is a bit
+// mask with one bit for each transaction with an unknown outcome. Those whose bit is set are
+// applied too.
 func replay(records []record, committed int) model {
 	m := model{}
 	for _, r := range records {

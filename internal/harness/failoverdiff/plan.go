@@ -36,8 +36,7 @@ const (
 	DuringRepair Moment = "during a repair"
 )
 
-// Backlog is the way in which replication is delayed on followers, so that they lag when the
-// failover happens.
+// Backlog is the way in which followers are made to lag behind the master before the failover.
 type Backlog string
 
 // Values of Backlog.
@@ -71,7 +70,10 @@ type Plan struct {
 	Follower int
 	Scenes   []*Scene
 
-	faultAfter int // if the moment is DuringLoad: the number of transactions that end before the fault is injected
+	// faultAfter determines when the fault is injected. For DuringLoad, it is the approximate
+	// number of transactions that end first. For DuringDDL, it is the delay after the DDL statement
+	// is sent, in units of 2 ms.
+	faultAfter int
 }
 
 // Scene is a scenario: a group of tables and the clients that write them. Its name is the prefix of
@@ -85,17 +87,18 @@ type Scene struct {
 	// programs are the statements that create the scene's triggers. They run after the tables are
 	// created.
 	programs []string
-	// app holds the application's values of the session variables that affect expressions. Readers
-	// use the time zone from this list. If the field pinned is true, all writers use the whole
-	// list. That is needed for functional indexes, which MySQL corrupts if writers evaluate the
+	// app holds assignments to the session variables that affect the results of expressions, such
+	// as time_zone and lc_time_names. Readers use only its time zone. If the field pinned is true,
+	// all writers use the whole list; otherwise each writer picks its own values. Functional
+	// indexes need identical settings, because MySQL corrupts such an index if writers evaluate its
 	// expression differently.
 	app    []string
 	pinned bool
 	// If the field overlap is true, all transactions begin explicitly and stay open for a moment,
 	// so that they overlap in time.
 	overlap bool
-	// If the field retags is true, each transaction of a writer picks a value of column k, and
-	// deletes all rows with that value. Some transactions first insert many rows.
+	// If the field retags is true, each explicit transaction deletes all rows with one value of
+	// column k. Half of these transactions first insert many rows; see generator.retag.
 	retags bool
 	// alters are the scene's DDL transactions, which are divided among the phases.
 	alters  []transaction
@@ -118,8 +121,8 @@ func NewPlan(seed uint64) *Plan {
 		p.Moment, p.Backlog = DuringRepair, NoBacklog
 		p.Scenes = append(p.Scenes, g.damagedScene())
 	}
-	// The first scene runs DDL. The failover always interrupts this scene, but not necessarily the
-	// other scenes.
+	// The first scene runs DDL. If the fault is injected under load, this scene's clients are
+	// always active at that time. The clients of the other scenes may be idle.
 	kinds := []sceneKind{pick(g, ddlScenes...)}
 	for _, i := range g.Perm(len(otherScenes))[:3] {
 		kinds = append(kinds, otherScenes[i])

@@ -35,8 +35,8 @@ func NewRun(p *Plan, tally *Tally) *Run {
 	return r
 }
 
-// Due returns a channel that is closed when it is time to remove the master. That time comes when
-// the Interrupted phase reaches the plan's Moment, or when the phase ends.
+// Due returns a channel that is closed when the caller should inject the fault. That is when the
+// Interrupted phase reaches the plan's Moment, or at the latest when that phase ends.
 func (r *Run) Due() <-chan struct{} { return r.due }
 
 // Stop ends each session after its current transaction.

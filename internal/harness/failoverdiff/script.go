@@ -33,8 +33,8 @@ type definitionChange struct{ table, adds string }
 
 type step struct {
 	sql      string
-	prepared bool   // the transaction is sent with the binary protocol
-	change   change // the transaction's effect on the model if it commits; nil if the model does not track the effect
+	prepared bool   // the statement is sent as a prepared statement
+	change   change // the statement's effect on the model; nil if the model does not track the effect
 }
 
 const (
@@ -175,10 +175,10 @@ func (t *table) delete(k int) step {
 	return t.step(fmt.Sprintf("DELETE FROM %s WHERE k = %d", t.name, k), func(c contents) { c[k] = nil })
 }
 
-// retag generates a transaction that deletes the rows with one key. Half of these transactions
-// first insert many rows. The mix of small and large transactions provokes a hazard on replicas: if
-// parallel appliers deadlock, InnoDB rolls back the smaller transaction, even if it must commit
-// first.
+// retag generates the statements of a transaction that deletes all rows with one value of k. Half
+// of these transactions first insert many rows. The mix of small and large transactions provokes a
+// known problem on replicas: if parallel applier threads deadlock, InnoDB rolls back the smaller
+// transaction, even if the commit order requires that transaction to commit first.
 func (g *generator) retag(t *table, writer int) []step {
 	deletion := t.delete(g.key(t, writer))
 	if g.oneIn(2) {

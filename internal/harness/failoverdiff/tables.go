@@ -95,8 +95,9 @@ type expression struct{ sqlType, text string }
 // expressions lists the expressions for generated columns and functional indexes. They need a table
 // with dateColumn and timeColumn.
 //
-// MySQL evaluates the last two with the settings of whichever session opened the table. If sessions
-// have different settings, a virtual column that uses one of those two has no defined value.
+// MySQL evaluates the last two expressions with the settings of whichever session opened the table.
+// If sessions have different settings, the value of a virtual column that uses either expression is
+// therefore unpredictable.
 var expressions = []expression{
 	{"DATE", "DATE(ts)"},
 	{"INT", "HOUR(ts)"},
