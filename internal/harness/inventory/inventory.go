@@ -28,8 +28,8 @@ type Options struct {
 	SkipRows []string
 	// AccountPrefix selects accounts by the beginning of the user name.
 	AccountPrefix string
-	// ASCIILogins omits logins with non-ASCII user names, which a server that forces its character
-	// set on clients misreads.
+	// ASCIILogins makes Logins skip user names with non-ASCII characters. A server that ignores the
+	// client's character set misreads such names.
 	ASCIILogins bool
 }
 
@@ -151,7 +151,8 @@ func (row record) join(columns, separator string) string {
 	return strings.Join(values, separator)
 }
 
-// add records one fact for each attribute of an object.
+// add records an object as one fact. The value of the fact lists the given attributes, except those
+// that are absent, NULL or empty.
 func (r *reader) add(object string, row record, attributes string) {
 	var values []string
 	for attribute := range strings.FieldsSeq(attributes) {

@@ -20,7 +20,8 @@ var (
 // normalize hides the differences in how releases print an attribute.
 func (r *reader) normalize(attribute, value string) string {
 	switch attribute {
-	case "status": // normalize the REPLICA_SIDE_ statuses, which a cluster uses for events that run on its master
+	// Treat REPLICA_SIDE_DISABLED (formerly SLAVESIDE_DISABLED) as DISABLED.
+	case "status":
 		return strings.TrimPrefix(strings.TrimPrefix(value, "SLAVESIDE_"), "REPLICA_SIDE_")
 	case "event_definition", "routine_definition", "action_statement":
 		// Ignore a trailing delimiter, which a server may store, and backticks, which the import
@@ -57,7 +58,9 @@ func (r *reader) normalizeRow(row record) record {
 	if row["index_type"] == "HASH" { // an index of a MEMORY table; InnoDB has no hash indexes
 		row["index_type"], row["collation"] = "BTREE", "A"
 	}
-	if hasTimestampDefault(row) { // the default is shown in the time zone of the session that defined it; ignore it here, because the function Rows compares it
+	// Ignore the default of a TIMESTAMP column, because it is shown in the time zone of the session
+	// that defined it. The function Rows compares the default instead.
+	if hasTimestampDefault(row) {
 		row["column_default"] = "timestamp"
 	}
 	if !r.Legacy {
@@ -77,8 +80,8 @@ func (r *reader) normalizeRow(row record) record {
 			row["column_default"] = string(text)
 		}
 	}
-	// Ignore the member list of an ENUM or SET, because MySQL 5.7 truncates members that are not UTF-8. Rows
-	// compares the stored values.
+	// Ignore the member list of an ENUM or SET, because MySQL 5.7 truncates members that are not
+	// UTF-8. The function Rows compares the stored values.
 	if row["collation_name"] == "binary" {
 		row["column_type"] = row["data_type"]
 	}
@@ -90,7 +93,7 @@ func (r *reader) normalizeRow(row record) record {
 	return row
 }
 
-// hasTimestampDefault reports whether a column is a TIMESTAMP with a constant default other than zero.
+// hasTimestampDefault reports whether a column is a TIMESTAMP whose default is a nonzero constant.
 func hasTimestampDefault(column record) bool {
 	return column["data_type"] == "timestamp" && (strings.HasPrefix(column["column_default"], "19") || strings.HasPrefix(column["column_default"], "20"))
 }

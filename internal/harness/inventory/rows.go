@@ -82,7 +82,9 @@ func (r *reader) jsonTypes(table, column string) string {
 		types = append(types, fmt.Sprintf("IFNULL(JSON_TYPE(JSON_EXTRACT(%s, _utf8mb4 x'%x')), '')", column, path))
 	}
 	all := "CONCAT_WS(',', " + strings.Join(types, ", ") + ")"
-	if r.Legacy { // ignore whether integers are unsigned; losing that property is a documented limit of the migration's initial copy
+	// Ignore whether integers are unsigned. The initial copy of a migration from MySQL 5.7 loses
+	// that property, which is a documented limitation.
+	if r.Legacy {
 		return "REPLACE(" + all + ", 'UNSIGNED ', '')"
 	}
 	return all
