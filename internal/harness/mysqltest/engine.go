@@ -65,9 +65,9 @@ type process struct {
 	err    error // the result of the process; valid once the exited channel is closed
 }
 
-// spawn starts cmd, and asks the kernel to kill the child when this process dies. The kernel
-// actually kills the child as soon as the thread that forked it ends. A goroutine therefore keeps
-// that thread alive until the child has exited.
+// spawn starts cmd as a child process that cannot outlive this process. It uses Linux's
+// parent-death signal, which the kernel sends as soon as the thread that forked the child ends. A
+// goroutine therefore keeps that thread alive until the child has exited.
 func spawn(cmd *exec.Cmd, wrap func(*exec.Cmd) func()) (*process, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if wrap != nil {

@@ -11,8 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// Series is like Release, but takes a series, such as "5.7", "8.0" or "8.4", and returns its pinned
-// release. Note that MySQL 5.7 writes a binary log only with --log-bin and --server-id.
+// Series returns an installation of the pinned release of a MySQL series, such as "5.7", "8.0" or
+// "8.4". Like Release, it downloads the release or skips the test if necessary. Note that MySQL 5.7
+// writes a binary log only with --log-bin and --server-id.
 func Series(t testing.TB, series string) install.Install {
 	t.Helper()
 	release := install.Pinned(series)

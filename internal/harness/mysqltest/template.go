@@ -67,8 +67,9 @@ func (tp Template) Seed(ctx context.Context, dir string) error {
 	return os.WriteFile(filepath.Join(data, "phxsql.json"), []byte(marker), 0o640)
 }
 
-// SeedNode is like Seed, but omits the template's certificates and RSA keys. Members of a real
-// cluster do not share keys, and shared keys would hide a bug that uses the wrong member's key.
+// SeedNode prepares the data directory of a cluster member. It calls Seed, and then removes the
+// template's certificates and RSA keys. Members of a real cluster do not share keys, and shared
+// keys would hide a bug that uses the wrong member's key.
 func (tp Template) SeedNode(ctx context.Context, dir string) error {
 	if err := tp.Seed(ctx, dir); err != nil {
 		return err
@@ -195,8 +196,8 @@ func copyTree(to, from string) error {
 		if d.IsDir() {
 			return os.MkdirAll(filepath.Join(to, name), 0o750)
 		}
-		// A cleanly stopped server does not need its doublewrite files. It creates them in less time
-		// than it takes to read them.
+		// Skip the doublewrite files. A cleanly stopped server does not need them, and creates new
+		// ones faster than it reads existing ones.
 		if filepath.Ext(name) == ".dblwr" {
 			return nil
 		}
