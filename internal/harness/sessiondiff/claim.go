@@ -13,7 +13,7 @@ import (
 type claim int
 
 const (
-	answered    claim = iota // a normal response, which must equal the response of the stock (unmodified, standalone) MySQL server
+	answered    claim = iota // a normal response, which must equal the stock server's response
 	rolledBack               // not executed; the transaction was rolled back
 	executed                 // executed completely; the response was lost
 	notExecuted              // not executed; the session has ended
@@ -62,10 +62,10 @@ func (r response) reason() string {
 
 func (r *Result) last() exchange { return r.exchanges[len(r.exchanges)-1] }
 
-// delivered returns the session's commands, with their responses, that are known to have reached
-// the cluster. If the last command was not executed, it is omitted. So are the commands directly
-// before it that have no response in the MySQL protocol, because the session may have ended before
-// they arrived.
+// delivered returns the exchanges whose commands are known to have reached the cluster. If the last
+// command was not executed, it is omitted. In that case, the commands directly before it are
+// omitted too if the protocol defines no response for them, as for COM_STMT_CLOSE. The session may
+// have ended before such commands arrived.
 func (r *Result) delivered() []exchange {
 	if r.last().claim() != notExecuted {
 		return r.exchanges
@@ -109,9 +109,9 @@ func (r *Result) checkClaims() *difference {
 	return nil
 }
 
-// mustBePinned reports whether the session ended with an error that is legitimate only for a pinned
-// session. A session is pinned if it has state that cannot migrate: an open transaction, a lock, a
-// temporary table, a handler or a cursor.
+// mustBePinned reports whether the proxy ended the session in a way that is acceptable only if the
+// session was pinned. A session is pinned if it has state that cannot migrate to another server: an
+// open transaction, a lock, a temporary table, an open HANDLER or a cursor.
 func (r *Result) mustBePinned() bool {
 	e := r.last()
 	return e.claim().endsSession() && !r.killed(0, e.answered) && e.reason() != "[lost_value]" && !r.changedTrackers()
@@ -126,9 +126,9 @@ func (r *Result) changedTrackers() bool {
 		})
 }
 
-// endings handles a session whose last commands have an unknown outcome. It lists what the cluster
-// may have executed of those commands: nothing, the first few, or the first few and part of the
-// next.
+// endings lists the ways in which the cluster may have executed the last commands of a session, if
+// their outcome is unknown. Each ending is a list of commands: none, the first few, or the first
+// few and part of the next. If the outcome is known, the only ending is the empty one.
 func (r *Result) endings() [][]command {
 	endings := [][]command{nil}
 	if r.last().claim() != unknown {

@@ -51,9 +51,9 @@ const statusReadOnly = 0x2000
 
 // tolerance lists the permitted deviations of a response.
 type tolerance struct {
-	rebuilt bool // the response may be an OK packet that the proxy rebuilt from the log
+	rebuilt bool // the master failed during the command, so the proxy may have rebuilt the OK packet from the log
 	tracker bool // a session migration or a proxy error has discarded pending session tracker data
-	// These two fields mark the cases in which the proxy and a stock server legitimately report
+	// The next two fields cover the cases in which the proxy and a stock server legitimately report
 	// different transaction states (session_track_transaction_info).
 	//
 	// The field unrequested is true if the session has not enabled tracking, or has enabled it only
@@ -67,13 +67,14 @@ type tolerance struct {
 	// the session enabled the transaction tracker. A stock server clears those characteristics only
 	// at the end of a later transaction, and then sends an extra, empty tracker report.
 	leftover bool
-	// The field inherits is true if the command calls a procedure whose affected-rows count is that
-	// of the previous statement. After a session migration, that count may be 0.
+	// The field inherits is true if the command calls a procedure that leaves the affected-rows
+	// count unchanged. Its response then repeats the count of the previous statement. After a
+	// session migration, that count may be 0.
 	inherits bool
-	// The field selects is true if the command changes the default schema. After a session has
-	// migrated, schema reports in the session state are compared only for such commands. MySQL also
-	// reports the schema whenever a command loads a stored routine, and a migrated session loads
-	// its routines again.
+	// The field selects is true if the command changes the default schema. After a migration, the
+	// schema in the session state information is compared only for such commands. The reason is
+	// that MySQL also reports the schema when a command loads a stored routine, and a migrated
+	// session must load its routines again.
 	selects  bool
 	fromLog  bool // an earlier response may have been rebuilt from the log
 	migrated bool // a fault has begun, so the session may have migrated

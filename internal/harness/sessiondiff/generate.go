@@ -19,7 +19,7 @@ type generator struct {
 	favorite topic
 	prepared []command
 
-	hasSavepoint, appended, serializable, scansGaps bool // see withoutGapLock
+	hasSavepoint, appended, serializable, scansGaps bool // what the session has done so far; see withoutGapLock
 }
 
 func pick[T any](g *generator, from ...T) T { return from[g.IntN(len(from))] }
@@ -177,9 +177,10 @@ func (g *generator) multiStatement() command {
 	return c
 }
 
-// mayHideWhere reports whether a string literal in an UPDATE could swallow the WHERE clause. That
-// happens if the server does not end the literal at the intended quote, but at a quote in a later
-// statement. The UPDATE would then change the rows of all sessions.
+// mayHideWhere reports whether an UPDATE could lose its WHERE clause if another statement is
+// appended. With NO_BACKSLASH_ESCAPES, for example, the server ends the literal 'it\'s' early, and
+// the last quote opens a new literal. That literal extends over the WHERE clause, up to a quote in
+// the next statement. The UPDATE would then change the rows of all sessions.
 func mayHideWhere(text string) bool {
 	_, update, _ := strings.Cut(strings.ToUpper(text), "UPDATE")
 	return strings.Contains(update, `\'`) && strings.Contains(update, "WHERE")

@@ -147,9 +147,9 @@ func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 			}
 			previous, deferred = e.answered, e.err != nil || len(e.packets) == 0 || e.packets[len(e.packets)-1].kind != "OK"
 			t.tracker = t.tracker && !slices.ContainsFunc(e.packets, func(p packet) bool { return p.kind == "OK" })
-			// Allow this response to lack session state information. If a command changes a
-			// session_track_ variable and its response has no OK packet to carry that information,
-			// the proxy does not add it to a later response either.
+			// Stop comparing session state information until the next OK packet, if this command
+			// may have changed a session_track_ variable and its response did not end with an OK
+			// packet. The proxy does not add the pending information to a later response.
 			t.tracker = t.tracker || deferred && cmd.op == comQuery && strings.Contains(cmd.text, "session_track_")
 		case executed:
 			c.do(cmd)
@@ -162,11 +162,11 @@ func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 	return nil
 }
 
-// disturbsTransactionTracker reports whether a command can make session_track_transaction_info
-// report a different state through the proxy than on a stock server. After such a command, the
-// proxy sends a query of its own to read the variable, and the server counts that query as a result
-// set of the transaction. This applies to a command that sets session_track_transaction_info, or
-// that sets another session_track_ variable inside a transaction.
+// disturbsTransactionTracker reports whether a command can make the transaction state tracker
+// report differently through the proxy than on a stock server. That applies to a command that sets
+// session_track_transaction_info, or that sets another session_track_ variable inside a
+// transaction. After such a command, the proxy reads the variable with a query of its own, and the
+// server records that the transaction has returned a result set.
 func disturbsTransactionTracker(cmd command, r response) bool {
 	inTransaction := slices.ContainsFunc(r.packets, func(p packet) bool { return p.status&statusInTransaction != 0 })
 	return strings.Contains(cmd.text, "session_track_transaction_info") || inTransaction && strings.Contains(cmd.text, "session_track_")

@@ -16,9 +16,9 @@ import (
 type Fault struct {
 	Name    string
 	Planned bool
-	// Inject causes the fault, and returns when the cluster is healthy again. Some commands are
-	// meant to be interrupted by the fault, so their sessions wait until Inject calls release. The
-	// sessions then send those commands at various times within the duration spread.
+	// Inject causes the fault, and returns when the cluster is healthy again. It calls release to
+	// start the commands that the fault should interrupt. The waiting sessions then send those
+	// commands at times that are distributed over the duration spread.
 	Inject func(ctx context.Context, release func(spread time.Duration)) error
 }
 

@@ -6,7 +6,8 @@ import "regexp"
 // followers. These sessions mix the usual statements with queries that a follower may run, and with
 // settings that change the results of those queries.
 
-// GenerateReader is like Generate, but about half of the session's statements are queries on tables.
+// GenerateReader returns a session for the splitting port. It works like Generate, but about half
+// of the statements are queries on tables.
 func GenerateReader(seed uint64, skip *regexp.Regexp) Session { return generate(seed, skip, true) }
 
 // readerStep adds a query to the session. It often adds related statements too, such as a preceding
