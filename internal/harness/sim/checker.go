@@ -31,9 +31,10 @@ type checker struct {
 	wanted        map[uint64]bool
 	visible       paxos.Instance // newest instance that any client has observed
 	replacedDisks []logTracker   // trackers for the faulty node's former disks, which were replaced by copies
-	// The field suspended is set once a node's disk has been reverted to an older copy in a way
-	// that the other members cannot detect. Paxos then guarantees nothing, so all checks except
-	// compareBranches are disabled.
+	// The field suspended is true after a node's disk has been reverted to an older copy in a way
+	// that the other members may be unable to detect. Paxos then no longer guarantees agreement, so
+	// the checks that rely on it are disabled. Instead, compareBranches checks that the nodes
+	// detect any divergence.
 	suspended bool
 }
 
@@ -116,7 +117,8 @@ func (j *checker) decide(n *node, e *paxos.Entry, sum uint64) {
 	j.w.stats.Chosen++
 }
 
-// acked checks the result that a proposer receives.
+// acked checks the result that a proposer receives. A value must be acknowledged at most once, and
+// only with the instance at which it was chosen.
 func (j *checker) acked(n *node, id uint64, i paxos.Instance, err error) {
 	if err != nil {
 		return // the outcome is unknown, so the value may or may not be chosen
@@ -132,7 +134,7 @@ func (j *checker) acked(n *node, id uint64, i paxos.Instance, err error) {
 	j.w.stats.Told++
 }
 
-// lease checks that if the given node holds a lease, no other node holds a lease at the same time.
+// lease checks that no other node holds a lease while the given node does.
 func (j *checker) lease(n *node) {
 	if !n.holdsLease() || j.suspended {
 		return

@@ -23,13 +23,13 @@ import (
 //   - A sync fails, which ends the process. The unsynced data may stay readable without ever
 //     reaching the disk.
 
-// noSpacePause is the wait before a sync is tried again on a full disk.
+// noSpacePause is the delay before a node retries a sync or a restart on a full disk.
 const noSpacePause = 250 * time.Millisecond
 
 var errDisk = fmt.Errorf("bad disk: %w", syscall.EIO)
 
-// failSync returns the fault for a failing sync. The unsynced data may stay readable without ever
-// reaching the disk.
+// failSync returns the fault that makes a sync fail. The unsynced data may stay readable without
+// ever reaching the disk.
 func (n *node) failSync() vfs.Fault {
 	n.failNextSync = false
 	n.w.stats.SyncFails++
@@ -117,8 +117,8 @@ func (t *faultInjector) flipBits() {
 		w.stats.Flips++
 	}
 	// Sometimes overwrite the whole sector. Use zeros only if at least two newer log segments
-	// exist. In the most recent write, recovery could not tell a zeroed sector from a write that a
-	// crash has torn.
+	// exist. At the end of the log, recovery could not distinguish a zeroed sector from a torn
+	// write.
 	switch old := slices.Index(names, filepath.Base(name)) < len(names)-2; {
 	case at%8 == 3:
 		n.mem.Spoil(name, at, false)
@@ -131,9 +131,9 @@ func (t *faultInjector) flipBits() {
 	}
 }
 
-// bootstrapped reports whether it is safe to damage the disk of the given node. All other initial
-// members must have stored the first membership as a chosen entry. Until then, the given node may
-// hold the only copy of that entry.
+// bootstrapped reports whether all initial members, except the given node, have learned and durably
+// stored the first membership. Until then, the given node may hold the only copy of that entry, so
+// its disk must not be damaged. If the argument is nil, no member is excepted.
 func (t *faultInjector) bootstrapped(without *node) bool {
 	w := t.w
 	for _, m := range w.checker.members[0].List {

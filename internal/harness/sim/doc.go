@@ -7,10 +7,12 @@
 // latency; nodes that pause, crash and restart; an operator who transfers leadership and changes
 // the membership; and applications that trim the log and transfer snapshots. Disks fill up, failed
 // syncs end the process, and one node per schedule suffers bit flips and lost sectors (disk.go).
-// Everything derives from one seed, so a failing schedule is reproducible.
+// One run of the simulation is called a schedule. It derives entirely from one seed, so a failure
+// is reproducible.
 //
-// The checkers (checker.go, log_tracker.go) are separate from the driver. They see only what the replicas
-// write, send and report, and the true time. At each step they verify that:
+// The checkers (checker.go, log_tracker.go) are separate from the code that drives the simulation.
+// They see only what the replicas write, send and report, and the true time of the simulation. At
+// each step they verify that:
 //
 //   - each instance has one value, permanently and on all nodes, and that value was proposed;
 //   - a chosen value is on the disks of a majority of the members that decide it;
@@ -33,6 +35,7 @@
 //
 // Scripted scenarios (scenarios.go) complement the seeds; each provokes one specific failure.
 //
-// Package internal/consensus/host is not simulated. The nodes imitate that package, with bounded
-// turns and a priority lane in which lease renewals overtake entries in the inbox and on the wire.
+// Package internal/consensus/host does not run in the simulation; the nodes imitate its event loop.
+// As in that package, each iteration of the loop does a limited amount of work, and lease renewals
+// overtake log entries, both in the network and in a node's inbox.
 package sim

@@ -160,9 +160,10 @@ func (t *faultInjector) startDuel() {
 	w.net.separate(l)
 }
 
-// resumeDuel makes two leaders compete for one member; see startDuel. It is called when that member
-// (promiser) makes a promise to the new candidate. It reconnects the isolated old leader to the
-// member, and pauses the candidate so that the promise arrives late.
+// resumeDuel is the second step of the fault that startDuel begins. It is called when a member
+// (promiser) sends a promise to a new candidate. It reconnects the isolated old leader to that
+// member, and pauses the candidate so that the candidate processes the promise late. The old leader
+// and the candidate then compete for the member's vote.
 func (t *faultInjector) resumeDuel(promiser, candidate *node) {
 	w := t.w
 	old := t.duel

@@ -8,8 +8,9 @@ import (
 )
 
 // The simulated application keeps lists, and appends each value to one of them. The clients'
-// appends and reads must be linearizable in true time. Porcupine checks that at the end of a
-// schedule, without any knowledge of logs, instances or leases.
+// appends and reads must be linearizable with respect to the simulation's true time. The
+// linearizability checker Porcupine verifies that at the end of a schedule, without any knowledge
+// of logs, instances or leases.
 
 // lists is the number of lists in the simulated application. Spreading the values over several
 // lists keeps each list short, and the linearizability search small.

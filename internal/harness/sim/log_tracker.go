@@ -67,8 +67,8 @@ type logTracker struct {
 	buf     []byte         // scratch buffer for the entry being recorded
 
 	// damaged lists the chosen instances whose entries were found damaged when the log was opened.
-	// Because other members have those entries, this node is allowed to count them as accepted,
-	// even if it never synced them.
+	// The node may acknowledge these instances although its disk does not hold their values,
+	// because other members have them.
 	damaged []paxos.Instance
 }
 

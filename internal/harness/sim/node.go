@@ -175,8 +175,8 @@ func (n *node) configure() {
 	}
 }
 
-// stop ends the node's process. If the argument is true, the machine also loses power, which may
-// interrupt a write.
+// stop ends the node's process. If power is true, the machine also loses power, which may interrupt
+// a write.
 func (n *node) stop(power bool) {
 	if !n.up {
 		return

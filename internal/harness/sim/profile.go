@@ -106,8 +106,8 @@ func randomProfile(seed uint64, rng *rand.Rand) profile {
 	if p.bitRot = rng.IntN(4) == 0; !p.bitRot {
 		p.weights[faultBitRot] = 0
 	}
-	// Run some seeds with replica.Guard, as a PhxSQL node does, and some without, as the library
-	// package node does.
+	// Run some seeds with replica.Guard, as a PhxSQL node does, and some without it, as package
+	// paxos/node does.
 	p.guard = seed%19 >= 9
 	switch {
 	case seed%Restore == 0:

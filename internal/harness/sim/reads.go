@@ -71,9 +71,9 @@ func (n *node) leaseRead() {
 	}
 }
 
-// read checks that a read was linearizable. The read saw the log through instance i, which must be
-// chosen. It must also be at least began, the newest instance that any client had observed when the
-// read started.
+// read checks that a read was linearizable. The read saw the log through instance i. That instance
+// must be chosen, and must not be older than began, the newest instance that any client had
+// observed when the read started.
 func (j *checker) read(n *node, began, i paxos.Instance, how string) {
 	if j.suspended {
 		return

@@ -19,10 +19,9 @@ type restoreKind uint8
 
 const (
 	noRestore restoreKind = iota
-	// In a witnessed restore, the other members have seen that the disk's snapshot is outdated
-	// before the disk is restored. To ensure this, the node restarts after the snapshot is taken,
-	// and all nodes stay connected for a while. Every member can then detect the restore, so all
-	// invariants hold.
+	// In a witnessed restore, every other member can detect that the restored disk is outdated, so
+	// all invariants hold. To ensure this, the victim restarts after its disk has been copied, and
+	// all nodes then stay connected long enough to see its newer state.
 	witnessed
 	// In an unwitnessed restore, the disk is restored at any time, so the other members may not
 	// know that it is outdated. Chosen values can then be lost, but the loss must be detected.
@@ -30,7 +29,7 @@ const (
 )
 
 // witnessTime is how long all nodes must stay connected so that every member can later detect that
-// the victim's snapshot is outdated.
+// the copy of the victim's disk is outdated.
 const witnessTime = 2 * time.Second
 
 // diskCopy is everything that a node has on its disk.
@@ -115,9 +114,9 @@ func (t *faultInjector) separateBehind() {
 	t.quietUntil = w.now + simTime(w.between(200*time.Millisecond, 3*time.Second))
 }
 
-// witness enables all nodes to detect a later restore of the victim's disk from its snapshot. It
-// restarts the victim, so that the victim's state is newer than the snapshot, and leaves all nodes
-// running and connected for witnessTime.
+// witness enables all nodes to detect a later restore of the victim's disk. It restarts the victim,
+// so that the victim's state is newer than the copy of its disk. It then leaves all nodes running
+// and connected for witnessTime.
 func (t *faultInjector) witness() {
 	w, r := t.w, &t.restore
 	w.net.healAll()
@@ -246,8 +245,9 @@ func (n *node) refuses(o *node) bool {
 	return slices.ContainsFunc(n.integrity.Conflicts, func(c replica.Conflict) bool { return c.Member == o.id })
 }
 
-// silentBranch returns two nodes that have chosen different values for an instance, and of which
-// the first has not reported that conflict. It returns nil if there is no such pair.
+// silentBranch looks for an undetected divergence. It returns two nodes that have chosen different
+// values for the same instance, where a has not reported a conflict with b. It returns nil if there
+// is no such pair.
 func (w *world) silentBranch() (a, b *node) {
 	for _, a := range w.nodes {
 		for _, b := range w.nodes {

@@ -27,9 +27,9 @@ func FindScenario(name string) (Scenario, bool) {
 	return Scenarios[k], true
 }
 
-// Run runs the scenario. If the first argument is true, Run does not check the invariants that
-// reveal a bug before it causes harm; see the variable early. The run then fails only if the bug
-// causes actual harm.
+// Run runs the scenario. If blind is true, Run skips the checks that reveal a bug before it causes
+// harm, such as the check that a promise is durable before it is sent. The run then fails only on
+// actual harm, such as two values chosen for one instance.
 func (sc Scenario) Run(blind, tracing bool) (Stats, *Violation) {
 	w := newWorld(1, tracing)
 	w.blind = blind

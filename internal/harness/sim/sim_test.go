@@ -67,8 +67,8 @@ func TestFixedSeedsViolateNoInvariant(t *testing.T) {
 	t.Logf("%+v", sum)
 }
 
-// TestConsecutiveSeedsViolateNoInvariant runs a range of consecutive seeds. The range is fixed, except in the long suite. If
-// a seed fails, add it to fixedSeeds.
+// TestConsecutiveSeedsViolateNoInvariant runs a range of consecutive seeds. The range is fixed,
+// except in the long suite. If a seed fails, add it to fixedSeeds.
 func TestConsecutiveSeedsViolateNoInvariant(t *testing.T) {
 	testenv.NotShort(t)
 	first, count := testenv.Seed(t, 1000), uint64(1000)

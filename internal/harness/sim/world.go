@@ -44,7 +44,7 @@ type Stats struct {
 	Flips     int // bits flipped on disks
 	Repaired  int // damaged entries repaired from others
 	Gone      int // nodes that refused to start on a damaged log
-	Full      int // disks that ran out of space
+	Full      int // syncs that found the disk full
 	SyncFails int // syncs that failed
 	Restores  int // disks that were reverted, or exchanged with a copy
 	Abstained int // members that stopped voting because they detected that they had lost state
