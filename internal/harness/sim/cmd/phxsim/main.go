@@ -1,6 +1,7 @@
-// Command phxsim runs schedules of the simulator. Without -n it runs new seeds for a fixed time. A
-// failure is printed with its trace and the command that reproduces it. An interrupt stops it after
-// the current schedule.
+// Command phxsim runs the simulator of package sim. Each seed determines one schedule, which is a
+// complete simulation with its faults. Without -n, phxsim runs new seeds for a fixed time. It
+// prints each failure with its trace and the command that reproduces it. An interrupt stops phxsim
+// after the current schedule.
 package main
 
 import (
