@@ -30,9 +30,9 @@ type Mutant struct {
 	// Classic marks the bugs that every test run must detect. For these mutants, Old and New must
 	// be whole statements, so that all classic mutants can be built into one binary (see Together).
 	Classic bool
-	// If the field Every is not 0, the search uses only seeds that are multiples of its value,
-	// because only those seeds can trigger the bug. The value is sim.Reshuffle, sim.Forget,
-	// sim.Reads or sim.Disk.
+	// If the field Every is not 0, the search uses only seeds that are multiples of its value. The
+	// value is one of the constants of package sim, such as sim.Disk, whose multiples concentrate
+	// on the kind of fault that triggers the bug.
 	Every uint64
 	// Seed is a seed that detects a rarely triggered bug. The search starts there.
 	Seed uint64

@@ -29,8 +29,8 @@ func TestMutationsApplyToCurrentSource(t *testing.T) {
 	}
 }
 
-// TestSimulatorDetectsClassicPaxosBugs builds one simulator binary with all classic Paxos bugs, and activates
-// them one at a time. The simulator must detect each bug.
+// TestSimulatorDetectsClassicPaxosBugs builds one simulator binary with all classic Paxos bugs, and
+// activates them one at a time. The simulator must detect each bug.
 func TestSimulatorDetectsClassicPaxosBugs(t *testing.T) {
 	testenv.NotShort(t) // builds a program
 	root, err := Root()
