@@ -100,7 +100,7 @@ const (
 	eventChecksum   = 4
 )
 
-// deletedRows decodes the rows that the binary log events delete from a table. The last argument
+// deletedRows decodes the rows that the binary log events delete from a table. The argument virtual
 // has one character per column, which is '0' if the column is stored rather than virtual.
 func deletedRows(events cursor, name, virtual string) (rows []string) {
 	var fields []field

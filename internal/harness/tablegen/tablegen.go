@@ -31,8 +31,8 @@ const longSuiteTables = 2000
 type Table struct {
 	// Name is unique to the seed, and may need quoting.
 	Name string
-	// Parent names the table that this table's foreign key references. It is empty unless the
-	// foreign key references a different table.
+	// Parent names the table that this table's foreign key references. It is empty if the table has
+	// no foreign key.
 	Parent string
 
 	seed     uint64
