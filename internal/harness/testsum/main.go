@@ -222,7 +222,9 @@ func (s *summary) endPackage(e event) {
 	switch e.Action {
 	case "pass":
 		if strings.Contains(strings.Join(s.output[e.Package+" "], ""), "no tests to run") {
-			s.passed -= s.passes[e.Package] // do not count the package's tests as passed: the -run pattern matched top-level tests, but no subtest
+			// The -run pattern matched top-level tests but none of their subtests, so do not count
+			// those tests as passed.
+			s.passed -= s.passes[e.Package]
 		}
 		fmt.Fprintf(s.w, "ok    %s %.1fs\n", e.Package, e.Elapsed)
 	case "fail":
@@ -275,8 +277,8 @@ func excerpt(lines []string) string {
 	return b.String()
 }
 
-// appendRecap appends the excerpts of the failures to a file, so that a script that runs several suites
-// can repeat them at its end. It does nothing if the name is empty.
+// appendRecap appends the excerpts of the failures to a file, so that a script that runs several
+// suites can print them again at its end. It does nothing if the name is empty.
 func (s *summary) appendRecap(name string) error {
 	if name == "" {
 		return nil
