@@ -50,8 +50,8 @@ func runBackups(ctx context.Context, e *environment) error {
 	b := &backups{environment: e, times: map[string]*toolResult{phxsqlTool: {}, dumpTool: {}, mydumperTool: {}}}
 	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
-	// Run these steps on a single node. A single node loads the data three times as fast as a
-	// cluster, and its backup is as large as a cluster's backup.
+	// Compare the tools on a single node. It loads the data three times as fast as a cluster, and
+	// its backup has the same size.
 	if err := b.runSteps(ctx, "alone", size, b.backUp, b.restore, b.dump, b.runMydumper); err != nil {
 		return err
 	}

@@ -116,7 +116,8 @@ func preload(ctx context.Context, sys system) error {
 		err := table.Each(ctx, db, "SHOW TABLES", nil, func(row *sql.Rows) error {
 			var name string
 			err := row.Scan(&name)
-			// The WHERE condition forces COUNT(*) to use an ordinary table scan.
+			// The WHERE condition forces an ordinary table scan, instead of the optimized form of
+			// COUNT(*).
 			scans = append(scans, "SELECT COUNT(*) FROM "+name+" USE INDEX () WHERE RAND() < 2")
 			return err
 		})

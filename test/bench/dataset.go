@@ -61,7 +61,8 @@ func (e *environment) prepareData(ctx context.Context) (err error) {
 	return err
 }
 
-// dataSet returns a data directory with the tables of the selected workloads, and loads it if necessary.
+// dataSet returns a data directory with the tables of the selected workloads, and loads it if
+// necessary.
 func (e *environment) dataSet(ctx context.Context, name string, engine engine) (string, error) {
 	var loads []func(*servers) error
 	if slices.Contains(e.tests, tpccTest) {

@@ -92,9 +92,9 @@ listen mysql
 `
 
 // startHAProxies starts two HAProxy instances in front of a server: one forwards plain TCP, and the
-// other terminates TLS. MySQL clients negotiate TLS within the MySQL protocol, which HAProxy does
-// not support. A third instance therefore wraps sysbench's traffic in TLS. Its CPU time is not
-// counted.
+// other terminates TLS. Sysbench cannot connect to the second one directly, because MySQL clients
+// negotiate TLS inside the MySQL protocol, which HAProxy does not speak. A third instance therefore
+// wraps sysbench's traffic in TLS. The third instance's CPU time is not counted.
 func (b *bench) startHAProxies(ctx context.Context, path, dir string, backend *servers) (routes []route, stop func(), err error) {
 	var all []*exec.Cmd
 	stop = func() {

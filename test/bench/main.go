@@ -7,9 +7,10 @@
 //	make bench BENCH_FLAGS="-preset distant"
 //	make bench BENCH_FLAGS="-tests tpcc -systems phxsql,witness,semisync-lax,galera"
 //
-// Four flags select other benchmarks. -takeover measures the throughput after a switchover. -backup
+// Five flags select other benchmarks. -takeover measures the throughput after a switchover. -backup
 // compares backup and restore with mysqldump and mydumper. -door compares the proxy with HAProxy.
-// -split compares reads on the splitting port with reads on the read-write port.
+// -split compares reads on the splitting port with reads on the read-write port. -overload measures
+// a normal workload while an expensive query floods the cluster.
 package main
 
 import (

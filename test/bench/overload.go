@@ -25,7 +25,8 @@ const (
 	recoveryTime = 2 * time.Second
 )
 
-// overloadRules are the limits that are compared.
+// overloadRules are the query rules that are compared: a refusal, a rate limit and a concurrency
+// limit.
 var overloadRules = []api.Rule{{Refuse: true}, {Rate: 1}, {Concurrency: 1}}
 
 // overload is a cluster with a normal workload.

@@ -89,8 +89,9 @@ func (e *environment) takeOver(ctx context.Context, name string) error {
 	return measure("restart", first)
 }
 
-// refill replaces the cloned rows with concurrently inserted rows, so that the page layout differs
-// between the servers. It then restarts the cluster with empty caches.
+// refill replaces the rows of the data set, whose files are identical on all servers, with
+// concurrently inserted rows. The page layout then differs between the servers. Afterward, refill
+// restarts the cluster with empty caches.
 func (e *environment) refill(ctx context.Context, s *phxsql) error {
 	const clients, batch = 16, 50
 	for table := 1; table <= e.tables; table++ {
