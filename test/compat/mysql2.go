@@ -12,8 +12,8 @@ import (
 //go:embed mysql2.mjs
 var mysql2Script []byte
 
-// mysql2Version is the npm package to test. The published package does not include the driver's
-// test suite.
+// mysql2Version is the npm package to test. It is tested with the script mysql2.mjs, because the
+// published package does not include the driver's own test suite.
 const mysql2Version = "mysql2@3.11.5"
 
 // mysql2 exercises the most common MySQL driver for Node.js.
