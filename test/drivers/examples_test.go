@@ -76,7 +76,8 @@ type examples struct {
 func newExamples(t *testing.T, c *drill.Cluster) *examples {
 	e := &examples{t: t, cluster: c, dir: filepath.Join(t.TempDir(), "clients")}
 	fixture.NoError(t, prepare(t.Context(), e.dir))
-	// The table has no unique key, so that it shows a write that was applied twice.
+	// The table has no unique key on (client, id), so a write that is applied twice leaves two
+	// rows.
 	fixture.NoError(t, c.Exec(t.Context(), "CREATE DATABASE shop",
 		"CREATE TABLE shop.entries (n BIGINT AUTO_INCREMENT PRIMARY KEY, client INT, id BIGINT)",
 		strings.Replace(example(t, "Retrying transactions", "sql"), "TABLE ", "TABLE shop.", 1)))
@@ -101,7 +102,7 @@ func (e *examples) build(args ...string) {
 	}
 }
 
-// goExample and retryExample each build a client from one of the manual's examples. The argument
+// goExample builds a client from the manual's example for go-sql-driver. The argument hosts
 // replaces the example's host names with the test's addresses.
 func (e *examples) goExample(hosts *strings.Replacer) driver {
 	path := filepath.Join(e.dir, "open")

@@ -63,8 +63,8 @@ func awaitUsable(t *testing.T, pools map[string]*sql.DB) {
 }
 
 func TestConnectingThroughHAProxy(t *testing.T) {
-	// Configure the whole range of test networks as trusted load balancer addresses. The range
-	// includes the members themselves, as a cloud subnet would.
+	// Trust the whole address range of the test networks as load balancers. Like a cloud subnet,
+	// the range also contains the members themselves.
 	c := startCluster(t, strings.Replace(example(t, "Load balancer", "toml"), "192.0.2.7", "10.128.0.0/9", 1))
 	pools := startHAProxy(t, c)
 	awaitUsable(t, pools)

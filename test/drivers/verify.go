@@ -87,7 +87,8 @@ func (b *bench) start(ctx context.Context, d driver, tls bool, phase string, at 
 	return p, p.run(filepath.Join(b.dir, phase+" "+p.name+".log"))
 }
 
-// run starts the client's process, and collects its results. The file errs receives its standard error.
+// run starts the client's process, and collects its results. The file errs receives its standard
+// error.
 func (p *pool) run(errs string) error {
 	p.errs = errs
 	file, err := os.Create(errs)
