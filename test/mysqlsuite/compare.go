@@ -44,8 +44,8 @@ func Compare(ctx context.Context, suite install.Regression, cluster, single Serv
 			break
 		}
 	}
-	// Clean up, because the last test may have left an anonymous account. MySQL would match later
-	// logins of other users to that account.
+	// Clean up, because the last test may have left an anonymous account. MySQL could authenticate
+	// later logins of other users as that account.
 	return errors.Join(sessions[0].clean(ctx), sessions[1].clean(ctx))
 }
 

@@ -116,9 +116,9 @@ var onFailure = []string{
 	"disable_hypergraph.inc",
 }
 
-// need searches a file, and all files that it includes, for the patterns in the list named
-// requirements. It returns the lowest index of a matching requirement. It does not follow an
-// include whose file name is given by a variable.
+// need finds the first entry of the list requirements that matches a file, or any file that it
+// includes. It returns the index of that entry, or len(requirements) if none matches. It does not
+// follow an include whose file name is given by a variable.
 func (s *scripts) need(file string, seen map[string]bool) (int, error) {
 	if seen[file] {
 		return len(requirements), nil
