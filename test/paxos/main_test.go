@@ -51,7 +51,7 @@ type fault struct {
 	heal   func(c *cluster, lead *process)
 	hold   time.Duration // the minimum time between injecting and healing the fault
 	served time.Duration // how long the fault continues once writes are acknowledged again
-	outage bool          // no write is acknowledged until the fault is healed
+	outage bool          // writes may stall until the fault is healed, so the test does not wait for one
 }
 
 // longerThanALease is how long a leader must be unreachable to be deposed.
