@@ -20,10 +20,10 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// etcd-io/raft is a core without I/O. This file adds etcd's own WAL and a simple transport: one TCP
-// connection per direction, with messages framed by length and group, flushed when the queue is
-// empty. The loop follows etcd: the leader sends before it writes, and followers write before they
-// respond.
+// The library etcd-io/raft does no I/O, so this file adds etcd's own WAL and a simple transport.
+// The transport uses one TCP connection per direction, prefixes each message with its length and
+// group, and flushes when its queue is empty. As in etcd, the leader sends entries before it writes
+// them, and followers write entries before they respond.
 
 const (
 	etcdQueue   = 8192 // the capacity of each peer's send queue

@@ -117,8 +117,8 @@ func TestReportComparesResultsWithGoals(t *testing.T) {
 	}
 }
 
-// TestDiskBaselinesAreMeasuredWithoutLeavingFiles checks that every disk baseline (floor) yields a plausible
-// result, and that no file remains.
+// TestDiskBaselinesAreMeasuredWithoutLeavingFiles checks that every disk baseline (floor) yields a
+// plausible result, and that no file remains.
 func TestDiskBaselinesAreMeasuredWithoutLeavingFiles(t *testing.T) {
 	dir := t.TempDir()
 	p := plan{dir: dir}
