@@ -22,9 +22,9 @@ var deb = flag.String("deb", "", "the package to install; see 'make test-systemd
 
 var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)\n```")
 
-// blocks returns the shell code blocks in a section of the manual, such as "operate/membership.md#Add a
-// machine". It adds a small buffer pool size to the setup command, because all nodes share one
-// host.
+// blocks returns the shell code blocks in a section of the manual, such as
+// "operate/membership.md#Add a machine". It adds a small buffer pool size to the setup command,
+// because all nodes share one host.
 func blocks(t *testing.T, section string) []string {
 	t.Helper()
 	page, heading, _ := strings.Cut(section, "#")
@@ -88,8 +88,8 @@ const (
 	loseDisk  = "systemctl stop phxsql; find /var/lib/phxsql -mindepth 1 -maxdepth 1 ! -name .cache -exec rm -r {} +"
 )
 
-// download provides a MySQL series to the machines. It replaces 'phxsql engine fetch', because the
-// machines have no access to the Internet.
+// download makes a MySQL series available on the machines. It stands in for 'phxsql engine fetch',
+// because the machines have no access to the Internet.
 func download(t *testing.T, series string, machines ...*machine) {
 	t.Helper()
 	for _, m := range machines {
@@ -118,7 +118,8 @@ func (c *cluster) install(t *testing.T) {
 	for _, m := range []*machine{c.db1, c.db2, c.db3, c.db4} {
 		m.run(t, blocks(t, "deploy/installation.md#1. Install the package")[0])
 	}
-	// These commands from the manual install micromamba, so they must fail without Internet access.
+	// Setup needs micromamba to download MySQL 8.4. The machine lacks it, so setup must fail and
+	// print the commands that install micromamba and verify its checksum.
 	c.db1.refuse(t, blocks(t, "deploy/installation.md#Choosing the MySQL series")[0], "sha256sum -c")
 	download(t, "8.4", c.db1, c.db2, c.db4)
 	setup := blocks(t, "deploy/installation.md#2. Set up the nodes")
