@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Ages maps positions in the retained log to commit times. It reads only the first transaction
-// after each checkpoint, and caches that transaction's commit time. It is not safe for concurrent
-// use.
+// Ages maps positions in the retained log to commit times. To avoid scanning the log, it reads and
+// caches only the commit time of the first transaction after each checkpoint of the journal's
+// index. It is not safe for concurrent use.
 type Ages struct {
 	j     *Journal
 	cache map[paxos.Instance]firstCommit // the first commit of each section, by the section's first instance

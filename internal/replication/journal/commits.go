@@ -76,9 +76,9 @@ func EpochEnd(ctx context.Context, j *Journal, i paxos.Instance) (paxos.Instance
 	}
 }
 
-// Commits returns, in log order, the valid transactions that lie strictly between the two given
-// instances. It includes only transactions that originate on the master's own mysqld. The journal
-// must already have processed the log up to the higher instance.
+// Commits returns, in log order, the transactions that the master's connections committed strictly
+// between the two given instances. It omits void transactions, and transactions whose GTID has
+// another server's UUID. The journal must already have processed the log up to the higher instance.
 //
 // The scan starts at a checkpoint, so the list may also include transactions before the lower
 // instance. The first result is the instance at which the scan started.

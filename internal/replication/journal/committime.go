@@ -51,7 +51,7 @@ func sections(j *Journal) []section {
 	return all
 }
 
-// errFound ends the walk of a section.
+// errFound stops the scan of a section early.
 var errFound = errors.New("found")
 
 // commits calls f for each transaction in the section, until f returns false.

@@ -57,9 +57,9 @@ func (c *Cursor) Point() Point {
 }
 
 // Read consumes the next instance, which must be chosen. It returns the entry's value in four
-// cases: a notice, the start of an epoch, a group of valid transactions, or the last chunk of a
-// valid transaction. For any other entry it returns nil. The returned value may be used only until
-// the next call.
+// cases: a notice (see Listener), the start of an epoch, a group of valid transactions, or the last
+// chunk of a valid transaction. For any other entry it returns nil. The returned value may be used
+// only until the next call.
 func (c *Cursor) Read() (*entry.Value, error) {
 	i := c.next
 	e, err := c.log.Read(i)
@@ -100,10 +100,10 @@ func (c *Cursor) Pass(g gtid.GTID) (has bool) { return c.gaps.has(g) }
 // count as later transactions, because a replica can have them out of order.
 func (c *Cursor) InGap() bool { return c.gaps.within() }
 
-// Undecided determines which XA PREPAREs must be sent to the replica again, among those that are
-// missing from its GTID set although it has later transactions. It returns the GTID of an XA
-// PREPARE if the replica also lacks the matching XA COMMIT or XA ROLLBACK. The other XA PREPAREs
-// must not be sent again.
+// Undecided returns the GTIDs of the XA PREPAREs that must be sent to the replica again. It
+// considers the XA PREPAREs that the replica lacks although it has later transactions, as happens
+// after a restart. Such an XA PREPARE is returned only if the replica also lacks the matching XA
+// COMMIT or XA ROLLBACK. Otherwise the XA transaction is complete, and must not be sent again.
 func (c *Cursor) Undecided() (*gtid.Set, error) {
 	return findUndecided(c.log, c.start, c.gaps.have, c.gaps.proof)
 }

@@ -17,8 +17,8 @@ type StatementObserver interface {
 	Invalidate()
 }
 
-// StatementFeed passes each DDL statement to an observer, after the statement's GTID has been added
-// to the journal's executed set.
+// StatementFeed passes each DDL statement in the log to an observer. The observer sees a statement
+// before other goroutines can see the statement's GTID in the journal's executed set.
 type StatementFeed struct {
 	observer atomic.Pointer[StatementObserver]
 	large    bool // the unfinished chunked transaction may be a DDL statement

@@ -21,10 +21,10 @@ import (
 // fileSize is the size at which a file is rotated.
 const fileSize = 128 << 20
 
-// FilesKey is a replicated setting whose change starts a new file in the cluster's binary log. Its
-// value is the new file's number, which is far above all earlier file numbers. A member may not
-// know its current binary log file and position (see Files). After the change, every member knows
-// both.
+// FilesKey is a replicated setting that starts a new file in the cluster's binary log. It lets a
+// member serve that binary log again if the member does not know the current file and position (see
+// Files), or lacks the beginning of the current file. The value is the new file's number. A value
+// has no effect unless it exceeds the current file's number.
 const FilesKey Key[uint64] = "binlog.file"
 
 // FileName returns the name under which clients see a file.
@@ -142,7 +142,7 @@ type File struct{ Number, Size uint64 }
 type binlogFiles struct {
 	files Files
 	ended []File // rotated files that can still be read in full
-	based uint64 // the number of the file in which the journal's base lies
+	based uint64 // the number of the file that was current at the log position where the journal started
 }
 
 // setFiles updates the current coordinates.

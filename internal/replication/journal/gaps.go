@@ -6,19 +6,19 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// A server persists a GTID together with the transaction's rows. If a transaction writes no rows,
-// its GTID is stored only in the binary log, and the node removes that log before each start.
-// Examples are DROP TABLE IF EXISTS for a missing table, CREATE DATABASE IF NOT EXISTS for an
-// existing database, FLUSH TABLES, and XA PREPARE on a replica. After a crash, the server therefore
-// requests these statements again, although it has executed later transactions. Executing the
-// statements again would be harmful: a DROP TABLE that preceded a CREATE TABLE would drop the new
-// table.
+// A crash can leave gaps in a server's GTID set. A server persists a GTID together with the
+// transaction's rows. If a transaction writes no rows, its GTID is stored only in the binary log,
+// which the node deletes before each start of mysqld. Examples are DROP TABLE IF EXISTS for a
+// missing table, CREATE DATABASE IF NOT EXISTS for an existing database, FLUSH TABLES, and XA
+// PREPARE on a replica. After a crash, the server therefore requests these statements again,
+// although it has executed later transactions. Executing the statements again would be harmful: a
+// DROP TABLE that preceded a CREATE TABLE would drop the new table.
 //
 // The master and the followers all commit in log order. A server that has a later transaction must
 // therefore have executed the statement whose GTID it lacks. Such a server is sent only an empty
 // transaction with that GTID. This reasoning does not apply to a transaction with rows: a server
-// that lacks the GTID also lacks the rows; see relay.ErrSkipped. XA has its own rules; see the type
-// undecided.
+// that lacks the GTID also lacks the rows; see relay.ErrSkipped. The rules for XA transactions are
+// in prepared.go.
 
 // gaps detects the gaps in a replica's GTID set while the log is sent to that replica. The log
 // reader is in a gap if the replica has already executed a transaction that comes later in the log.
@@ -54,9 +54,10 @@ func (h *gaps) has(g gtid.GTID) bool {
 // that comes later in the log.
 func (h *gaps) within() bool { return h.left > 0 }
 
-// proof returns the transactions in a server's GTID set that prove how far the server has executed
-// the log. It omits empty and errant transactions, because a server can have them out of log order.
-// The caller holds mu.
+// proof returns the part of a server's GTID set that shows how far the server has executed the log.
+// A server commits in log order, so having a transaction proves that it has executed all earlier
+// ones. The result omits empty and errant transactions, because a server can have those out of log
+// order. The caller holds mu.
 func (j *Journal) proof(set *gtid.Set) *gtid.Set {
 	p := set.Minus(j.empty)
 	if !j.executed.ContainsSet(p) {

@@ -111,15 +111,16 @@ func (x *index) within(set *gtid.Set) int {
 	return sort.Search(len(x.list), func(i int) bool { return !set.ContainsSet(x.list[i].executed) })
 }
 
-// find returns the newest untrimmed checkpoint that a replica has reached. A replica has reached a
-// checkpoint if its GTID set contains all earlier transactions. The parameter proof holds those of
-// the replica's GTIDs that show how far it has applied the log; see Journal.proof.
+// find returns the checkpoint at which a replica starts reading: the newest untrimmed checkpoint
+// whose transactions are all in the replica's GTID set. The parameter proof holds those of the
+// replica's GTIDs that show how far it has applied the log; see Journal.proof.
 //
 // If there is no such checkpoint, the replica lacks the GTIDs of some trimmed transactions. If it
 // also has a later transaction, it must have executed the trimmed transactions, and lost only their
 // GTIDs; see the types gaps and undecided. In that case, find returns the oldest readable
-// checkpoint and the lost GTIDs. These never include XA transactions that are still prepared,
-// because those are never trimmed.
+// checkpoint and the lost GTIDs. The lost GTIDs never belong to XA transactions that are still
+// prepared, because those are never trimmed. If the replica has no later transaction, or a lost
+// GTID is tagged, find returns a *TrimmedError.
 func (x *index) find(set, proof *gtid.Set, first paxos.Instance) (at checkpoint, forgotten *gtid.Set, err error) {
 	n := x.within(set)
 	if n > 0 && x.list[n-1].next >= first {

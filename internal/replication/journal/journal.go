@@ -33,8 +33,8 @@ type Counts struct {
 }
 
 // Journal reads the chosen log entries in order, and derives state from them, such as the executed
-// GTIDs and the settings. It is safe for concurrent use. Its memory does not grow with the log; see
-// the type index.
+// GTIDs and the settings. It is safe for concurrent use. Its memory use does not grow with the log,
+// because its index of checkpoints has a size limit.
 type Journal struct {
 	Statements StatementFeed
 	Snapshots  Snapshots
@@ -94,9 +94,9 @@ func New(log Log, base Base, logger *slog.Logger) *Journal {
 	return j
 }
 
-// Listener receives the log's notices in order. A notice is a value without transactions. The
-// Listener runs on the commit acknowledgment path, so it must not block or call the journal. It may
-// retain the text.
+// Listener receives the log's notices in order. A notice is a log value that holds only a message
+// for the members, such as the announcement of a consistency check. The Listener runs on the commit
+// acknowledgment path, so it must not block or call the journal. It may retain the text.
 type Listener func(i paxos.Instance, kind entry.Kind, text []byte)
 
 // Listen sets the listener for all notices that are processed from now on.
@@ -304,7 +304,7 @@ func (j *Journal) apply(i paxos.Instance, v *entry.Value) {
 		}
 		rest := v.Events
 		for k := range v.Txns {
-			if n := v.Txns[k].Size; n <= uint64(len(rest)) { // skip a chunked transaction, because the value holds only a part of its events
+			if n := v.Txns[k].Size; n <= uint64(len(rest)) { // false for a chunked transaction, because the value holds only its last chunk
 				if s, ok := statementOf(v.Txns[k].GTID, rest[:n]); ok {
 					j.Statements.statement(s)
 					if j.observe != nil {

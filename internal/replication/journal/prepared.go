@@ -32,13 +32,14 @@ type undecided struct {
 	gaps gaps
 	xa   queryevent.XAReader
 
-	open map[string]gtid.GTID // GTIDs of the XA PREPAREs that the replica lacks, by XID; an entry is removed if the replica has the commit or rollback
+	open map[string]gtid.GTID // by XID, the XA PREPAREs that the replica lacks and is not known to have committed or rolled back
 	set  *gtid.Set
 }
 
 // findUndecided returns the XA PREPAREs that must be sent to a replica. These are the ones that the
 // replica lacks, unless it has already executed their XA COMMIT or XA ROLLBACK. It scans the log
-// from the given checkpoint. The replica must have executed all transactions before that checkpoint.
+// from the given checkpoint to the replica's last transaction. The replica must have executed all
+// transactions before that checkpoint.
 func findUndecided(log Log, at checkpoint, have, proof *gtid.Set) (*gtid.Set, error) {
 	u := undecided{
 		gaps: newGaps(have, proof, at.executed),

@@ -47,10 +47,11 @@ func Prepared(ctx context.Context, j *Journal, have *gtid.Set) (map[string]gtid.
 	return open, nil
 }
 
-// beforeUndecided returns the checkpoint at which to start a scan for the XA transactions that are
-// prepared, but not committed or rolled back, on a server with the given GTID set. The checkpoint
-// precedes these transactions and the server's last transaction. The second result holds those of
-// the server's GTIDs that show how far it has applied the log; see Journal.proof.
+// beforeUndecided returns the checkpoint at which Prepared starts to scan the log, for a server
+// with the given GTID set. The checkpoint precedes the server's last transaction, and the XA
+// PREPARE of every XA transaction that the server has not committed or rolled back yet. The second
+// result holds those of the server's GTIDs that show how far it has applied the log; see
+// Journal.proof.
 func beforeUndecided(j *Journal, have *gtid.Set) (checkpoint, *gtid.Set) {
 	first := j.log.First()
 	j.mu.Lock()

@@ -55,8 +55,8 @@ func newReader(j *Journal, c *checkpoint) *Reader {
 	return &Reader{journal: j, log: j.log, next: c.next, fold: c.fold, files: c.files, executed: c.executed.Clone(), settings: c.settings}
 }
 
-// ReadAt returns a reader that starts at position p or shortly before p. It returns a *TrimmedError
-// if p has been trimmed.
+// ReadAt returns a reader that starts at the last checkpoint at or before position p. It returns a
+// *TrimmedError if p has been trimmed.
 func (j *Journal) ReadAt(p Position) (*Reader, error) {
 	return j.readFrom(func(c *checkpoint) bool { return !c.files.Position().after(p) })
 }

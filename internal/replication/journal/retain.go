@@ -42,10 +42,10 @@ func (j *Journal) Undecided() paxos.Instance {
 	return j.undecided()
 }
 
-// Cut selects the point up to which the log may be trimmed, and returns the journal's state at that
-// point. It selects the newest point that meets two limits: no entry after the instance through is
-// removed, and at least keep bytes of log values remain. Cut returns false if these limits allow no
-// trimming.
+// Cut selects the checkpoint up to which the log may be trimmed, and returns the journal's state
+// there. It selects the newest checkpoint that meets two limits. The parameter through is the last
+// instance that may be removed. The parameter keep is the minimum number of bytes of log values
+// that must remain. Cut returns false if these limits allow no trimming.
 func (j *Journal) Cut(through paxos.Instance, keep uint64) (Base, bool) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -66,9 +66,9 @@ func (j *Journal) Cut(through paxos.Instance, keep uint64) (Base, bool) {
 // replication, even if the server is killed first. It returns the journal's state at that position.
 // The log after that position has not been trimmed.
 //
-// If possible, Locate chooses a position before at least one of the server's transactions. Finding
-// that transaction in the log proves that the server has executed the earlier ones, even if it has
-// lost their GTIDs; see index.find.
+// If possible, Locate chooses a position that precedes at least one transaction that the server has
+// executed. A crash can make the server lose earlier GTIDs. That later transaction then proves that
+// the server has executed the earlier ones; see index.find.
 func (j *Journal) Locate(set *gtid.Set) (Base, error) {
 	first := j.log.First()
 	j.mu.Lock()

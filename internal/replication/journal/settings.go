@@ -21,7 +21,7 @@ const maxHistory = 100
 
 // MarkKey is the setting that records how far the cluster has replicated from an external server;
 // see package upstream. It changes often, so the settings history keeps only the last of several
-// consecutive changes.
+// consecutive changes that set nothing else.
 const MarkKey = "follow.at"
 
 func onlyMarks(set map[string]string, unset []string) bool {
@@ -59,8 +59,9 @@ type SettingsChange struct {
 	Unset    []string          `json:"unset,omitempty"`
 }
 
-// with returns the settings that result from change c at instance i. If c is not based on the
-// current settings, it has no effect, and the result is s itself.
+// with returns the settings that result from change c at instance i. A change works like a
+// compare-and-swap: it takes effect only if c.After equals s.At, the instance of the previous
+// change. Otherwise the result is s itself.
 func (s *Settings) with(i paxos.Instance, c entry.Change) *Settings {
 	if paxos.Instance(c.After) != s.At {
 		return s

@@ -83,8 +83,8 @@ func (x *Snapshots) add(s *Snapshot) {
 }
 
 // FromSnapshot is like New, but resumes from a snapshot of the journal's state instead of reading
-// the log from the base. The snapshot must come from the same log. It is ignored if it is nil, does
-// not cover the base, or is ahead of the chosen log.
+// the log from the base. The snapshot must come from the same log. It is ignored if it is nil, if
+// the base lies outside its range of checkpoints, or if it is ahead of the chosen log.
 func FromSnapshot(log Log, base Base, s *Snapshot, logger *slog.Logger) *Journal {
 	atBase := New(log, base, logger)
 	if s == nil {

@@ -13,9 +13,9 @@ import (
 )
 
 // VoidKey is the setting that holds the GTID set of voided transactions. A voided transaction is
-// still in the log, but every reader of the log gets an empty transaction in its place. An import
-// voids a transaction that no server can apply, together with the transactions that follow it in
-// the log.
+// still in the log, but every reader of the log gets an empty transaction in its place.
+// Transactions are voided during an import from an external server: if no member can apply a
+// transaction, the import voids it and the transactions that follow it in the log.
 //
 // The change of this setting always comes later in the log than the transactions that it voids. The
 // set only grows.
@@ -80,8 +80,9 @@ func FirstMissing(j *Journal, executed *gtid.Set) (m Missing, found bool, err er
 	return m, found, err
 }
 
-// FromMissing returns the transactions in the log that are not in a server's executed set. It
-// returns an error if the earliest of these transactions is not the given GTID.
+// FromMissing returns the GTIDs of all transactions in the log that are not in a server's executed
+// set. The parameter first is the GTID that the caller expects to be the earliest of them.
+// FromMissing returns an error if another transaction is the earliest.
 func FromMissing(j *Journal, executed *gtid.Set, first gtid.GTID) (*gtid.Set, error) {
 	set := &gtid.Set{}
 	err := eachMissing(j, executed, func(_ *Cursor, _ *entry.Value, g gtid.GTID, _ []byte) (bool, error) {
