@@ -111,8 +111,8 @@ func (t *Tail) checkSameProcess(conn *net.UnixConn) error {
 }
 
 // settings lists the values that a master's system variables must have, each with a hint for the
-// operator. As an exception, semi-sync may be off while the server is read-only. This allows it to
-// be turned on after the Tail has connected, so that the server receives the Tail's
+// operator. As an exception, semi-sync may be off while the server is read-only. Semi-sync can then
+// be turned on after the Tail has connected, in which case the server receives the Tail's
 // acknowledgements without delay.
 var settings = []struct{ variable, or, want, hint string }{
 	{"gtid_mode", "", "ON", "every transaction needs a GTID"},

@@ -19,9 +19,9 @@ const (
 	// maxGatherTime is how long transactions may accumulate for a batch while the CPUs are
 	// saturated. It exceeds gatherTime because larger batches need less CPU time per transaction.
 	maxGatherTime = 4 * gatherTime
-	// idleSpacing and idleBurst define when a source counts as busy. A source is idle while it
-	// sends at most one transaction per idleSpacing. It is busy once it has sent idleBurst more
-	// transactions than that rate allows.
+	// idleSpacing and idleBurst are the parameters of a leaky bucket that detects heavy load. The
+	// bucket drains one transaction per idleSpacing. The load is heavy while the bucket holds at
+	// least idleBurst transactions.
 	idleSpacing = 5 * time.Millisecond
 	idleBurst   = 64
 	// renewAfter is the number of batches after which the replica's replication is restarted. The
@@ -34,10 +34,9 @@ const (
 // the other GTIDs; see sqladmin.Batches.
 type Batches interface {
 	Ledger() *batch.Ledger
-	// Attach begins a stream of batches for a replica, given the GTID set that the replica
-	// announced. A batch is several transactions that the replica applies as one, under a single
-	// GTID. The announced set can therefore lack the batch's other GTIDs. Attach adds those GTIDs
-	// for each batch that the replica has executed or received.
+	// Attach begins a stream of batches for a replica, given the GTID set from the replica's dump
+	// request. That set may contain only one GTID for each batch that the replica has executed or
+	// received. Attach adds the other GTIDs of those batches to the set.
 	Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error)
 	// Renew waits until the replica has executed the given GTID set. It then restarts replication,
 	// to discard the state that the replica accumulates for each batch.
@@ -52,9 +51,8 @@ type batcher struct {
 	stream batch.Stream
 	window batch.Window
 	sent   int // batches since the last renewal
-	// The field due measures the write load. Suppose that the source could send only one
-	// transaction per idleSpacing. The field is the time at which it would then finish sending all
-	// transactions so far. The further this time is in the future, the higher the load is.
+	// The field due measures the write load as a leaky bucket, and is the time at which the bucket
+	// is empty. Each transaction that is sent moves this time idleSpacing further into the future.
 	due time.Time
 }
 
@@ -119,7 +117,7 @@ type batchOutput struct{ *dump }
 
 // Reserve registers a new batch in the ledger that tracks the GTIDs of batches in progress, and
 // returns the batch's slot. It waits while too many batches are in progress, or while batching is
-// paused.
+// paused. It returns false if the transactions must be sent one by one instead.
 func (d batchOutput) Reserve(label gtid.GTID, all *gtid.Set) (slot int, ok bool, err error) {
 	for ledger := d.s.o.Batches.Ledger(); ; {
 		changed := ledger.Changed()

@@ -55,8 +55,9 @@ func must(t *testing.T, err error) {
 }
 
 // TestBatchedApply checks after each fault that the follower's rows match its gtid_executed, and
-// that this set is a prefix of the log. The oracles are the master and a marker row that each
-// transaction inserts.
+// that this set is a prefix of the log. Each transaction inserts a marker row, so the number of
+// these rows shows how many transactions the follower has applied. At the end, the follower's
+// tables must equal the master's.
 func TestBatchedApply(t *testing.T) {
 	b := newBatchRig(t)
 	faults := []func(){b.kill, b.stop, b.reconnect, b.readUnderLock, b.kill, b.restartReplication}

@@ -43,9 +43,9 @@ func (s *stream) beginTxn(h binlog.Header) error {
 	}
 	sent := s.t.begin()
 	if s.mode != skipping {
-		// Advance the binary log position to the end of the last transaction that was proposed or
-		// skipped. That transaction may have arrived on a previous connection, but a new
-		// transaction always lies after it.
+		// Correct the stream's binary log position after a reconnect, when it can lag behind. A new
+		// transaction always lies after the last one that was proposed or skipped, even if that one
+		// arrived on an earlier connection.
 		if sent.File == s.file && s.pos < sent.Pos {
 			s.pos = sent.Pos
 			s.moveTo(h.LogPos)
@@ -68,10 +68,10 @@ func (s *stream) beginChunks() error {
 	return nil
 }
 
-// joinGroup reserves space for a transaction in the log value that is being built. Of the
-// transaction's size bytes, have bytes have been read so far. If the rest has not arrived yet, or
-// the transaction does not fit, joinGroup first proposes the transactions collected so far, and
-// starts a new value.
+// joinGroup reserves space for a transaction in the log value that is being built. The arguments
+// are the transaction's size and the number of its bytes that were already read. If the rest has
+// not arrived yet, or the transaction does not fit, joinGroup first proposes the transactions
+// collected so far, and starts a new value.
 func (s *stream) joinGroup(size, have int) error {
 	arrived := s.br.Buffered() >= size-have
 	if s.bl.Started() && (!arrived || s.bl.Len()+size > s.t.o.GroupSize) {
@@ -136,7 +136,7 @@ func (s *stream) fillChunks(n int, read func([]byte) error) error {
 			if err := s.amendChunk(false); err != nil {
 				return err
 			}
-			if s.bl.Len() == 0 { // the chunk is empty, because the amendment has held back all of its bytes
+			if s.bl.Len() == 0 { // the chunk is empty, because Amendment.Rest has buffered all of its bytes
 				continue
 			}
 			size := s.bl.Len()

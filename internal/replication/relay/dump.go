@@ -45,7 +45,7 @@ type dump struct {
 	serial  rowevent.SerialDetector
 	keyless *rowevent.KeylessRewriter // rewrites row events of tables without a key; writes to dump.omitter, which writes to dump.out
 	omitter *rowevent.ColumnOmitter
-	defined *gtid.Set // snapshot of dump.given, taken after the most recent statement or XA transaction
+	defined *gtid.Set // the GTIDs sent up to the latest statement (such as DDL) or XA transaction
 	defines bool      // the current transaction is a statement or XA transaction
 	spatial spatialGuard
 	batcher batcher

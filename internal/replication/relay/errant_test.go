@@ -13,10 +13,10 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// A server that ran FLUSH STATUS as a replica has a GTID whose transaction entered the log only
-// later. That GTID therefore says nothing about the earlier log. In this test, the server has
-// transaction 5 for this reason, but lacks 3 and 4. The source must still send those statements. If
-// it assumed that the server had executed them, they would be lost silently.
+// A replica that runs FLUSH STATUS creates an errant GTID, which later enters the log as an empty
+// transaction. Having that GTID does not prove that the replica has executed the earlier log. In
+// this test, transaction 5 is such an empty transaction, and the replica lacks the statements 3 and
+// 4. The source must send both, or they would be lost silently.
 func TestEarlierStatementsAreSentDespiteErrantTransaction(t *testing.T) {
 	l := memlog.New(t)
 	s := newTestSource(l, SourceOptions{Errant: func(_ context.Context, extra *gtid.Set) *gtid.Set {

@@ -10,8 +10,9 @@ import (
 )
 
 // variableColumns returns a table's generated columns that depend on the time zone. A replica must
-// not compare these columns; see rowevent.ColumnOmitter. If an earlier transaction may have changed
-// the table's definition, variableColumns first waits for the replica to apply that transaction.
+// not use these columns to find the row that an event changes; see rowevent.ColumnOmitter. If an
+// earlier transaction may have changed the table's definition, variableColumns first waits for the
+// replica to apply that transaction.
 func (d *dump) variableColumns(t *rowevent.Table) (columns []string, err error) {
 	if d.s.o.VariableColumns == nil {
 		return nil, nil

@@ -21,8 +21,8 @@ const (
 	// groupSample is the period over which the writing sessions are counted. A session is counted
 	// only if it commits within the period, so the period must exceed the latency under load.
 	groupSample = 400 * time.Millisecond
-	// writersPerWaiter limits how many commits are delayed so that they can share one log value.
-	// The limit is the number of writing sessions divided by writersPerWaiter.
+	// writersPerWaiter limits the size of a waiting group. The group stops waiting when its number
+	// of commits reaches the number of writing sessions divided by writersPerWaiter.
 	writersPerWaiter = 2
 	// These limits suspend the group commit delay while it brings no benefit. A miss is a wait that
 	// ends without a new commit; one that times out counts as timeoutMisses misses. After maxMisses
@@ -36,12 +36,14 @@ const (
 // if the CPUs are the bottleneck. In all other cases, waiting only adds latency. Commits therefore
 // wait only while threads are queued for the CPUs, and stop waiting as soon as the queue is empty.
 //
-// The average CPU load would not be a sufficient signal. mysqld releases sessions in its own commit
-// groups, so a few waiting commits can block nearly all sessions.
+// The run queue is a better signal than the average CPU load. mysqld commits sessions in groups of
+// its own, so a few waiting commits can block nearly all sessions. The CPUs then become idle long
+// before the average load shows it.
 //
 // The CPUs can also be busy because of other processes. Commits therefore wait only if two more
-// conditions hold. First, most writing sessions must still be working. Second, further commits must
-// have arrived during recent waits. The second condition fails if all sessions need the same lock.
+// conditions hold. First, fewer than half of the writing sessions may be waiting. Second, further
+// commits must have arrived during recent waits. The second condition fails if all sessions need
+// the same lock.
 type groupCommit struct {
 	saturated func() bool // nil disables waiting
 	spacing   time.Duration

@@ -10,11 +10,12 @@ const maxPacked = 32 << 10
 // writeTxn writes the first events of a transaction, starting with its GTID event. It adjusts the
 // transaction in three ways.
 //
-// First, it makes each transaction depend on the transaction that is SourceOptions.Workers
-// positions earlier. The replica's coordinator sleeps while it waits for a dependency, and finds a
-// free worker when it wakes up. Without the dependency, the coordinator would spin on sched_yield
-// while all workers are busy (Mts_submode_logical_clock::get_least_occupied_worker). That spinning
-// takes half of the CPU time of a loaded replica.
+// First, it keeps the replica's coordinator thread from spinning. While all workers are busy, the
+// coordinator spins on sched_yield (Mts_submode_logical_clock::get_least_occupied_worker), which
+// takes half of the CPU time of a loaded replica. It sleeps, however, while it waits for a
+// dependency. With N workers (SourceOptions.Workers), writeTxn therefore makes each transaction
+// depend on the transaction N positions earlier. A worker is then free when the coordinator wakes
+// up.
 //
 // Second, it makes a transaction run alone if the transaction scans a table without a key. Such a
 // transaction could deadlock with other workers. MySQL ignores a deadlock error within a scan, so

@@ -20,10 +20,10 @@ const (
 // adaptPolicy gives the server the scheduling policy SCHED_BATCH under heavy write load, until ctx
 // is done.
 //
-// With the default policy, a server thread often preempts the proxy as soon as the proxy wakes it,
-// although the proxy still has statements of other sessions to forward. SCHED_BATCH avoids these
-// context switches. It is not used all the time, because short statements would then wait longer
-// for a CPU while long queries run.
+// The proxy wakes a mysqld thread by forwarding a statement to it. With the default policy, that
+// thread often preempts the proxy at once, although the proxy still has statements of other
+// sessions to forward. SCHED_BATCH avoids these context switches. It is not used all the time,
+// because short statements would then wait longer for a CPU while long queries run.
 func (t *Tail) adaptPolicy(ctx context.Context) {
 	var restore func() error // nil while the server has its original scheduling policy
 	useOwnPolicy := func() {

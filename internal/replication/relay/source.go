@@ -62,9 +62,9 @@ type SourceOptions struct {
 	// the source forms larger batches.
 	Saturated func() bool
 
-	// CaughtUp returns the log position that this node must have processed before it may conclude
-	// that the replica has transactions that are not in the log. The second result is false if that
-	// position is not known yet.
+	// CaughtUp returns the log position at which this node's copy of the log is up to date, or
+	// false if that position is not known yet. The source reports a replica as diverged only after
+	// the journal has reached that position.
 	CaughtUp func() (paxos.Instance, bool)
 	// Errant, if set, identifies the errant transactions that the replica is allowed to have.
 	Errant ErrantFunc
@@ -129,7 +129,7 @@ type Source struct {
 
 	endGuard atomic.Pointer[context.CancelFunc] // stops the newest dump from hiding or showing SPATIAL indexes; see guardSpatialIndexes
 
-	defined atomic.Pointer[gtid.Set] // the newest dump's value of the field dump.defined, for use by Source.Settled
+	defined atomic.Pointer[gtid.Set] // the GTIDs sent up to the latest statement or XA transaction; see Source.Settled
 
 	ids      atomic.Uint32
 	replicas atomic.Int64
@@ -149,8 +149,8 @@ func NewSource(log journal.Log, j *journal.Journal, o SourceOptions) *Source {
 	return &Source{log: log, journal: j, o: o, logger: o.Logger, passwords: []string{o.Password}, renewAfter: renewAfter}
 }
 
-// SetPassword adds a new password. The previous password stays valid until ForgetOld is called. A
-// connected replica is not disconnected.
+// SetPassword sets a new password for the replication account. The previous password stays valid
+// until ForgetOld is called. A connected replica is not disconnected.
 func (s *Source) SetPassword(password string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -24,9 +24,9 @@ type SpatialIndexes interface {
 	Hidden() bool
 }
 
-// spatialGuard tracks which tables are ready to receive row changes, because any SPATIAL index that
-// the replica would search has been made invisible. The indexes stay invisible across consecutive
-// row changes, so they are hidden only once for a whole backlog.
+// spatialGuard remembers the tables whose SPATIAL indexes the replica can no longer use to find
+// rows. Row changes for these tables can be sent at once. The indexes stay invisible across
+// consecutive row changes, so they are hidden only once for a whole backlog.
 type spatialGuard struct {
 	ctx    context.Context // canceled when the dump ends, or when a newer dump begins
 	finder *rowevent.GeometryFinder
@@ -118,9 +118,9 @@ func (d *dump) showIndexes() error {
 	return failed
 }
 
-// whileIdle runs the function change, and sends only heartbeats to the replica meanwhile. The
-// function receives the GTIDs that the replica has executed or has been sent. The result failed is
-// the function's error. The result err is an error that ends the binary log dump.
+// whileIdle pauses the binary log dump while it runs a callback, and sends only heartbeats to the
+// replica meanwhile. The callback receives the GTIDs that the replica has executed or has been
+// sent. The first result is the callback's error. The second result is an error that ends the dump.
 func (d *dump) whileIdle(change func(ctx context.Context, executed string) error) (failed, err error) {
 	ctx, cancel := context.WithCancel(d.spatial.ctx)
 	defer cancel()

@@ -116,10 +116,10 @@ type Tail struct {
 	logger *slog.Logger
 	cancel context.CancelCauseFunc
 
-	// These two GTID sets classify transactions that the server sends although the log already has
-	// them. The server should send only transactions that it wrote in this epoch, so a GTID in the
-	// set named before is an error. A GTID in the set named proposed is a duplicate, which the
-	// server resends after a reconnect. Only Run's goroutine uses these fields.
+	// The next two GTID sets detect a transaction from the server whose GTID is already in use. If
+	// the log had the GTID before this Tail started, the server has reused it, which is an error.
+	// If this Tail has proposed the GTID, the server is resending the transaction after a
+	// reconnect, and the Tail skips it. Only Run's goroutine uses these fields.
 	before   *gtid.Set // transactions that were in the log when the Tail started
 	proposed *gtid.Set // transactions that this Tail has proposed
 	rowless  rowlessXA
@@ -204,9 +204,10 @@ func isPermanent(err error) bool {
 	return slices.ContainsFunc(permanent, func(target error) bool { return errors.Is(err, target) })
 }
 
-// propose submits a value to the log. The given position is where the value's last complete
-// transaction ends in the binary log. The tail may acknowledge that position once the value is
-// chosen. For a chunk that does not complete its transaction, the position is zero.
+// propose submits a value to the log. The parameter end is the position in the server's binary log
+// at which the value's last transaction ends. The Tail may acknowledge that position once the value
+// is chosen. The position is zero if there is nothing to acknowledge, as for a chunk that does not
+// complete its transaction.
 func (t *Tail) propose(data []byte, txns []entry.Txn, end semisync.Position, size int) error {
 	t.mu.Lock()
 	t.stats.Values++

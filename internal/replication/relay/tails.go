@@ -56,7 +56,8 @@ func (t *Tails) Abandon() {
 }
 
 // Attach starts a Tail for an epoch, and waits until mysqld treats that Tail as its semi-sync
-// replica. If the Tail later stops without a call of Detach, it calls the function ended.
+// replica. The callback named ended receives the Tail's error if the Tail later stops for any
+// reason other than Detach, Close or Abandon.
 func (t *Tails) Attach(ctx context.Context, epoch uint64, ended func(error)) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -24,8 +24,8 @@ type Variables interface {
 }
 
 // setVariables gives the replica's applier the session variables that a transaction needs. The
-// argument holds the transaction's first events. It is nil before a log entry that holds no
-// transaction, which resets the variables to their global values.
+// argument holds the transaction's first events. A nil argument resets the variables to their
+// global values.
 func (d *dump) setVariables(events []byte) error {
 	variables := d.s.o.Variables
 	if variables == nil {
@@ -45,8 +45,9 @@ func (d *dump) setVariables(events []byte) error {
 	return failed
 }
 
-// endPartialRevokes turns partial_revokes off on the replica, if the given transaction is the one
-// that records that the master turned it off.
+// endPartialRevokes turns partial_revokes off on the replica at the same point in the log as on the
+// master. A marker statement records that point; see rewrite.RecordsConversion. For any other
+// transaction, endPartialRevokes does nothing.
 func (d *dump) endPartialRevokes(events []byte) error {
 	if d.s.o.EndPartialRevokes == nil || !d.defines {
 		return nil
