@@ -18,8 +18,8 @@ import (
 // A goroutine per connection would be slower for two reasons. Its stack has often been evicted from
 // the CPU cache by the time it runs, and it makes one unsuccessful read before each wait. The loop
 // has its own epoll descriptor, which Go's poller watches like a connection. Unlike Go's poller,
-// the loop reports whether a peer has closed its stream, so no extra read is needed after each
-// message.
+// the loop reports whether a peer has closed its stream. A reader can therefore stop after a short
+// read, without another read to check for EOF.
 //
 // If a read callback has to block, another goroutine takes over as the loop's worker; see
 // Watched.Leave.
@@ -152,7 +152,8 @@ func (l *Loop) pollEvents() int {
 	}
 }
 
-// check is the watchdog. It runs while the loop is active, and replaces a blocked worker.
+// check is the watchdog, which runs every loopStall while the loop is active. It replaces the
+// worker if the worker is not idle, but has handled no event since the previous check.
 func (l *Loop) check() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

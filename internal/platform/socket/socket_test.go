@@ -37,9 +37,9 @@ func rawPair(t *testing.T, network, addr string) (a, b net.Conn) {
 // pairs has a constructor for each kind of connection.
 var pairs = map[string]func(t *testing.T, network, addr string) (a, b net.Conn){"wrapped": pair, "watched": watchedPair}
 
-// TestLargeTransfer writes more than the socket buffers hold, in chunks both smaller and larger
-// than maxShort.
-func TestLargeTransfer(t *testing.T) {
+// The test writes more than the socket buffers hold, in chunks both smaller and larger than
+// maxShort.
+func TestLargeTransferArrivesIntact(t *testing.T) {
 	for network, addr := range map[string]string{"tcp": "127.0.0.1:0", "unix": filepath.Join(t.TempDir(), "s")} {
 		for kind, pair := range pairs {
 			t.Run(network+" "+kind, func(t *testing.T) { testLargeTransfer(t, pair, network, addr) })

@@ -86,8 +86,9 @@ func (l *Loop) add(w *Watched) error {
 	return nil
 }
 
-// Pair declares that data read from either connection is written to the other connection. When such
-// a write blocks, another goroutine takes over the event loop, so that the loop does not stall.
+// Pair declares that data read from either connection is written to the other connection. The read
+// callback of one connection can then block in a write to the other. In that case, another
+// goroutine takes over the event loop, so that the loop does not stall.
 func Pair(a, b net.Conn) {
 	x, y := watched(a), watched(b)
 	if x != nil && y != nil {
@@ -121,9 +122,9 @@ func (w *Watched) Leave() {
 // arrived. Lend returns nil when onRead returns false, and an error when the read deadline passes
 // or the connection is closed.
 //
-// onRead must drain the socket. If its argument is true, onRead must read until a read would block.
-// If the argument is false, onRead may stop after a short read, because neither data nor an EOF
-// remains.
+// onRead must drain the socket, because events are edge-triggered. If its argument is true, an EOF
+// may follow the data, so onRead must read until a read would block. If the argument is false,
+// onRead may stop after a read that does not fill its buffer.
 func (w *Watched) Lend(onRead func(all bool) bool) error {
 	w.mu.Lock()
 	w.onRead, w.busy, w.again = onRead, true, false
