@@ -180,9 +180,9 @@ func Detach(ctx context.Context, o Options, args []string) error {
 	}
 }
 
-// waitReady waits until readyFile exists, and returns the console link from that file. The wait
-// also ends if the background process fails to start the demo, because the exit of that process
-// cancels ctx.
+// waitReady waits until readyFile exists, and returns the console link from that file. If the
+// background process fails to start the demo, the file never appears. Detach cancels ctx when that
+// process exits.
 func waitReady(ctx context.Context, l Layout) (link string, err error) {
 	for {
 		b, err := os.ReadFile(l.path(readyFile))
