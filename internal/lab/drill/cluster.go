@@ -412,8 +412,9 @@ func (c *Cluster) Exec(ctx context.Context, statements ...string) error {
 }
 
 // Eventually calls f until it succeeds. If the context ends first, it returns the last error of f.
-// After a call that takes longer than pollInterval, such as a run of the program, it pauses for twice
-// as long as the call took, so that polling does not occupy a processor.
+// After a call that takes longer than pollInterval, such as a run of the program, it pauses for
+// twice as long as the call took, up to maxPollPause. This keeps polling from occupying a
+// processor.
 func Eventually(ctx context.Context, f func() error) error {
 	t := time.NewTicker(pollInterval)
 	defer t.Stop()

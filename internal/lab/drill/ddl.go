@@ -147,8 +147,8 @@ func (d *ddl) statement(conn *sql.Conn, q string) (Outcome, error) {
 }
 
 // classifyStatement returns the outcome of a statement that can fail for many reasons, such as a
-// missing table. Unlike the function classify, classifyStatement treats most server errors as the
-// outcome Refused.
+// missing table. It returns Refused for most server errors, whereas the function classify does so
+// only for a few known error codes.
 func classifyStatement(err error) Outcome {
 	o := classify(err)
 	var serverErr *mysql.MySQLError

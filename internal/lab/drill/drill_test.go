@@ -132,7 +132,7 @@ func TestWritePauseIsLongestGapBetweenAcknowledgments(t *testing.T) {
 	}
 }
 
-func TestHistoryIsWritten(t *testing.T) {
+func TestRecorderWritesHistoryAsJSONLines(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "h.jsonl")
 	r, err := NewRecorder(path)
 	if err != nil {
@@ -370,8 +370,9 @@ func TestStaleReadsAreSeparatedFromOtherAnomalies(t *testing.T) {
 	}
 }
 
-// When a response is lost, the client receives an error that can say whether the write was
-// executed. An executed write must be present, and a write that was not executed must be absent.
+// If the master fails before it responds to a write, the proxy returns an error that can say
+// whether the write was executed. An executed write must be present, and a write that was not
+// executed must be absent.
 func TestErrorsAfterLostResponseAreClassified(t *testing.T) {
 	for _, c := range []struct {
 		err  error

@@ -15,9 +15,9 @@ type Fault struct {
 	Name string
 	// Inject injects the fault. The master argument is the master before the fault.
 	Inject func(ctx context.Context, c *Cluster, master *Node) error
-	// Repair undoes the fault after the duration in Hold. It is nil if nothing needs repair. If
-	// Repair restarts a killed process, it imitates the init system, so the restart does not count
-	// as a manual intervention.
+	// Repair undoes the fault after the duration in Hold. It is nil if nothing needs repair. Repair
+	// may restart a killed process, as an init system would, but does nothing that would require an
+	// operator.
 	Repair func(ctx context.Context, c *Cluster, master *Node) error
 	// Hold is how long the fault lasts.
 	Hold time.Duration

@@ -58,7 +58,7 @@ func RevertDisk(ctx context.Context, n *Node, from string) error {
 	return copyDir(ctx, from, n.DataDir)
 }
 
-// killAndWait is KillAll that also waits until the server has stopped writing.
+// killAndWait kills the node, and waits until its mysqld has closed all of its files.
 func killAndWait(ctx context.Context, n *Node) error {
 	pid, serverErr := n.ServerPID()
 	if err := n.KillAll(); err != nil || serverErr != nil {
@@ -124,10 +124,10 @@ func (f *diskFault) revertToMinority(ctx context.Context, rng *rand.Rand, snapsh
 	return awaitRestart(ctx, func() error { return f.abstains(ctx, behind) })
 }
 
-// abstains returns nil once the node whose disk was reverted has detected that it has lost state.
-// It also requires that mysqld is running on that node and on the given nodes, which have missed
-// writes. Otherwise the drill would prove nothing, because a node cannot become the master while
-// its mysqld is down.
+// abstains returns nil once the node whose disk was reverted has detected that it has lost state,
+// and therefore does not vote. It also requires that mysqld is running on that node and on the
+// given nodes, which have missed writes. The drill checks that none of these nodes becomes the
+// master. That check would prove nothing while their mysqld is down.
 func (f *diskFault) abstains(ctx context.Context, behind Nodes) error {
 	for _, n := range append(Nodes{f.victim}, behind...) {
 		switch m, err := n.Self(ctx); {

@@ -209,8 +209,9 @@ func connect(ctx context.Context, db *sql.DB) (*sql.Conn, error) {
 }
 
 // transaction calls the given function between START TRANSACTION and COMMIT. If anything fails
-// before COMMIT is sent, the transaction has certainly not committed. A returned error means that
-// the connection is no longer usable.
+// before COMMIT is sent, the transaction has certainly not committed. If the function fails and the
+// ROLLBACK succeeds, the result is Refused without an error. An error tells the client to
+// reconnect.
 func transaction(conn *sql.Conn, do func(ctx context.Context) error) (Outcome, error) {
 	return transactionWithin(writeTimeout, conn, do)
 }

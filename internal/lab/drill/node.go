@@ -182,7 +182,7 @@ func (n *Node) KillServer() error {
 	return syscall.Kill(pid, syscall.SIGKILL)
 }
 
-// KillAll kills agent and server at the same moment and waits for both.
+// KillAll kills the agent and its mysqld at the same moment, and waits until the agent has exited.
 func (n *Node) KillAll() error {
 	if !n.Running() {
 		return nil

@@ -13,11 +13,12 @@ import (
 // Memories", 1997). A search would take exponential time in the number of writes whose outcome is
 // unknown.
 
-// zone is a time interval for one value of a register. It is derived from the write of the value
-// and all reads that returned the value. One bound is the earliest time at which any of these
-// operations returned. The other bound is the latest time at which any of them was called. If the
-// earliest return precedes the latest call, the register must hold the value throughout the
-// interval. Otherwise, the register must hold the value at some moment in the interval.
+// zone is a time interval in which a register must hold a certain value. It is derived from the
+// write of that value and all reads that returned it. The bounds are the earliest return and the
+// latest call among these operations. If the earliest return comes first, the register must hold
+// the value throughout the interval. For example, a write that returns at time 2 and a read that is
+// called at time 5 require the value from 2 to 5. Otherwise all the operations overlap, and the
+// register need hold the value only at one moment in the interval.
 type zone struct {
 	written, firstReturn, lastCall int64
 }

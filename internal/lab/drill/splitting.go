@@ -5,15 +5,16 @@ import (
 	"slices"
 )
 
-// SplitResult summarizes what a drill has seen on the splitting ports.
+// SplitResult summarizes a drill's results for the splitting ports, which send writes to the master
+// and may send reads to followers.
 type SplitResult struct {
 	// Reads counts the reads on all splitting ports, and FollowerReads counts the reads that
 	// followers served. The nodes report these counts, so the last seconds before a node is killed
 	// are missing.
 	Reads         uint64 `json:"reads"`
 	FollowerReads uint64 `json:"follower_reads"`
-	// FollowerFaults is the number of faults of a single follower that checkFollowerFaults has
-	// checked. Such a fault must cause no error on the splitting ports of the other nodes.
+	// FollowerFaults counts the faults that affected only one follower and were checked for client
+	// errors. Such a fault must cause no error on the splitting ports of the other nodes.
 	FollowerFaults int `json:"follower_faults"`
 }
 

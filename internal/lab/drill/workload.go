@@ -210,8 +210,8 @@ func (w *Workload) Pause(since time.Time) time.Duration {
 }
 
 // WaitAck waits for the acknowledgment of a write that was sent after the given time. Earlier
-// writes do not prove that the cluster is available, because a client can still read their
-// acknowledgments after the master has died.
+// writes do not prove that the cluster is available, because their acknowledgments can still be in
+// transit after the master has died.
 func (w *Workload) WaitAck(ctx context.Context, after time.Time) error {
 	return Eventually(ctx, func() error {
 		w.mu.Lock()
