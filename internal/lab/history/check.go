@@ -112,8 +112,9 @@ func (b *analysis) lostUpdates() {
 // has a cycle, but the component may be reported as a less severe anomaly.
 const maxTries = 200
 
-// class describes a kind of cycle in the dependency graph. The field first is the kind of the
-// cycle's first edge. The field rest is the set of kinds that the remaining edges can have.
+// class describes a kind of cycle in the dependency graph by the kind of its first edge, and the
+// kinds that the remaining edges can have. For example, a G-single cycle has one rw edge, followed
+// by ww and wr edges.
 type class struct {
 	name  string
 	first kind

@@ -91,8 +91,9 @@ func (b *analysis) index() {
 	}
 }
 
-// orders determines the order of each list's values from the longest read of that list. It also
-// determines which transactions committed.
+// orders determines the order of each list's values: from the final list if it was read, and
+// otherwise from the longest read of that list. It also marks a transaction with an unknown outcome
+// as committed if one of its values is in that order.
 func (b *analysis) orders() {
 	longer := func(k Key, l []Value) {
 		if len(l) > len(b.order[k]) {
