@@ -7,10 +7,9 @@ import (
 	"sync"
 )
 
-// Loopback returns a loopback address that is unique to this process. A free port on this address
-// stays free, unlike a port on 127.0.0.1. Outgoing loopback connections use 127.0.0.1 as their
-// source address, so they could take a stopped server's port and prevent the server from
-// restarting.
+// Loopback returns a loopback address that is unique to this process. A server that listens on it
+// can always get its port back after a restart. On 127.0.0.1, an outgoing loopback connection could
+// take the port meanwhile, because such connections use 127.0.0.1 as their source address.
 func Loopback() string {
 	pid := os.Getpid()
 	return fmt.Sprintf("127.%d.%d.%d", 1+pid>>16&0x3f, pid>>8&0xff, pid&0xff)
