@@ -72,8 +72,9 @@ func Mount(opt Options) (*Disk, error) {
 // mount mounts the FUSE file system.
 func (d *Disk) mount() error {
 	d.dirs, d.frozen, d.cutting = map[uint64][]fuse.DirEntry{}, false, false
-	// Child processes must not inherit the FUSE descriptor. Otherwise, if this process died, the
-	// disk would hang instead of failing, and its users could not be killed even with SIGKILL.
+	// Child processes must not inherit the FUSE descriptor, so prevent forks until it is marked
+	// close-on-exec. An inherited descriptor would make the disk hang instead of fail if this
+	// process died. Processes that use the disk could then not be killed, even with SIGKILL.
 	syscall.ForkLock.RLock()
 	s, err := fuse.NewServer(&device{fuse.NewDefaultRawFileSystem(), d}, d.opt.Dir, &fuse.MountOptions{
 		DirectMountStrict: true, FsName: strconv.Itoa(os.Getpid()), Name: fsName, MaxWrite: 1 << 20, MaxBackground: 512,

@@ -123,9 +123,9 @@ func (t *tree) apply(c change) {
 	}
 }
 
-// undoes reports whether a directory change removes a name whose creation is not durable yet, and
-// that has not been changed in between. The creation and the removal then cancel out, so undoes
-// discards the pending creation.
+// undoes reports whether a directory change removes a name whose only pending change is its
+// creation, as with a short-lived temporary file. The two changes cancel out, so undoes discards
+// the pending creation.
 func (t *tree) undoes(c change) bool {
 	if len(c) != 1 || c[0].node != nil || c[0].dir.durable[c[0].name] != nil {
 		return false
@@ -182,8 +182,9 @@ func (t *tree) rename(from *inode, name string, to *inode, as string, noReplace 
 	return nil
 }
 
-// sync simulates the effect of an fsync of the given inode on directories: it makes the affected
-// pending directory changes durable.
+// sync makes pending directory changes durable, as an fsync of the given inode would. Syncing a
+// directory makes its own entries durable. In a journaled part of the disk, syncing any inode makes
+// all pending changes of that part durable.
 func (t *tree) sync(n *inode) {
 	journal := slices.Contains(t.journal, n.area) || slices.Contains(t.journal, "")
 	if !n.dir() && !journal {
