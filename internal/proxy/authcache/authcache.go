@@ -76,7 +76,7 @@ func (p *Cache) Learn(user string, password []byte) {
 	}
 	sealed, err := seal(user, hash[:], password)
 	if err != nil {
-		return // encryption failed for lack of random bytes; a later login supplies the password again
+		return // the password is not cached; a later full authentication supplies it again
 	}
 	p.Merge([]Record{{User: user, Verifier: verifier[:], Sealed: sealed, Learned: time.Now().UTC().Truncate(time.Millisecond)}})
 }
