@@ -1,6 +1,6 @@
-// Package changes records where in the log each table was last changed. A query whose tables have not
-// changed since a transaction's snapshot returns the same rows on any current server as in that
-// snapshot.
+// Package changes records the log position at which each table was last changed. The splitting port
+// uses it to run a transaction's query on a follower. If the query's tables have not changed since
+// the transaction's snapshot, an up-to-date follower returns the same rows as that snapshot.
 //
 // Tables are identified by the hash of their name without the schema. Whatever the index cannot
 // attribute to tables counts as a change of all tables.
@@ -25,9 +25,9 @@ const (
 	loadTimeout = time.Minute
 )
 
-// Cascades returns, for each parent table, the child tables whose changes by foreign key actions are
-// not logged. The names have the form schema.table. The result must reflect all statements that were
-// passed to Index.Record before the call.
+// Cascades returns, for each parent table, the child tables that its foreign key actions (such as
+// ON DELETE CASCADE) change without writing row events. The names have the form schema.table. The
+// result must reflect all statements that were passed to Index.Record before the call.
 type Cascades func(ctx context.Context) (map[string][]string, error)
 
 // Index records the log position of each table's last change. It is safe for concurrent use.
@@ -49,8 +49,9 @@ func New(cascades Cascades) *Index {
 	return &Index{cascades: cascades, tables: map[statement.Name]uint64{}}
 }
 
-// Record adds a transaction at a log position. The events are nil if they are not available.
-// Transactions must be recorded in log order; see journal.Recorder.
+// Record adds a transaction at a log position. The events are nil if they are not available. The
+// flag isStatement marks a transaction that is logged as SQL text, such as DDL, rather than as row
+// events. Transactions must be recorded in log order; see journal.Recorder.
 func (x *Index) Record(position uint64, events []byte, isStatement bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
