@@ -40,7 +40,8 @@ type Confirmer struct {
 
 // Confirm waits until the master has committed every transaction that this node's server may have
 // applied. It returns a log position that covers those transactions. The parameter applied is a
-// position that this node's server had already applied when the read began.
+// position that this node's server had already applied when the read began. If a session on the
+// master held write locks from LOCK TABLES after that position, Confirm returns ErrLocked.
 func (c *Confirmer) Confirm(ctx context.Context, applied uint64) (through uint64, err error) {
 	through = c.Chosen()
 	for asked := false; ; asked = true {
