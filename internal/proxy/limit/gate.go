@@ -29,8 +29,8 @@ type gate struct {
 	limit   int // 0 admits everything
 	running int
 	queue   []chan struct{} // limited by the number of sessions
-	// due is the time until which the admitted statements have used up the rule's rate. Each
-	// admitted statement advances it by one interval of that rate.
+	// due enforces the rule's rate. Each admitted statement advances it by 1/Rate seconds, and a
+	// statement must wait if due is too far in the future; see Active.reserve.
 	due time.Time
 }
 

@@ -57,8 +57,9 @@ type Current struct {
 // Load returns the rules, or nil if there are none.
 func (c *Current) Load() *Set { return c.set.Load() }
 
-// Replace puts new rules into effect. If the new limits admit a waiting statement, that statement
-// already gets the new rules from Load. Replace must not be called concurrently.
+// Replace puts new rules into effect. It publishes them before it applies the new limits to waiting
+// statements, so a statement that stops waiting already finds the new rules with Load. Replace must
+// not be called concurrently.
 func (c *Current) Replace(rules []Rule) {
 	before := c.set.Load()
 	next := before.with(rules)
@@ -173,8 +174,8 @@ func Releases(statement string) bool {
 }
 
 // isControl reports whether a fingerprint belongs to a control statement, such as BEGIN, USE or
-// SHOW. Only a rule that names such a statement explicitly applies to it, because drivers send
-// these statements automatically, and administrators need them.
+// SHOW. Drivers send these statements automatically, and administrators need them. A rule therefore
+// applies to such a statement only if the rule's statement pattern matches it.
 func isControl(statement string) bool {
 	switch first, _, _ := strings.Cut(statement, " "); first {
 	case "begin", "start", "savepoint", "use", "show", "prepare", "deallocate":

@@ -47,8 +47,8 @@ func TestMatch(t *testing.T) {
 	}
 }
 
-// Whatever clients do, no more statements run than the limit allows, none waits for too long, none begins
-// above the rate, and every outcome is counted.
+// Under random load, a rule's limits on concurrency, rate and waiting time are never exceeded, and
+// every refusal is counted.
 func TestLimitsHoldUnderRandomLoad(t *testing.T) {
 	seed := testenv.Seed(t, 1)
 	for round := range uint64(40) {
