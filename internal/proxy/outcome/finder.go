@@ -1,9 +1,10 @@
 // Package outcome uses the log to determine what happened to a command whose master was lost before
 // it responded.
 //
-// The search waits until the entry that begins the next epoch is chosen. The outcome is then final,
-// because any later log entry from the old master is void. The search covers only the log after the
-// session's previous response, so earlier commits are not attributed to the command.
+// An epoch is the term of one master. The search waits until the log entry that begins the next
+// epoch is chosen. The outcome is then final, because any later log entry from the old master is
+// ignored. The search covers only the log after the session's previous response, so earlier commits
+// are not attributed to the command.
 //
 // A session is identified by its connection ID. This is reliable for two reasons. An epoch has one
 // server process, which repeats an ID only after 2^32 connections. And changing the logged ID
