@@ -45,6 +45,8 @@ type Catalog struct {
 	complete bool // the catalog lacks no program: a load has succeeded, and no statement was missed since that load began
 }
 
+// retirement records the effects that a program no longer has, because it was dropped or redefined,
+// and when the load that noticed the change began.
 type retirement struct {
 	effects statement.Effects
 	at      time.Time
