@@ -69,9 +69,9 @@ func (c *Conversation) Continue(packet []byte) bool {
 	return true
 }
 
-// Renumber sets the correct sequence number in a packet that continues a command. This is necessary
-// because some clients send wrong sequence numbers inside compressed data. The server receives that
-// data uncompressed, and therefore checks the numbers.
+// Renumber corrects the sequence number of a packet that continues a command. Some clients send
+// wrong sequence numbers inside compressed data, where the server does not check them. The proxy
+// passes the packets on uncompressed, so the server would check the numbers and reject them.
 func (c *Conversation) Renumber(packet []byte) {
 	if c.uploading || c.parser.stage == stageFile {
 		packet[3] = c.seq + 1

@@ -25,7 +25,7 @@ func TestEncryptedOrCompressedTrafficIsRelayedUnparsed(t *testing.T) {
 
 // During full authentication, the proxy supplies the server's public key and decrypts the password.
 // The client and the server must each see consecutive sequence numbers.
-func TestFullAuthentication(t *testing.T) {
+func TestProxyDecryptsPasswordDuringFullAuthentication(t *testing.T) {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)

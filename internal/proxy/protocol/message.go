@@ -10,7 +10,7 @@ import (
 // It is encoded as an empty packet between two responses. A server never sends an empty packet
 // there, so the encoding is unambiguous:
 //
-//	00 00 00 | message u8 | for Position: instance u64, big-endian
+//	00 00 00 | message u8 | for Position: log position u64, big-endian
 //
 // See docs/internals/proxy.md.
 type Message byte
