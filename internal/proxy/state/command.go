@@ -31,7 +31,7 @@ type Command struct {
 	rewriter rewrite.Session
 	notices  []string // warnings that tell the client how its statements were rewritten
 	recorded int      // number of statements that have been recorded in the session so far
-	late     bool     // the statement that is being recorded may not be the last statement that the server has executed
+	late     bool     // the server may have executed further statements after the one that is being recorded
 	warnings uint16   // warning count of the last result
 	// preparedVariable is set if the command's first statement is PREPARE ... FROM @variable. It
 	// holds the value of that variable in UTF-8, which Admit reads from the server.
@@ -174,8 +174,8 @@ func (c *Command) Indirect(p Programs) statement.Effects {
 	return effects
 }
 
-// autoIsNull reports whether sql_auto_is_null applies to the command. A prepared statement can keep the
-// value from its preparation.
+// autoIsNull reports whether sql_auto_is_null may be on for the command. For a prepared statement,
+// the value at the time of its preparation counts too.
 func (c *Command) autoIsNull() bool {
 	value, _ := c.session.Variable("sql_auto_is_null")
 	if p := c.prepared; value != "ON" && p != nil && p.settings != nil {

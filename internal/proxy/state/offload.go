@@ -40,11 +40,11 @@ type Catalog interface {
 
 // splitting is the state that only sessions of the splitting port need.
 type splitting struct {
-	generation uint64 // see Command.Offload
+	generation uint64 // increases with each DDL or account statement; see Command.Offload
 	snapshot   snapshot
 	// called caches the effects of the stored programs that the session may have run. The cache is
-	// valid while the generation of definitions and the size of Session.used equal the two fields
-	// below.
+	// valid until DDL is executed or the session uses a new identifier. calledGeneration and
+	// calledNames detect that: they hold the generation and the size of Session.used at the time.
 	called           statement.Effects
 	calledGeneration uint64
 	calledNames      int
@@ -82,9 +82,10 @@ func (n *snapshot) apply(st *statement.Statement, result outcome, inTransaction 
 type portability struct {
 	read     *statement.Read
 	analyzed bool
-	// generation counts the changes of definitions (see Command.Offload) at the time when the
-	// master last prepared or executed the statement. After a further change, only the master knows
-	// whether the client must be told that the result columns have changed.
+	// generation is the number of DDL changes in the cluster (see Command.Offload) when the master
+	// last prepared or executed the statement. After further DDL, the statement's result columns
+	// may differ. The master must then execute it, because only the master knows whether the client
+	// must be sent new column definitions.
 	generation uint64
 	agrees     *settings // session settings under which the statement would be prepared in the same way
 }
@@ -227,10 +228,11 @@ func (o *Offload) Floor() uint64 {
 	return 0
 }
 
-// Join does on the master what the query would have done to the transaction: it starts the transaction,
-// establishes its snapshot, and acquires the metadata locks that keep the query's tables from being altered.
-// A query that fails may do none of this, so the query must have succeeded on a follower. The master must
-// have committed the log through the position floor.
+// Join gives the transaction on the master the state that it would have if the query had run there.
+// It starts the transaction, establishes its snapshot, and acquires the metadata locks that keep
+// the query's tables from being altered. It may be called only after the query has succeeded on a
+// follower, because a failed query might have had none of these effects. The master must have
+// committed the log through the position floor.
 //
 // Join returns false if the query must run on the master after all. A *wire.Error means that the master has
 // refused to open the tables.
@@ -313,7 +315,7 @@ func (s *Session) CatchUp(conn Conn) error {
 		return nil
 	}
 	var err error
-	if s.caps&wire.CapDeprecateEOF != 0 { // otherwise the result of a query cannot consume pending reports
+	if s.caps&wire.CapDeprecateEOF != 0 { // otherwise results end with EOF packets, which leave state change reports pending
 		err = s.flush(server)
 	}
 	if err == nil {

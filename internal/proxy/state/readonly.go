@@ -133,9 +133,9 @@ func (in *inspection) forceReadOnly() error {
 	return nil
 }
 
-// EndForcedReadOnly restores the client's value of transaction_read_only, if RefuseWrites has changed
-// it for an earlier command. It does nothing before a command that needs the warnings or the row
-// count of its predecessor.
+// EndForcedReadOnly restores the client's value of transaction_read_only, if RefuseWrites has
+// changed it for an earlier command. It does nothing if the command reads the warnings or
+// ROW_COUNT() of the previous statement, because the SET statement would overwrite them.
 func (c *Command) EndForcedReadOnly(conn Conn) error {
 	s := c.session
 	if !s.forcedReadOnly || len(c.Analysis.Statements) == 0 && c.Code() != wire.ComStmtPrepare ||

@@ -16,7 +16,7 @@ type resources struct {
 	temporary    []statement.Table
 	handlers     int
 	lockedTables bool // tables are locked by LOCK TABLES, according to the transaction tracker
-	flushed      bool // tables are locked by FLUSH TABLES ... WITH READ LOCK or FOR EXPORT
+	flushed      bool // tables are locked by FLUSH TABLES, or by a LOCK TABLES that the tracker may have missed
 	// unconfirmed is set if the transaction tracker no longer reports locked tables, although no
 	// statement has unlocked them. For example, the tracker stops reporting them after DROP
 	// TEMPORARY TABLE, while the locks remain.

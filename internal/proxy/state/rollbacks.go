@@ -19,9 +19,9 @@ var (
 		Code: codeDeadlock, State: "40001",
 		Message: "Deadlock found when trying to get lock; try restarting transaction (phxsql: in a foreign key action)",
 	}
-	// errEarlierDeadlock reports a deadlock after which the server went on to execute the remaining
-	// statements of the text. It does not use the deadlock error code, because clients retry after
-	// that code, and a retry could repeat statements that have committed.
+	// errEarlierDeadlock reports a deadlock in a multi-statement command whose remaining statements
+	// the server went on to execute. It does not use the deadlock error code, because clients retry
+	// after that code, and a retry could repeat statements that have committed.
 	errEarlierDeadlock = wire.Error{
 		Code: 1105, State: "HY000",
 		Message: "phxsql: a deadlock in a foreign key action rolled the transaction back, but the server executed the remaining statements of this text",

@@ -18,8 +18,9 @@ import (
 
 var systemSchema = statement.NameOf(systemschema.Name)
 
-// protectSystemSchema returns a *wire.Error if the command visibly changes the mysql schema. The
-// master would refuse such a change at commit, but would have to restart to roll it back.
+// protectSystemSchema returns a *wire.Error if the command's text shows that it changes the mysql
+// schema. The master would also refuse such a change at commit, but could roll it back only by
+// restarting.
 func (c *Command) protectSystemSchema(server server, programs Programs) error {
 	calls := c.Analysis.Has(statement.Call) && (mentionsSystemChange(c.Text) || c.Indirect(programs)&statement.RunsDynamicSQL != 0)
 	if !calls && !c.mayChangeSystemSchema() {
@@ -31,7 +32,7 @@ func (c *Command) protectSystemSchema(server server, programs Programs) error {
 			return nil
 		}
 	}
-	if c.Analysis.Kind() == statement.Insert { // the rows can be many, and do not matter
+	if c.Analysis.Kind() == statement.Insert { // check only the beginning, which names the table; the list of rows can be long
 		const enough = 32
 		if head := sqltext.Head(text, c.Mode, enough); len(head) == enough {
 			text = text[:head[enough-1].To()]
@@ -40,7 +41,7 @@ func (c *Command) protectSystemSchema(server server, programs Programs) error {
 	in := inspection{session: c.session, server: server}
 	checked := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.query, Dynamic: calls, Prepares: func(text string) { c.preparedVariable = text }}
 	refusal, err := checked.CheckSystemSchema(text)
-	if refusal != nil && calls && !c.callsDynamicSQL(programs) { // the arguments are only data
+	if refusal != nil && calls && !c.callsDynamicSQL(programs) { // the routine does not execute its arguments as SQL
 		checked.Dynamic = false
 		refusal, err = checked.CheckSystemSchema(text)
 	}
@@ -66,11 +67,11 @@ func (c *Command) protectSystemSchema(server server, programs Programs) error {
 // codeTableDenied is ER_TABLEACCESS_DENIED_ERROR.
 const codeTableDenied = 1142
 
-// preferServerError lets the client get MySQL's own error, if MySQL would also reject a DML
-// statement that the proxy is about to refuse. It finds such an error by preparing the statement,
-// which begins at the given offset in the command's text. It returns the error to send to the
-// client. It returns nil if the command can safely be sent, because the server will reject its
-// first statement.
+// preferServerError chooses the error for a statement that the proxy is about to refuse. If MySQL
+// would reject the statement anyway, for its syntax or for lack of privileges, the client should
+// get MySQL's own error. To find out, preferServerError prepares the statement, which begins at the
+// given offset in the command's text. It returns nil if the command can safely be sent, because the
+// server will reject its first statement.
 func (c *Command) preferServerError(in *inspection, offset int, refusal *wire.Error) (*wire.Error, error) {
 	text := c.Text[offset:]
 	lexer := sqltext.NewLexer(text, c.Mode)

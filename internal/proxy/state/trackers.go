@@ -79,12 +79,13 @@ type trackers struct {
 	failure  string          // if not empty, explains why the proxy may have missed state changes that it cannot read later
 	// staleSchema is set if a change of the default schema may not have been reported.
 	staleSchema bool
-	// unsettled is a prepared statement for which the proxy does not yet know the session settings
-	// at the time of its PREPARE. This happens if some variables had changed but had not been read
-	// again, for example after SET CHARACTER SET in the same command.
+	// unsettled is a prepared statement whose settings are not known yet, because some variables
+	// were stale at its PREPARE. An example is SET CHARACTER SET followed by PREPARE in one
+	// command.
 	//
-	// unsettledIn holds the settings that were on record at the PREPARE. If the record is unchanged
-	// when the proxy reads the changed variables, their values also apply to the statement.
+	// unsettledIn holds the session's recorded settings at that PREPARE. If they are still the same
+	// when the proxy reads the stale variables, the values that it reads also apply to the
+	// statement.
 	unsettled   *prepared
 	unsettledIn *settings
 }
@@ -225,9 +226,10 @@ func (s *Session) needsTracking() bool {
 // NeedsTracking reports whether Track must be called before the command. After Track, the caller
 // must call Describe again.
 //
-// Track runs queries that overwrite the warnings and values such as FOUND_ROWS(). Track is
-// therefore postponed in two cases. Either the command reads the warnings or those values, or the
-// command is not an SQL statement and so must preserve the warnings for a later statement.
+// Track runs queries that overwrite the warnings and values such as FOUND_ROWS(), so it is
+// postponed while the client may still need them. That is the case if the command reads them. It is
+// also the case if the command is not an SQL statement, such as COM_INIT_DB, because such a command
+// leaves the warnings for a later statement to read.
 func (c *Command) NeedsTracking() bool {
 	t := &c.session.trackers
 	switch code := c.Code(); {

@@ -51,7 +51,8 @@ func (t *transaction) autocommit() bool { return t.status&wire.StatusAutocommit 
 func (t *transaction) open() bool       { return t.pinned() || t.savepoints.mayBeLost() }
 
 // pinned reports whether the session must stay on its server, because it may have an open
-// transaction that Capture cannot read.
+// transaction. A transaction that consists only of savepoints with known names does not count,
+// because a migration can recreate it.
 func (t *transaction) pinned() bool { return t.active() || t.mayHaveBegun || t.savepoints.unknown }
 
 func isCharacteristic(variable string) bool {

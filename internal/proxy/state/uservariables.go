@@ -167,9 +167,9 @@ func (u *userVariables) read(server server, names []string) error {
 	return nil
 }
 
-// inherit sets the connection collation of each variable in u, taking it from an earlier record of
-// the same variables. This is necessary because the server does not show the collation of a numeric
-// value.
+// inherit copies into u the connection collation under which each variable was assigned, from the
+// proxy's earlier record of the variables. Reading a variable from the server does not reveal that
+// collation if the value is numeric.
 func (u *userVariables) inherit(from userVariables, current *settings) {
 	for name, v := range u.values {
 		v.collation = cmp.Or(from.values[name].collation, current.connectionCollation())
