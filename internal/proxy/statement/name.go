@@ -10,11 +10,12 @@ type Name uint32
 // character set.
 const nonASCII Name = 2
 
-// The server ignores accents in routine names, so a call with a non-ASCII name can reach a routine
-// with an ASCII name, and vice versa. The hashes of the two names differ. To cover this case, calls
-// are divided into four classes: function or procedure, each with an ASCII or a non-ASCII name.
-// Each class has its own Name, which a call records in addition to the routine's Name. A routine is
-// also registered under the class of calls that can reach it with a different spelling.
+// The server ignores accents in routine names, so CALL cafe() can reach a procedure named café, and
+// vice versa, although the two names have different hashes. To cover this case, calls are divided
+// into four classes: function or procedure, each with an ASCII or a non-ASCII name. Each class has
+// its own Name, which a call records in addition to the routine's Name. A routine is also
+// registered under the opposite class, so the effects of café count for every CALL with an ASCII
+// name.
 const (
 	asciiFunctionCall Name = 4 + 2*iota
 	nonASCIIFunctionCall

@@ -54,8 +54,9 @@ const (
 	Kills
 	QuotesKill
 	// NeedsMaster marks a stored program that keeps a query from running on a follower: any stored
-	// function, and a view whose query is not portable (see Read). HidesTables marks every view.
-	// Both appear only in the effects of the programs that Read.Names refers to.
+	// function, and a view whose query is not portable (see Read). HidesTables marks every view,
+	// because a query's text does not name the tables that it reads through a view. Both appear
+	// only in the effects of the programs that Read.Names refers to.
 	NeedsMaster
 	HidesTables
 
@@ -75,7 +76,7 @@ const (
 	Select             // SELECT, DO, TABLE and VALUES
 	Insert             // INSERT, REPLACE and LOAD
 	Update             // UPDATE and DELETE; also a statement that begins with WITH, because it can be an UPDATE or a DELETE
-	Show               // SHOW, EXPLAIN, USE and other statements that do not affect the transaction
+	Show               // SHOW, EXPLAIN, USE and other statements that never commit, such as SAVEPOINT
 	Call
 	Set
 	SetRole
