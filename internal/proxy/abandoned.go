@@ -5,10 +5,10 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// Abandoned finds the transactions that a lost member has left open on this node, and rolls them
-// back. A machine that loses power or freezes does not close the connections that it has forwarded.
-// Their locks would stay for a minute, until TCP keepalive fails, or for a quarter of an hour if a
-// response was in flight.
+// Abandoned rolls back the transactions of clients that an unreachable member had forwarded to this
+// node. A machine that loses power or freezes does not close its connections, so these transactions
+// stay open. They would hold their locks for a minute, until TCP keepalive fails, or for a quarter
+// of an hour if a response was in flight.
 //
 // It is not safe for concurrent use.
 type Abandoned struct {

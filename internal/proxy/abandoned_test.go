@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-func TestTransactionOfLostMemberIsEnded(t *testing.T) {
+func TestIdleTransactionFromUnreachableMemberIsRolledBack(t *testing.T) {
 	master, f := fakeMaster(t, nil)
 	follower := startNode(t, testOptions("/nowhere"))
 	follower.SetRoute(Remote(master.rw))

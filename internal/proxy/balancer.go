@@ -84,10 +84,11 @@ func (b *balancer) choose(current *link) (chosen Follower, ok bool) {
 	return chosen, true
 }
 
-// finish records the end of a query that was sent to the follower with the given ID. If the
-// follower did not answer, and has failed or taken longer than minPenalty, it gets no queries for a
-// while. The parameter took is the duration of the attempt. The caller passes 0 if the query itself
-// caused the failure, so that the follower is not penalized.
+// finish records the end of a query that was sent to the follower with the given ID. If the query
+// yielded no usable result, the follower gets no queries for a while in two cases: the follower
+// itself has failed, or the attempt took longer than minPenalty. The parameter took is the duration
+// of the attempt. The caller passes 0 if the query itself was the cause, so that the follower is
+// not penalized.
 func (b *balancer) finish(id uint64, answered, failed bool, took time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -11,7 +11,7 @@ type oneFollower struct{ Cluster }
 
 func (oneFollower) Readers() (uint64, []Follower) { return 1, []Follower{{ID: 2}} }
 
-func TestBalancerAvoidsFollowerAfterWastedAttempts(t *testing.T) {
+func TestBalancerAvoidsFollowerAfterFailedOrSlowAttempts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &balancer{cluster: oneFollower{}}
 		for i, c := range []struct {

@@ -15,9 +15,9 @@ import (
 )
 
 // connect connects the session to the target of its port's route, and returns the server's first
-// bytes. If there is no route or the server is unreachable, connect waits for up to HoldLimit. To
-// the client, a failover therefore looks like a slow connection attempt. The second result is false
-// if the session has ended.
+// bytes. If there is no route or the server is unreachable, a session of the read-write port waits
+// for up to Options.HoldLimit. To the client, a failover therefore looks like a slow connection
+// attempt. The second result is false if the session has ended.
 func (s *session) connect() ([]byte, bool) {
 	hold := s.port.proxy.limits.Load().hold
 	limit := time.Now().Add(hold)

@@ -20,8 +20,8 @@ import (
 // that clients know unique:
 //
 //   - A master skips the IDs that sessions of the read-write port had on earlier masters.
-//   - A client of the read-only port receives an ID from a range of its node in the handshake. Its
-//     cancel request therefore finds it through any node.
+//   - A client of the read-only port receives an ID that the proxy chooses in place of the server's
+//     ID, called its handshake ID. A KILL of that ID finds the session through any node.
 //
 // Killer refuses an ID that is still ambiguous.
 
@@ -38,8 +38,9 @@ const (
 	// connection IDs that their clients know. Responses that arrive later are still used.
 	heldIDsTimeout = 250 * time.Millisecond
 	// firstHandshakeID is the lowest of the connection IDs that the proxy itself assigns to clients
-	// of the read-only port in the handshake. Each node has its own range of these IDs. The IDs
-	// stay below 2^31, because some drivers store them as signed integers.
+	// of the read-only port in the handshake. Each node counts upward from a random offset, which
+	// makes collisions between nodes unlikely. The IDs stay below 2^31, because some drivers store
+	// them as signed integers.
 	firstHandshakeID = 1 << 30
 )
 
@@ -176,9 +177,9 @@ func (p *Proxy) HeldIDs() []uint32 {
 	return slices.AppendSeq(slices.Clone(l.ended), maps.Keys(l.byID))
 }
 
-// replaceHandshakeID assigns a cluster-wide unique connection ID to a session of the read-only
-// port, and writes that ID into the greeting packet. The IDs come from this node's range, beginning
-// at a random offset.
+// replaceHandshakeID assigns a connection ID to a session of the read-only port, and writes it into
+// the greeting packet in place of the server's ID. A node's IDs begin at a random offset, so
+// another node is unlikely to assign the same ID.
 func (l *connectionIDs) replaceHandshakeID(s *session, greeting []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

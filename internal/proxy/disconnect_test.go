@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-func TestDisconnectEndsOnlySessionsOnTheAddress(t *testing.T) {
+func TestDisconnectEndsOnlySessionsOnGivenLocalAddress(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	idle, idleServer := f.logIn(t, n.ro)
 	client, server := f.logIn(t, n.rw)

@@ -20,8 +20,9 @@ var errDetached = errors.New("the connection to the server is lost")
 // dispatcher sends a session's commands to the server, one at a time.
 //
 // Only the goroutine that has acquired the dispatcher may send commands and use the field
-// dispatcher.state. After a client's command has been sent, the session's mu guards that field
-// instead. The protocol.Observer of the command's response is called with mu held.
+// dispatcher.state. While a client's command is waiting for its response, the session's mu guards
+// that field instead. The protocol.Observer that updates the field from the response is called with
+// mu held.
 type dispatcher struct {
 	s *session
 
@@ -41,7 +42,8 @@ type dispatcher struct {
 	state   state.Session
 	reads   readPolicy
 	size    sizeState
-	// readLocked is set if the previous command may have taken the global read lock.
+	// readLocked is set if the previous command may have acquired the global read lock (FLUSH
+	// TABLES WITH READ LOCK); see settleGTIDs.
 	readLocked bool
 	guard      guardState
 	globals    preparedGlobals
@@ -50,8 +52,8 @@ type dispatcher struct {
 	// locksTables is set while the session may hold write locks from LOCK TABLES; see tableLocks.
 	// unlocksTables is set while a command that releases them is in progress.
 	locksTables, unlocksTables bool
-	applied                    uint64      // if the session is a link (see link), the result of the last Cluster.CatchUp
-	linkWatch                  *time.Timer // if the session is a link, the timer that calls killIfAbandoned
+	applied                    uint64      // on a follower that serves a splitting port, the log position from the last Cluster.CatchUp
+	linkWatch                  *time.Timer // on such a follower, the timer that kills the query if its connection has closed
 }
 
 // maxIdleBuffer is the largest command buffer that an idle session keeps.

@@ -127,7 +127,8 @@ func (d *drainer) closable() bool {
 	return !st.InTransaction() && st.Holds() == nil && s.inbound.quiet()
 }
 
-// expectsCommand reports whether the client is about to send another command.
+// expectsCommand reports whether the client is about to send another command, because it has just
+// logged in, prepared a statement, or sent long data for a parameter.
 func (d *drainer) expectsCommand() bool {
 	last := d.s.dispatcher.last
 	return last == 0 || last == wire.ComStmtPrepare || last == wire.ComStmtLongData
@@ -141,8 +142,9 @@ func (d *drainer) ending() ending {
 }
 
 // returnsCommands reports whether the session's unexecuted commands must be sent back to the member
-// that forwarded them. This is necessary if the session was drained and the forwarding member runs
-// an earlier release. The commands are sent after a marker message.
+// that forwarded them. A drain does this if that member does not accept drain notices, because it
+// runs an earlier release or forwards a session of its read-only port. The commands are sent after
+// a marker message.
 func (d *drainer) returnsCommands() bool {
 	s := d.s
 	return s.ending.kind == endDrained && (s.hop.Version == header.Markers || s.hop.Version == header.Positions) &&

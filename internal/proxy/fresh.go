@@ -97,10 +97,11 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 	return nil
 }
 
-// settleGTIDs ensures that a command on the read-only port sees the server's complete GTID set.
-// Batched apply leaves temporary gaps in that set, so settleGTIDs waits until the gaps are filled.
-// Gaps cannot be filled under a global read lock. settleGTIDs therefore also waits before a command
-// that takes that lock, and again before the command that follows it.
+// settleGTIDs ensures that a command on the read-only port sees the server's complete GTID set. A
+// follower that applies transactions in batches adds their GTIDs to that set later, which leaves
+// temporary gaps. settleGTIDs waits until the gaps are filled. They cannot be filled under a global
+// read lock, so settleGTIDs also waits before a command that takes that lock, and again before the
+// command that follows it.
 //
 // A command that only waits for a GTID set cannot see the gaps. While such a command runs, batched
 // apply continues, but the GTIDs of each batch are added to the set without delay.

@@ -55,8 +55,9 @@ var errNotAdministrator = wire.Error{Code: codeNeedsPrivilege, State: stateInval
 // max_prepared_stmt_count limits its size.
 type preparedGlobals map[uint32]*statement.Global
 
-// send sends an admitted command to the server, unless it changes global variables. The parameter c
-// is nil if another member tracks the session's state.
+// send sends a command that has passed all checks to the server. An administrator's SET GLOBAL is
+// the exception: the proxy carries it out itself; see setGlobals. The parameter c is nil if another
+// member tracks the session's state.
 func (d *dispatcher) send(payload []byte, c *state.Command, o protocol.Observer) error {
 	g := d.globalOf(payload, c)
 	if g == nil {
@@ -133,9 +134,9 @@ func (d *dispatcher) substitute(code byte, g *statement.Global) []byte {
 	return append([]byte{code}, text...)
 }
 
-// restorable returns the payload to record for preparing a statement again after a migration. For a
-// prepared SET GLOBAL, that is the substitute statement which only evaluates the values. Any other
-// payload is returned unchanged.
+// restorable returns the payload to send when a migration prepares a client's statement again on
+// the new server. For a prepared SET GLOBAL, that is the substitute statement, which only evaluates
+// the assigned values. Any other payload is returned unchanged.
 func (d *dispatcher) restorable(payload []byte) []byte {
 	if payload[0] == wire.ComStmtPrepare {
 		if g := d.globalOf(payload, nil); g != nil {
@@ -266,7 +267,8 @@ func changesGlobals(c *state.Command) bool {
 }
 
 // prepareObserver records the statement ID that the server assigns when the proxy prepares a
-// substitute statement in place of a client's SET GLOBAL.
+// substitute in place of a client's statement. Substitutes are used for SET GLOBAL, and by the
+// Binder.
 type prepareObserver struct {
 	protocol.Observer // can be nil
 	record            func(id uint32)

@@ -11,9 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// Guard checks statements before the local server executes them. It handles statements that
-// followers could not otherwise reproduce. The Guard also checks the sessions that other members
-// forward to this node, whichever release those members run.
+// Guard checks statements before the local server executes them. It intervenes if followers could
+// not reproduce a statement from the binary log alone. The Guard also checks the sessions that
+// other members forward to this node, whichever release those members run.
 type Guard interface {
 	// Concerns reports whether Admit must be called for a statement. It is called for every query,
 	// and must be cheap.

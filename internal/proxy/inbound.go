@@ -268,7 +268,7 @@ func (in *inbound) closed(err error) {
 		s.finish(ending{kind: endClosed})
 		return
 	}
-	if quits { // a link is closed without COM_QUIT, which the server would count as an aborted connection
+	if quits { // the splitting port just closes its connection; send COM_QUIT, or the server counts an aborted connection
 		_, _ = server.Write(wire.AppendPacket(nil, 0, []byte{wire.ComQuit}))
 	}
 	in.loginDone()
@@ -302,8 +302,8 @@ func (in *inbound) skipLongCommand() (skipped byte) {
 
 // linger reads and discards any bytes that the client sends after the session has ended. Closing a
 // socket with unread bytes would reset the connection, and the client could lose the last response.
-// If the argument is true, linger sends the bytes back to the forwarding member instead of
-// discarding them.
+// If the argument is true, linger sends the bytes back to the forwarding member instead, because
+// they are commands that were not executed; see drainer.returnsCommands.
 func (in *inbound) linger(returns bool) {
 	s := in.s
 	s.mu.Lock()

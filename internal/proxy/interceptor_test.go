@@ -81,9 +81,8 @@ func TestInterceptorRespondsInPlaceOfServer(t *testing.T) {
 	answer("\x00")
 }
 
-// A streamed response ends when its client disconnects, but not when the client sends a ping.
-// A drain also ends the stream instead of
-// waiting for it.
+// A streamed response ends when its client disconnects, but not when the client sends a ping. A
+// drain also ends the stream instead of waiting for it.
 func TestStreamedResponseEndsOnDisconnectOrDrain(t *testing.T) {
 	h := helpInterceptor{streams: make(chan error, 1)}
 	n, f := fakeMaster(t, func(o *Options) { o.Interceptor = h })

@@ -16,8 +16,8 @@ type Outcomes interface {
 	// Chosen returns the newest log position that this node knows to be chosen. It is called for
 	// each command and each response, and must be cheap.
 	Chosen() uint64
-	// Find waits until the epoch of the master that received the command has ended, and returns
-	// what the command has committed.
+	// Find returns what a command has committed. It first waits for the end of the epoch (the term
+	// of office) of the master that received the command, because the outcome is final only then.
 	Find(ctx context.Context, l outcome.Lost) (outcome.Done, error)
 }
 

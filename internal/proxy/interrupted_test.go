@@ -351,8 +351,8 @@ func (c hookedConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// The master gives up its role immediately after it has refused a commit. The client must receive
-// the refusal even if the two coincide.
+// The master closes its sessions immediately after it has refused a commit. The client must receive
+// the error for its commit even if the session is closed while that error is being written.
 func TestRefusalAtCommitReachesClientBeforeDisconnect(t *testing.T) {
 	const statement = "SELECT SLEEP(3), 'refused'"
 	l := startFailoverFixture(t)

@@ -45,8 +45,8 @@ type Kill struct {
 //
 // ExpectKill returns the sessions that the KILL may be meant for. These are the sessions that had
 // the ID k.ID earlier, and now have another ID on their server. The session that currently has this
-// ID on the local server is included too, if the KILL may be meant for it despite being sent to
-// another server.
+// ID on the local server is included in two cases: the KILL was received on a read-only port, or
+// that session is a read-only session that has called CONNECTION_ID().
 func (p *Proxy) ExpectKill(k Kill) []Client {
 	if k.Indirect || k.Done {
 		return p.expectKill(k)
@@ -203,7 +203,7 @@ func (x *Exchange) kill(ctx context.Context, k Kill) error {
 		return refusal
 	case !ok:
 		return ambiguousID(k.ID)
-	case local, target.Port == p.ro.name && target.Via == p.opt.Node && target.Connection != k.ID: // this node has assigned the handshake ID
+	case local, target.Port == p.ro.name && target.Via == p.opt.Node && target.Connection != k.ID: // or a local read-only session's handshake ID
 		text := "KILL "
 		if k.Query {
 			text = "KILL QUERY "
@@ -213,7 +213,7 @@ func (x *Exchange) kill(ctx context.Context, k Kill) error {
 			go p.AnnounceKill(context.WithoutCancel(ctx), Kill{ID: target.Connection, Query: true, Done: true}) // the query may be on a follower
 		}
 		return err
-	case target.Port != p.ro.name || target.Via == p.opt.Node || target.Connection == k.ID: // only a handshake ID is unique in the cluster
+	case target.Port != p.ro.name || target.Via == p.opt.Node || target.Connection == k.ID: // only a read-only handshake ID is valid across servers
 		return new(failure(codeNoSession, stateGeneral, fmt.Sprintf("the session with connection ID %d is not on this server", k.ID)+sessionsRemedy))
 	case target.User != caller.User: // without privileges, a user may kill only that user's own sessions
 		return new(failure(codeKillDenied, stateGeneral, fmt.Sprintf("connection %d belongs to another user on member %d", k.ID, target.Via)+sessionsRemedy))
@@ -271,8 +271,9 @@ func resolveKillTarget(caller killCaller, k Kill, known, sessions []Client) (tar
 	return target, false, true
 }
 
-// startKill begins to end the command that the session's server is running, or the whole connection. It does
-// nothing if no response is pending, or if an earlier KILL is still under way. The caller holds mu.
+// startKill kills the command that the session's server is running, or the whole connection, in the
+// background. It does nothing if no response is pending, or if an earlier KILL is still under way.
+// The caller holds mu.
 func (s *session) startKill(queryOnly bool) {
 	if d := &s.dispatcher; s.conversation.Pending() && !d.interrupting && s.port.proxy.opt.Members != nil {
 		d.interrupting = true
@@ -280,8 +281,9 @@ func (s *session) startKill(queryOnly bool) {
 	}
 }
 
-// deliverKill executes a KILL on a session's server. It repeats a KILL QUERY until the server has confirmed
-// it, because a delayed KILL could end the session's next statement.
+// deliverKill executes a KILL on a session's server, and repeats it until the server has confirmed
+// it. The session's next command waits until then, because a delayed KILL QUERY could interrupt
+// that command instead.
 func (s *session) deliverKill(server net.Conn, target Route, k Kill) {
 	opt, member := &s.port.proxy.opt, s.port.proxy.opt.Node
 	if target.Kind == RouteRemote {

@@ -15,9 +15,9 @@ import (
 // client's session.
 
 // announceIndirectKill notifies all members before a command that may execute a KILL whose target
-// the proxy does not know, for example in a stored program. It refuses the command if an ID that a
-// read-write session had before a migration now belongs to a read-only session. The KILL could then
-// end the wrong session.
+// the proxy does not know, for example in a stored program. It refuses the command if the KILL
+// could end the wrong session. That is the case if a read-only session now has a connection ID that
+// a read-write session had before it migrated.
 func (d *dispatcher) announceIndirectKill(c *state.Command) error {
 	s, p := d.s, d.s.port.proxy
 	if !s.port.rw || !c.MayKill(p.opt.Programs) || (Killer{}).Takes(wire.ComQuery, []byte(c.Text)) {

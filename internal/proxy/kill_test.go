@@ -172,7 +172,8 @@ func TestKillIsRefusedIfIDWasReportedTooLate(t *testing.T) {
 	}
 }
 
-// The handshake ID of a read-only session finds that session through the port of any node.
+// A client of the read-only port can cancel its query through any node, with the connection ID that
+// it received in the handshake.
 func TestReadOnlyQueryCanBeKilledThroughAnotherNode(t *testing.T) {
 	n := startNodes(t)
 	for _, node := range n.all {

@@ -50,7 +50,8 @@ func TestOnlyFunctionsLikeSleepLetWritesSurviveKillQuery(t *testing.T) {
 	}
 }
 
-// Without time limits, EnforceRules must not compete for the locks of sessions that it has already checked.
+// If no rule has a time limit, EnforceRules must not lock the mutex of a session that it has
+// already checked.
 func TestEnforceRulesSkipsCheckedSessions(t *testing.T) {
 	p := &Proxy{ro: &port{}}
 	s := &session{}

@@ -51,8 +51,9 @@ type link struct {
 	mirror  state.Mirror
 }
 
-// linkTo returns a link to a follower that has the settings for a query. A link is replaced after each
-// change of definitions, so that it never has privileges that its account has lost.
+// linkTo returns the session's connection to follower f, with the session settings that the query
+// needs. After each DDL or account statement in the cluster, which changes the generation, it opens
+// a new connection. The connection therefore never keeps privileges that its account has lost.
 func (d *dispatcher) linkTo(f Follower, o *state.Offload, generation uint64) (l *link, err error) {
 	s := d.s
 	s.mu.Lock()

@@ -35,10 +35,10 @@ func (s *session) admitLink() error {
 	return err
 }
 
-// advanceLink runs on a follower before and after a query from the splitting port. For
-// protocol.ComFresh, it waits until the local server has caught up. For protocol.ComConfirm, it
-// waits until the master has committed what the query can have seen. It returns the log position
-// reached.
+// advanceLink runs on a follower before and after a query from the splitting port. Before the query
+// (protocol.ComFresh), it waits until the local server has applied every acknowledged write. After
+// the query (protocol.ComConfirm), it waits until the master has committed every transaction that
+// the query can have seen. It returns the log position that it has waited for.
 func (s *session) advanceLink(code byte) (position uint64, err error) {
 	cluster := s.port.proxy.opt.Split.Cluster
 	if cluster == nil || s.port.rw {
@@ -77,8 +77,9 @@ func (d *dispatcher) serveLink(payload []byte) error {
 	return d.respond(wire.AppendPacket(nil, 1, (&protocol.Result{AffectedRows: position}).Append(nil)))
 }
 
-// killIfAbandoned ends a query whose link has been closed. The server would run the query to its end, and
-// its metadata locks could stop replication until then.
+// killIfAbandoned kills a query on this follower if the splitting port that sent it has closed the
+// connection. Otherwise the server would run the query to its end, and the query's metadata locks
+// could block replication until then.
 func (d *dispatcher) killIfAbandoned() {
 	s, opt := d.s, &d.s.port.proxy.opt
 	s.mu.Lock()
@@ -94,8 +95,8 @@ func (d *dispatcher) killIfAbandoned() {
 	}
 }
 
-// closeLinks closes the links to this node, so that the sessions that migrate to a new master find free
-// connections there.
+// closeLinks closes the connections on which splitting ports run queries on this node. It is called
+// when this node becomes the master, to free server connections for the sessions that migrate here.
 func (p *Proxy) closeLinks() {
 	for _, s := range p.ro.all() {
 		s.mu.Lock()

@@ -184,9 +184,10 @@ func (m *migration) serverClosed() {
 
 var errLoginLost = &state.Obstacle{Reason: state.Authentication, Detail: "the connection to the master was lost during the login"}
 
-// handleDrainMarker handles the marker message that ends a drained session. Only read-only ports,
-// and masters that run an earlier release, send this marker. It means that any unanswered command was
-// not executed. The caller holds mu, and must write the last response to the client afterward.
+// handleDrainMarker handles the marker message with which another member ends a session that this
+// node has forwarded there. The marker means that the member is being drained, and has not executed
+// any unanswered command. Only read-only ports, and masters that run an earlier release, send it.
+// The caller holds mu, and must write the last response to the client afterward.
 func (m *migration) handleDrainMarker() {
 	s, c := m.s, &m.s.conversation
 	if s.relaysReads() {

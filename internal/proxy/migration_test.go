@@ -218,9 +218,8 @@ func work(conn *sql.Conn, i int) error {
 	return tx.Commit()
 }
 
-// A session that cannot migrate delays a switchover, and its client is told which session state was
-// lost. While the session believes that it holds a lock, other sessions must not be able to acquire
-// that lock.
+// A session that holds a lock or a temporary table cannot migrate, so a drain waits for it. If the
+// session is then closed by force, its client gets an error that names the resource.
 func TestUnmigratableSessionDelaysDrain(t *testing.T) {
 	n := startNodes(t)
 	for _, c := range []struct{ makes, held string }{

@@ -24,7 +24,7 @@ type Options struct {
 	Socket string
 	// Gate reports whether this node is currently allowed to respond as the master, that is,
 	// whether it is the leader and has a valid lease. Gate is called for each chunk of data in a
-	// local read-write session, and must be cheap. If Gate is nil, the gate is always open.
+	// local read-write session, and must be cheap. If Gate is nil, the node may always respond.
 	Gate func() bool
 	// Key returns the local server's RSA key. Without the key, clients need TLS to complete their
 	// first login to a caching_sha2_password account.
@@ -167,8 +167,8 @@ const (
 	// masterLossTimeout is the longest time that this node can take to notice that the master has
 	// failed.
 	masterLossTimeout = 3 * time.Second
-	// epochTimeout is how long this node waits to learn of a new epoch, after the new master has
-	// begun serving clients.
+	// epochTimeout is how long a session whose server has closed the connection waits for the log
+	// to show that the old master's epoch has ended; see migration.checkEpoch.
 	epochTimeout = 500 * time.Millisecond
 	// gateTimeout is how long a response is held back while this node has no valid lease as the
 	// master; see Options.Gate. A master whose lease has expired stops its mysqld in less than this

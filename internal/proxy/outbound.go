@@ -54,9 +54,11 @@ func (s *session) greet(b []byte) (again bool) {
 }
 
 // markGreeting tells the member that forwards the session where the greeting begins: it sends a
-// marker message, followed by b. It sends nothing if the server connection was opened with a client
-// address that differs from the address in that member's hop header. In that case, the first result
-// is true, and the session must reconnect to the server.
+// marker message, followed by b.
+//
+// If that member's hop header has arrived late, the server connection may already have been opened
+// with the member's address instead of the client's. In that case, markGreeting closes the server
+// connection and sends nothing. Its first result is then true, and the session must reconnect.
 func (s *session) markGreeting(b []byte) (again, ok bool) {
 	s.mu.Lock()
 	marks := s.hop.Version >= header.Markers

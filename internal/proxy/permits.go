@@ -32,8 +32,9 @@ const (
 	codeUnknownCommand = 1047 // ER_UNKNOWN_COM_ERROR
 )
 
-// acquirePermits waits until each of the rules lets the current command begin. It returns errDetached if
-// the command must be dispatched again.
+// acquirePermits waits until the rate and concurrency limits of the given rules admit the current
+// command. It returns errDetached if a drain or the loss of the server has ended the wait. The
+// command must then be dispatched again.
 func (d *dispatcher) acquirePermits(matched []*limit.Active) error {
 	s := d.s
 	throttling := slices.DeleteFunc(slices.Clone(matched), func(r *limit.Active) bool { return !r.Throttles() })

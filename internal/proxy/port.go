@@ -26,7 +26,8 @@ type port struct {
 	stats portCounters
 	ids   connectionIDs
 
-	// drain is set while the port's sessions are being closed.
+	// drain is set while the port's sessions are being migrated or closed, and new connections are
+	// not admitted.
 	drain atomic.Pointer[drain]
 
 	mu       sync.Mutex
@@ -37,7 +38,7 @@ type port struct {
 	closed   bool
 }
 
-// drain describes a call of Drain or DrainAll that is in progress.
+// drain describes a drain that Drain or DrainAll has started. It stays in effect after they return.
 type drain struct {
 	stop context.CancelFunc
 	all  bool // also drains sessions that are forwarded to other members
@@ -94,8 +95,8 @@ func (pt *port) routeFor(forwarded bool) resolvedRoute {
 // lease; see Options.Gate.
 func (pt *port) gated(r Route) bool { return pt.rw && r.Kind == RouteLocal }
 
-// chosen returns the newest log position that this node knows to be chosen. It returns 0 if its
-// argument is false or Options.Outcomes is nil.
+// chosen returns the newest log position that this node knows to be chosen, that is, committed by
+// Paxos. It returns 0 if its argument is false or Options.Outcomes is nil.
 func (pt *port) chosen(needed bool) uint64 {
 	if o := pt.proxy.opt.Outcomes; needed && o != nil {
 		return o.Chosen()

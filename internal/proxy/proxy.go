@@ -139,10 +139,11 @@ func (p *Proxy) SetRoute(r Route) {
 	p.rw.setRoute(r)
 }
 
-// Cut ends all open sessions of the read-write port and returns their number. A client that is
-// waiting for a response gets an error packet, unless part of the response has already been sent or
-// the session is opaque (TLS passthrough). All other sessions are closed without an error packet.
-// Connections that are waiting for a route keep waiting.
+// Cut disconnects all sessions of the read-write port from their servers. A session that can
+// migrate waits for the next master. The others end, and Cut returns their number. If the client of
+// an ended session is waiting for a response, it gets an error packet, unless part of the response
+// has already been sent or the session is opaque (TLS passthrough). Connections that are waiting
+// for a route keep waiting.
 //
 // No data that is read from the server after Cut is called ever reaches a client.
 func (p *Proxy) Cut(reason string) int {

@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// readOnlyScripts are sessions whose commands are separated by "|". A leading "?" sends a command as
-// a prepared statement.
+// readOnlyScripts each hold the commands of one session, separated by "|". A leading "?" sends a
+// command as a prepared statement.
 var readOnlyScripts = []string{
 	"DELETE FROM w|?DELETE FROM w|INSERT INTO w VALUES (9)|REPLACE w VALUES (9)|UPDATE IGNORE ro.w SET a = a + 5|TRUNCATE w|DELETE FROM missing",
 	"/*!50000 DELETE FROM w */|SELECT 1; DELETE FROM w|WITH x AS (SELECT 1) DELETE FROM w|DELETE x FROM w x JOIN t.k|UPDATE t.k, w SET a = a + id + 5",

@@ -148,9 +148,10 @@ func (s *session) relaysReads() bool { return !s.port.rw && s.target.Kind == Rou
 // this node. The caller holds mu.
 func (s *session) servesForwardedReads() bool { return !s.port.rw && s.hop.Version == header.Markers }
 
-// ProbeReads checks that the member at addr accepts a forwarded session on its read-only port. A member
-// refuses if its server is unavailable or its data is stale, so the result does not depend on the
-// connection between the agents. The member's server counts the probe as an aborted connection.
+// ProbeReads checks that the member at addr accepts a forwarded session on its read-only port. That
+// member refuses the session if its server is unavailable or its data is stale. The probe thus
+// works even if the two members' agents cannot reach each other. The member's server counts the
+// probe as an aborted connection.
 func (p *Proxy) ProbeReads(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, p.opt.DialLimit)
 	defer cancel()

@@ -145,7 +145,7 @@ func TestKillFindsForwardedReadOnlySession(t *testing.T) {
 	}
 }
 
-func TestStalenessLimit(t *testing.T) {
+func TestReadsAreRefusedBeyondStalenessLimit(t *testing.T) {
 	r := startReadNodes(t)
 	const read = "SELECT * FROM k"
 	for _, c := range []struct {

@@ -75,7 +75,9 @@ func mysqlClient(t *testing.T, s *realServer, addr, user string, args ...string)
 	return strings.TrimSpace(string(out)), err
 }
 
-// TestLoginsOfMySQLCommandLineClient is like TestLoginsOfGoDriver, with the mysql client.
+// TestLoginsOfMySQLCommandLineClient logs in with the mysql client, with and without TLS and
+// compression. It does so at the master and through a forwarding member, each time with an empty
+// password cache in the server.
 func TestLoginsOfMySQLCommandLineClient(t *testing.T) {
 	master, s := masterNode(t, nil)
 	other := startNode(t, testOptions(s.socket))
@@ -113,8 +115,8 @@ func TestMySQLClientShowsWhyConnectionWasRefused(t *testing.T) {
 	}
 }
 
-// TestLoadDataLocal sends a file through the proxy, followed by another command.
-func TestLoadDataLocal(t *testing.T) {
+// TestLoadDataLocalPassesThroughProxy sends a file through the proxy, followed by another command.
+func TestLoadDataLocalPassesThroughProxy(t *testing.T) {
 	master, s := masterNode(t, nil)
 	file := filepath.Join(t.TempDir(), "rows")
 	if err := os.WriteFile(file, []byte(strings.Repeat("some words\n", 200_000)), 0o600); err != nil {
@@ -127,9 +129,9 @@ func TestLoadDataLocal(t *testing.T) {
 	}
 }
 
-// TestChangeUser changes the account of an open plaintext session with a full RSA exchange, and
-// then runs further commands.
-func TestChangeUser(t *testing.T) {
+// TestSessionContinuesAfterChangeUser changes the account of an open plaintext session with a full
+// RSA exchange, and then runs further commands.
+func TestSessionContinuesAfterChangeUser(t *testing.T) {
 	master, s := masterNode(t, nil)
 	other := startNode(t, testOptions(s.socket))
 	other.SetRoute(Remote(master.rw))
@@ -149,8 +151,8 @@ func TestChangeUser(t *testing.T) {
 	}
 }
 
-// The server's own error for a killed session reaches the client.
-func TestKilledSessionReceivesServerError(t *testing.T) {
+// A client whose session is killed on the server during a statement gets an error.
+func TestKilledSessionReportsErrorToClient(t *testing.T) {
 	master, s := masterNode(t, nil)
 	db := openDB(t, master.rw, "sha2", nil)
 	conn, err := db.Conn(t.Context())
@@ -200,8 +202,9 @@ func TestForcedDisconnectSendsErrorToWaitingClient(t *testing.T) {
 	}
 }
 
-// TestManyIdleSessions opens 2,000 sessions and measures the memory per session.
-func TestManyIdleSessions(t *testing.T) {
+// TestThousandsOfIdleSessionsUseLittleMemory opens 2,000 sessions and measures the memory per
+// session.
+func TestThousandsOfIdleSessionsUseLittleMemory(t *testing.T) {
 	if raceEnabled {
 		testenv.RunBy(t, "test") // the race detector distorts memory use
 	}

@@ -17,14 +17,14 @@ import (
 // their time limits.
 const RuleInterval = 50 * time.Millisecond
 
-// interruptAgain is the time after which KILL QUERY is repeated. The server ignores a KILL that arrives
-// before the statement.
+// interruptAgain is the time after which KILL QUERY is repeated. Repeating it is necessary because
+// the server ignores a KILL QUERY that arrives before the statement has begun.
 const interruptAgain = 500 * time.Millisecond
 
-// maxAttempts limits how often the proxy sends KILL QUERY for one command. KILL QUERY can fail
-// repeatedly, because it has no effect while the server is waiting for the client. At the limit,
-// the proxy closes the session instead, provided that this cannot leave the command's outcome in
-// doubt.
+// maxAttempts is how often the proxy sends KILL QUERY for one command before it closes the session
+// instead. KILL QUERY can fail repeatedly, because it has no effect while the server is waiting for
+// the client. The session is closed only if the command cannot have committed: it is a read-only
+// query, or a LOAD DATA LOCAL that is still waiting for its file.
 const maxAttempts = 6
 
 // idleWatch measures how long a session has been idle in a transaction.

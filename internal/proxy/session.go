@@ -85,7 +85,7 @@ type ending struct {
 	// response to its next command.
 	failure  wire.Error
 	always   bool
-	reported bool
+	reported bool // the client must get no further packet about the end; see session.lastPacket
 	// closing is set when the last packet is about to be written. That write has its own time limit,
 	// and is not interrupted.
 	closing bool

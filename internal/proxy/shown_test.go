@@ -37,7 +37,7 @@ func TestPreparedShowGrantsNamesReplicationSlave(t *testing.T) {
 	}
 }
 
-func TestShowCreateTableIsEditedInEverySpelling(t *testing.T) {
+func TestShowCreateTableIsEditedHoweverItIsSent(t *testing.T) {
 	editor := RowEditor{Warning: "edited", Edit: strings.NewReplacer("CREATE TABLE", "EDITED TABLE").Replace}
 	n := startNodes(t, func(o *Options) { o.ShownTables = editor })
 	n.exec(t, "CREATE TABLE t.shown (a INT PRIMARY KEY)")

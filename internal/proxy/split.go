@@ -35,12 +35,14 @@ type Cluster interface {
 	// CatchUp waits until the local server has applied every write that was acknowledged before the
 	// call, and returns a log position that it has applied.
 	CatchUp(ctx context.Context) (applied uint64, err error)
-	// Confirm implements freshness.Confirmer.Confirm.
+	// Confirm waits until the master has committed every transaction that the local server may have
+	// applied, and returns a log position that covers them; see freshness.Confirmer.Confirm.
 	Confirm(ctx context.Context, applied uint64) (through uint64, err error)
 	// ReadIndex returns a log position that covers every transaction that the master had committed before
 	// the call.
 	ReadIndex(ctx context.Context) (uint64, error)
-	// Observe waits until Options.Changes and Options.Catalog reflect the log through a position.
+	// Observe waits until SplitOptions.Changes and SplitOptions.Catalog reflect the log through a
+	// position.
 	Observe(ctx context.Context, through uint64) error
 }
 
@@ -103,8 +105,8 @@ type splitState struct {
 // errUnsuitable means that a follower is healthy, but that the master must run the query.
 var errUnsuitable = errors.New("the query must run on the master")
 
-// offload tries to answer the current command through a follower. If it returns false without an error,
-// the session is ready for the command to be sent to the master.
+// offload tries to run the current command on a follower, and to send the result to the client. If
+// it returns false without an error, the caller must send the command to the master.
 func (d *dispatcher) offload(c *state.Command) (answered bool, err error) {
 	p, split := d.s.port.proxy, &d.s.split
 	if !split.enabled {

@@ -19,8 +19,8 @@ const (
 	// stale. The first measurement of its staleness completes within that time.
 	measureGrace = 3 * time.Second
 	// minStaleWait is how long a read waits for the local server to catch up, if the data exceeds
-	// the staleness limit. The wait is longer only on a server that has just started. Other stale
-	// servers rarely catch up within seconds.
+	// the staleness limit. The wait is short, because a stale server rarely catches up within
+	// seconds. Only a server that has just started is given longer.
 	minStaleWait = time.Second
 )
 
@@ -69,9 +69,10 @@ func describeStaleness(d time.Duration) string {
 	return fmt.Sprintf("this node's data can be %v old", d.Round(time.Second))
 }
 
-// limitStaleness applies the limit of SetMaxStaleness to a command that reads data. It does not
-// interrupt what a session has begun, so that dumps complete: a transaction is checked only at its
-// start, and a session that has locked tables is exempt, because its own locks can stop replication.
+// limitStaleness applies the limit of SetMaxStaleness to a command that reads data. Two exceptions
+// let a dump run to its end. A transaction is checked only at its start. A session that has ever
+// locked tables is not checked at all, because its own locks can block replication and so cause the
+// staleness.
 //
 // If another member can serve the client, limitStaleness ends the session and returns errDetached, so
 // that a connection pool reconnects. Any other error is a *wire.Error.

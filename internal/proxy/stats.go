@@ -17,7 +17,7 @@ type Stats struct {
 type ReadStats struct {
 	Staleness       time.Duration // see Options.Staleness
 	Forwarding      bool          // new sessions go to another member
-	ForwardFailures uint64        // sessions that this member did not accept
+	ForwardFailures uint64        // sessions that the other member did not accept
 }
 
 // PortStats holds the counters of one port.
@@ -27,7 +27,7 @@ type PortStats struct {
 	Accepted   uint64 // connections that the port has accepted
 	Hops       uint64 // accepted connections that another member forwarded
 	Closed     uint64 // sessions that their client or server ended
-	Cut        uint64 // sessions ended by Cut, a closed gate, or a change of master
+	Cut        uint64 // sessions ended by Cut, a lost lease, or a change of master
 	Drained    uint64 // sessions ended by Drain
 	Refused    uint64 // connections that got no server, and logins that failed in the proxy
 	Logins     uint64 // successful logins of this node's own clients

@@ -10,9 +10,10 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// tableLocks tracks which sessions of the master may hold write locks from LOCK TABLES. Such a session
-// can commit several changes that other sessions see only together. A follower has no such lock, and
-// shows the changes one by one.
+// tableLocks tracks which sessions of the master may hold write locks from LOCK TABLES, so that the
+// splitting port does not use a follower's result meanwhile. On the master, such a lock hides
+// several commits from other sessions until the tables are unlocked. A follower does not have the
+// lock, so a query there could see only some of these commits.
 type tableLocks struct {
 	mu       sync.Mutex
 	holders  map[*session]bool
