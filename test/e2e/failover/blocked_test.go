@@ -12,9 +12,10 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestClientLocksDoNotBlockFailover checks that client locks block neither a failover nor a switchover. For
-// the failover, clients of the read-only ports hold locks that block replication on every follower,
-// and the master is killed. A reader's lock must not prevent the promotion of a new master.
+// TestClientLocksDoNotBlockFailover checks that client locks block neither a failover nor a
+// switchover. For the failover, clients of the read-only ports hold locks that block replication on
+// every follower, and the master is killed. A reader's lock must not prevent the promotion of a new
+// master.
 func TestClientLocksDoNotBlockFailover(t *testing.T) {
 	fixture.Parallel(t)
 	s := fixture.Share(t, drill.Options{})

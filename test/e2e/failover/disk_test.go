@@ -16,9 +16,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestDiskFaultsLoseNoAcknowledgedTransactions injects disk faults into one cluster. A power failure discards unsynced writes, but no
-// acknowledged transaction is lost. If a disk stalls or fills up, another node becomes the master,
-// and the old master reports the reason.
+// TestDiskFaultsLoseNoAcknowledgedTransactions injects disk faults into one cluster. A power
+// failure discards unsynced writes, but no acknowledged transaction is lost. If a disk stalls or
+// fills up, another node becomes the master, and the old master reports the reason.
 func TestDiskFaultsLoseNoAcknowledgedTransactions(t *testing.T) {
 	fixture.Parallel(t)
 	s := fixture.Share(t, drill.Options{Disks: true})

@@ -11,10 +11,10 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestLeaseChangeUnderLoad lengthens and shortens the lease while clients write, and kills the
-// master with each setting. No acknowledged write is lost, and no node takes over before a long
-// lease has expired.
-func TestLeaseChangeUnderLoad(t *testing.T) {
+// TestLeaseChangeUnderLoadLosesNoWrites lengthens and shortens the lease while clients write, and
+// kills the master with each setting. No acknowledged write is lost, and no node takes over before
+// a long lease has expired.
+func TestLeaseChangeUnderLoadLosesNoWrites(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})
 	w := fixture.Load(t, c)

@@ -12,7 +12,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestClusterSurvivesDisruptiveOperatorsAndClients subjects one cluster to disruptive actions of operators and careless clients.
+// TestClusterSurvivesDisruptiveOperatorsAndClients subjects one cluster to disruptive actions of
+// operators and careless clients.
 func TestClusterSurvivesDisruptiveOperatorsAndClients(t *testing.T) {
 	fixture.Parallel(t)
 	s := fixture.Share(t, drill.Options{Extra: "max_connections = 20\n"})
@@ -174,7 +175,8 @@ func equalMembers(t *testing.T, c *drill.Cluster) {
 	fixture.AwaitEqualData(t, c, ctx)
 }
 
-// TestClusterSurvivesKillsDuringLargeTransaction kills nodes while a transaction of 100 MB is being replicated.
+// TestClusterSurvivesKillsDuringLargeTransaction kills nodes while a transaction of 100 MB is being
+// replicated.
 func TestClusterSurvivesKillsDuringLargeTransaction(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})

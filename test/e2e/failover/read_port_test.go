@@ -96,8 +96,8 @@ func execOn(ctx context.Context, conn *sql.Conn, statements ...string) error {
 	return nil
 }
 
-// readThrough counts the rows in a new session of a node's read-only port, and reports whether the node's
-// own server has answered.
+// readThrough counts the rows in a new session of a node's read-only port, and reports whether the
+// node's own server has answered.
 func readThrough(ctx context.Context, c *drill.Cluster, n *drill.Node) (own bool, rows int, err error) {
 	db, err := c.Open(n.RO, "")
 	if err != nil {

@@ -226,12 +226,12 @@ func rowChange(r *rand.Rand, writer int) string {
 	key := func(n int) int { return writer*1000 + r.IntN(n) }
 	note := fmt.Sprintf("'%d'", r.Uint32())
 	if r.IntN(100) == 0 {
-		note = "REPEAT(" + note + ", 150000)" // the transaction is split into chunks
+		note = "REPEAT(" + note + ", 150000)" // large enough to split the transaction over several log entries
 	}
 	switch r.IntN(16) {
 	case 10, 11:
 		return fmt.Sprintf("INSERT IGNORE INTO ring VALUES (%d, %[1]d, %s)", key(4), note)
-	case 12, 13, 14: // the rows come to refer to each other in cycles
+	case 12, 13, 14: // over time, these updates create cycles of foreign key references
 		return fmt.Sprintf("UPDATE ring SET next = %d WHERE id = %d", key(4), key(4))
 	case 15:
 		return fmt.Sprintf("DELETE FROM ring WHERE id = %d", key(4))

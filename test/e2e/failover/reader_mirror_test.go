@@ -29,7 +29,7 @@ import (
 // program exits, the mirror restarts it on a random port, at the position of the last commit.
 type mirror struct {
 	library
-	logsCascades bool // the server logs cascades; if false, only the table "parent" has all its changes logged
+	logsCascades bool // the server logs the rows that foreign key cascades change; if false, only the table "parent" has all its changes logged
 
 	mu       sync.Mutex
 	position string
@@ -40,7 +40,8 @@ type mirror struct {
 	runs     int // number of runs of the program that have received at least one commit
 }
 
-// library is a program that follows a database with a third-party library; see test/canal.
+// library is a program that reads the binary log with a third-party library, and prints the row
+// changes of one database. The program in test/canal is an example.
 type library struct {
 	name    string
 	command []string

@@ -40,8 +40,8 @@ type recoveryCase struct {
 	fullLoad  bool   // fullLoadWriters clients write to each node without pauses
 }
 
-// TestRecoveryTime is a benchmark that prints the RPO and RTO table of the page Performance. It fails
-// if a write is lost, but never because recovery is slow.
+// TestRecoveryTime is a benchmark that prints the RPO and RTO table for
+// docs/reference/performance.md. It fails if a write is lost, but never because recovery is slow.
 func TestRecoveryTime(t *testing.T) {
 	rows := *recoveryRows
 	if rows == 0 {
@@ -73,7 +73,8 @@ func TestRecoveryTime(t *testing.T) {
 	}
 }
 
-// fillTable creates a table in the schema big, with rows of about 200 bytes in the columns id, k and c.
+// fillTable creates a table in the schema big, with rows of about 200 bytes in the columns id, k
+// and c.
 func fillTable(t testing.TB, c *drill.Cluster, name, columns string, rows int) {
 	t.Helper()
 	const batch = 20_000

@@ -53,14 +53,16 @@ func transactionRowLimit(t *testing.T, c *drill.Cluster) {
 	fixture.NoError(t, table.Exec(ctx, forwarded, "ROLLBACK"))
 	requireValue(t, ctx, forwarded, count, "0")
 
-	// AND CHAIN begins a new transaction, which is not refused.
+	// After a refused transaction, any form of ROLLBACK must make the session usable again. That
+	// includes ROLLBACK AND CHAIN, which immediately begins a new transaction.
 	for _, rollback := range []string{"/* pool */ ROLLBACK WORK", "ROLLBACK AND CHAIN"} {
 		requireRefused(t, table.Exec(ctx, forwarded, "BEGIN", small, held))
 		fixture.NoError(t, table.Exec(ctx, forwarded, rollback, "DO 1", "COMMIT"))
 		requireValue(t, ctx, forwarded, count, "0")
 	}
 
-	// A client that ignores the error cannot commit the rest.
+	// A client that ignores the error must not be able to commit the earlier statements of the
+	// transaction.
 	requireRefused(t, table.Exec(ctx, direct, "BEGIN", small, held))
 	requireRefused(t, table.Exec(ctx, direct, "COMMIT"))
 	// A transaction of many small statements is refused as well.

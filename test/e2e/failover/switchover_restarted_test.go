@@ -14,7 +14,7 @@ import (
 // A member cannot be elected for one lease duration after it restarts. A switchover to that member
 // must wait for this period to end. If the period is too long, the switchover must be refused. In
 // both cases, a third member must not become the master.
-func TestSwitchoverToARestartedMember(t *testing.T) {
+func TestSwitchoverToRestartedMemberWaitsOrIsRefused(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
 	ctx := fixture.Timeout(t, 3*time.Minute)

@@ -44,7 +44,8 @@ func startWithVirtualIP(t *testing.T) virtualIP {
 	return v
 }
 
-// set changes cluster-wide settings. It repeats the command, which fails during a change of master.
+// set changes cluster-wide settings. It retries, because the command fails while the master
+// changes.
 func (v virtualIP) set(pairs ...string) {
 	v.t.Helper()
 	testenv.EventuallyNil(v.t, "the settings change", func() error {
@@ -123,7 +124,7 @@ func (v virtualIP) awaitMaster(want *drill.Node) {
 	})
 }
 
-func TestVirtualIPAndPreferredZone(t *testing.T) {
+func TestVirtualIPFailsOverAndMasterMovesToPreferredZone(t *testing.T) {
 	fixture.Parallel(t)
 	v := startWithVirtualIP(t)
 	holder := v.awaitHolder(nil)

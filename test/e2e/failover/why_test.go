@@ -18,9 +18,10 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestWhyCommandExplainsFailovers checks the failover reports of 'phxsql why' in three cases: a switchover, a kill of the
-// master's mysqld, and a master that is partitioned and killed with an unreplicated transaction.
-// Every node must give the same report, and the rolled-back transaction must be saved.
+// TestWhyCommandExplainsFailovers checks the failover reports of 'phxsql why' in three cases: a
+// switchover, a kill of the master's mysqld, and a master that is partitioned and killed with an
+// unreplicated transaction. Every node must report the correct cause, and the rolled-back
+// transaction must be saved to a file.
 func TestWhyCommandExplainsFailovers(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Namespaces: true, Extra: fixture.LongLease})
