@@ -129,8 +129,8 @@ func (n *autoNode) query(q string) (count int) {
 	return count
 }
 
-// awaitVoters waits until the given nodes are ready and the cluster has no other members. It
-// returns the cluster ID.
+// awaitVoters waits until the given nodes are ready, and the cluster consists of exactly the voters
+// with the given IDs. It returns the cluster ID.
 func awaitVoters(t *testing.T, nodes []*autoNode, want ...paxos.NodeID) string {
 	t.Helper()
 	for _, n := range nodes {

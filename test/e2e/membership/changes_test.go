@@ -243,7 +243,9 @@ func joinTokens(t *testing.T, c *drill.Cluster) {
 }
 
 // TestTwoDataNodesAndWitness checks that two data nodes and a witness survive the loss of each node
-// in turn: the master, the witness, and the other data node, which is the master by then.
+// in turn: the master, the witness, and the other data node, which is the master by then. It reuses
+// the cluster to test tokens, pausing failover, and the recovery from a permanent loss of the
+// quorum.
 func TestTwoDataNodesAndWitness(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Nodes: 2})

@@ -61,7 +61,8 @@ func (s *latencyProbe) note(d time.Duration, err error) {
 	}
 }
 
-// lap returns the latency percentiles and the number of commits since the previous call.
+// lap ends a measurement interval, which began with the previous call. It returns the latency
+// percentiles and the number of commits in that interval.
 func (s *latencyProbe) lap() (p50, p99 time.Duration, n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -171,9 +172,10 @@ func logCloneFailures(t *testing.T, n *drill.Node) {
 	}
 }
 
-// TestCopyCostForCommitsDuringClone prints how a running clone affects commits on the master. It asserts nothing:
-// absolute figures depend on the machine, and ratios within one run are more meaningful. Intervals
-// with and without a clone alternate, so that slow drift affects both equally.
+// TestCopyCostForCommitsDuringClone prints how a running clone affects commits on the master. It
+// asserts nothing: absolute figures depend on the machine, and ratios within one run are more
+// meaningful. Intervals with and without a clone alternate, so that slow drift affects both
+// equally.
 //
 // PHX_COPY_ROUNDS sets the number of rounds (default 3). PHX_COPY_MB sets the amount of data in
 // addition to MySQL's own (default 200). PHX_COPY_RATE sets the donor's rate limit (default

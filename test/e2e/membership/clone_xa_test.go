@@ -36,7 +36,7 @@ func TestClonesKeepPreparedXATransactions(t *testing.T) {
 	if err := c.Exec(ctx, "XA COMMIT 'a1'", "XA ROLLBACK 'a2'", "XA COMMIT 'b1'"); err != nil {
 		t.Fatal(err)
 	}
-	writeMegabytes(t, c, 20) // exceeds the log limit, but prepared transactions must not be purged
+	writeMegabytes(t, c, 20) // exceeds log.limit, but the log entries of the prepared transactions must not be purged
 	for _, n := range c.Nodes {
 		killAndRestart(t, n)
 		fixture.AwaitServing(t, c)

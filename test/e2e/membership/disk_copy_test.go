@@ -168,10 +168,10 @@ func TestClusterIsForkedOrMovedFromDiskCopies(t *testing.T) {
 	moved[0].await("/readyz", "creation_refused")
 }
 
-// The test reverts a member's disk to a snapshot, at a time when no running member can detect the
-// reversion. The running members therefore write a second history of the log, which conflicts with
-// the original history. Another member, which was down, still has the original history. When that
-// member returns, it must be fenced.
+// A member must be fenced if its log conflicts with the cluster's log. To cause a conflict, the
+// test commits a row on nodes 1 and 2, stops node 1, and reverts the disk of node 2 to an earlier
+// snapshot. Node 3 was down, so it cannot detect the reversion. Nodes 2 and 3 then commit a
+// different row. When node 1 returns with the original row, it must be fenced.
 func TestMemberWithConflictingHistoryIsFenced(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

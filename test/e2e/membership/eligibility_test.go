@@ -24,7 +24,8 @@ const slowChecks = "[audit]\nrate = 1000\nprove_rate = 1000\n"
 
 const sumOfItems = "SELECT SUM(v) FROM shop.items"
 
-// fillItems creates a table of 8,000 rows whose values are all 1, and waits until every node has it.
+// fillItems creates a table of 8,000 rows whose values are all 1, and waits until every node has
+// it.
 func fillItems(t *testing.T, c *drill.Cluster, ctx context.Context) {
 	t.Helper()
 	if err := c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.items (id INT PRIMARY KEY, v INT)",

@@ -1,5 +1,5 @@
-// Package membership tests how clusters form, grow and shrink, and how members are cloned, verified,
-// rebuilt and allowed to catch up.
+// Package membership tests how clusters form, grow and shrink, and how members are cloned,
+// verified, rebuilt and allowed to catch up.
 package membership
 
 import (

@@ -10,9 +10,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestMemberBehindPurgedLogIsRebuilt keeps a member down until the log entries that it
-// needs are purged; it must then clone another member. TestInterruptedCloneRestarts covers data
-// loss and kills during the clone.
+// TestMemberBehindPurgedLogIsRebuilt keeps a member down until the log entries that it needs are
+// purged. When the member restarts, it must clone another member.
 func TestMemberBehindPurgedLogIsRebuilt(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + fixture.SmallLog})

@@ -40,7 +40,8 @@ func loseFiles(data string) error {
 }
 
 // TestDamagedMemberIsRebuilt checks that a member is rebuilt automatically after an errant
-// transaction, an overwritten system tablespace, a lost row, and lost files.
+// transaction, and after its system tablespace is overwritten. The long suite also covers a lost
+// row, lost files and a lost data directory.
 func TestDamagedMemberIsRebuilt(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
@@ -110,8 +111,8 @@ func TestBothFollowersAreRebuilt(t *testing.T) {
 	fixture.RequireConverged(t, c)
 }
 
-// damagedAgain checks that members are rebuilt after two more kinds of damage: damage that does not
-// show in the GTID set, and missing files in the data directory.
+// damagedAgain checks that members are rebuilt after three more kinds of damage: a deleted row that
+// does not show in the GTID set, missing data files, and a missing data directory.
 func damagedAgain(t *testing.T, ctx context.Context, c *drill.Cluster, a, b *drill.Node) {
 	t.Helper()
 	execBypassingAgent(t, a, "SET sql_log_bin = OFF", "DELETE FROM d.t WHERE id = 1")

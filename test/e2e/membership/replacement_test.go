@@ -327,8 +327,9 @@ func (l *lifecycle) shrink(left int) {
 	}
 }
 
-// TestClusterSurvivesResizingAndReplacementOfMembers grows a cluster from one node to five, replaces each member, and
-// shrinks it to one again. During the joins it kills the joining node, the donor and the leader.
+// TestClusterSurvivesResizingAndReplacementOfMembers grows a cluster from one node to five,
+// replaces each member, and shrinks it to one again. During the joins it kills the joining node,
+// the donor and the leader.
 func TestClusterSurvivesResizingAndReplacementOfMembers(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: slowCopy})
@@ -348,8 +349,8 @@ func TestClusterSurvivesResizingAndReplacementOfMembers(t *testing.T) {
 	l.w.verify()
 }
 
-// TestClusterShrinksAfterAllMembersAreReplaced replaces each of three members, and then shrinks the cluster
-// to one.
+// TestClusterShrinksAfterAllMembersAreReplaced replaces each of three members, and then shrinks the
+// cluster to one.
 func TestClusterShrinksAfterAllMembersAreReplaced(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Nodes: 3, Extra: slowCopy})
