@@ -230,7 +230,7 @@ func cutOverWithKills(t *testing.T, ctx context.Context, c *drill.Cluster, old *
 // The source server dies while the cluster replicates from it. A forced cut-over must succeed
 // without the source server, and report the binary log position after which transactions may be
 // missing.
-func TestForcedCutOverAfterSourceLoss(t *testing.T) {
+func TestForcedCutOverSucceedsAfterSourceLoss(t *testing.T) {
 	fixture.Parallel(t)
 	old := newSourceServer(t, "--gtid-mode=OFF", "--enforce-gtid-consistency=OFF")
 	old.exec("CREATE DATABASE shop", "CREATE TABLE shop.orders (id INT PRIMARY KEY AUTO_INCREMENT, n INT, text TEXT)", "INSERT INTO shop.orders (n) VALUES (1)")

@@ -16,8 +16,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestCommonAdministrativeTasksWork tests routine tasks that users know from other MySQL servers: loading
-// dumps, creating the accounts that third-party tools require, resetting lost passwords, and moving the data away.
+// TestCommonAdministrativeTasksWork tests routine tasks that users know from other MySQL servers:
+// loading dumps, creating the accounts that third-party tools require, resetting lost passwords,
+// and moving the data away.
 func TestCommonAdministrativeTasksWork(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})

@@ -52,7 +52,8 @@ func newPartitionedImport(t *testing.T) *partitionedImport {
 	return m
 }
 
-// cut partitions the source server from all its clients, or ends the partition.
+// cut partitions the source server from the import command and from all members, or heals that
+// partition. The application is unaffected, because it connects to the source server directly.
 func (m *partitionedImport) cut(yes bool) {
 	m.localLink.setCut(yes)
 	for _, w := range m.memberLinks {

@@ -58,7 +58,7 @@ func TestImportWithOneCommand(t *testing.T) {
 	rotateSingleNodeSecret(t, c)
 	run("new passwords on member 1", "accounts", "rotate")
 	awaitSourceComparison(t, ctx, c, "")
-	fixture.JoinNode(t, c, 2, "1 voter, 2 voter") // there is no master yet, so the new node's rows are compared with the leader's rows
+	fixture.JoinNode(t, c, 2, "1 voter, 2 voter") // a cluster has no master during an import, so the new node's rows are compared with the leader's rows
 	fixture.ExecUnlogged(t, ctx, c.Nodes[0], "UPDATE shop.orders SET n = 4711 WHERE id = 5", "DELETE FROM shop.orders WHERE id = 7")
 	const differs = "shop.orders: 2 rows: id = 5; id = 7"
 	awaitSourceComparison(t, ctx, c, differs)

@@ -25,8 +25,8 @@ import (
 // leavingPassword replaces the password placeholders in docs/migrate/leaving.md.
 const leavingPassword = "Secret-12"
 
-// leaveCluster executes the code blocks of docs/migrate/leaving.md, on a follower and then on the master.
-// The cluster is unusable afterward.
+// leaveCluster executes the code blocks of docs/migrate/leaving.md, on a follower and then on the
+// master. The cluster is unusable afterward.
 func leaveCluster(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 5*time.Minute)
 	fixture.NoError(t, c.Exec(ctx,

@@ -13,9 +13,10 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestImportHandlesChangesToAccountsAndScheduledEvents changes accounts and scheduled events on MySQL 5.7 during two
-// imports. The first import is aborted. The second import ends with a cut-over, which must complete
-// even though no command is waiting for its result.
+// TestImportHandlesChangesToAccountsAndScheduledEvents changes accounts and scheduled events on
+// MySQL 5.7 during two imports. The first import is aborted. The second import ends with a cut-over
+// that is requested through the admin API, so the cluster must complete it without the help of the
+// command 'import finish'.
 func TestImportHandlesChangesToAccountsAndScheduledEvents(t *testing.T) {
 	if !fixture.Engine.Version.AtLeast(9, 0) { // the test needs a MySQL release that rejects mysql_native_password logins
 		testenv.RunBy(t, "test")

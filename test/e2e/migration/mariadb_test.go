@@ -297,8 +297,8 @@ func (m *mariaDBImport) checkAccounts(nativePasswords bool) {
 	}
 }
 
-// TestImportApplicationsFromMariaDB installs WordPress and MediaWiki on MariaDB, and moves them to a
-// cluster while clients edit over HTTP.
+// TestImportApplicationsFromMariaDB installs WordPress and MediaWiki on MariaDB, and moves them to
+// a cluster while clients edit over HTTP.
 func TestImportApplicationsFromMariaDB(t *testing.T) {
 	if !*migrationMariaDB {
 		testenv.RunBy(t, "migration-mariadb")

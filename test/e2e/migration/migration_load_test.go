@@ -36,7 +36,7 @@ var (
 var forMySQL57 = strings.NewReplacer(
 	"CAST(y AS JSON)", "CAST(id AS JSON)", "x''", "x'00'", // replace values that later releases cannot create, because the initial copy refuses those values
 	"CHARACTER SET ascii", "CHARACTER SET latin1", // avoid ascii columns: MySQL 5.7 accepts non-ASCII bytes in them, and the import's check refuses those bytes
-	"DEFAULT ENCRYPTION 'N'", "", // MySQL 5.7 can lose a table in crash recovery after a RENAME TABLE into a missing database
+	"DEFAULT ENCRYPTION 'N'", "", // keep CREATE DATABASE from failing, because MySQL 5.7 can lose a table in crash recovery after a RENAME TABLE into a missing database
 )
 
 // sourceLoad runs generated statements on the source server, which defines the expected result.
@@ -53,10 +53,11 @@ type sourceLoad struct {
 	number   int          // the number of the next session
 	drawn    uint64       // the number of tables generated so far
 	changes  []string     // statements that change the generated tables
-	// portable holds those of the generated row changes (the field changes) that are safe to
-	// replicate back to the source server in a failback. It omits statements on two kinds of
-	// tables. The first kind stores the result of a division, whose precision differs between MySQL
-	// releases. The second kind is reported by 'import --check' as failback_json.
+	// portable is the subset of the generated row changes that can be replicated back to the source
+	// server in a failback. It omits statements on two kinds of tables. The first kind stores the
+	// result of a division, whose precision differs between MySQL releases. The second kind has a
+	// JSON column but no primary key, and is omitted only if the source server runs MySQL 5.7;
+	// 'import --check' reports it as failback_json.
 	portable []string
 
 	mu  sync.Mutex

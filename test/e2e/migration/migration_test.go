@@ -141,8 +141,8 @@ type migration struct {
 	load   *sourceLoad
 	ledger *writeLedger
 
-	checked  bool           // the check has run before
-	remedies []string       // the refusals whose remedy the operator has applied
+	checked  bool           // 'import --check' has run at least once
+	remedies []string       // the findings and refusals for which the test has applied the recommended remedy
 	refusal  *regexp.Regexp // how the cut-over must be refused; nil if it must succeed
 }
 

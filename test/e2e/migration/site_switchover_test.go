@@ -31,8 +31,8 @@ func requireReadOnly(t *testing.T, ctx context.Context, c *drill.Cluster, write 
 }
 
 // A primary cluster and its standby exchange their roles repeatedly, without --force or a new copy.
-// Meanwhile, clients at both sites and a scheduled event keep writing. The primary's master is
-// killed while that cluster is in read-only mode.
+// Meanwhile, a client and a scheduled event keep writing. The primary's master is killed while that
+// cluster is in read-only mode.
 func TestPlannedSiteSwitchover(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

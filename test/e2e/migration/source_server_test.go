@@ -62,8 +62,9 @@ func (o *sourceServer) isReadOnly(when string) {
 	}
 }
 
-// follow makes the source server replicate from the cluster after the cut-over. It supports the
-// older syntax of releases before 8.0.23. For MySQL 5.x, it does nothing and returns false.
+// follow makes the source server replicate from the cluster after the cut-over. It needs the
+// replication statements of MySQL 8.0.23 or later. For MySQL 5.x, it does nothing and returns
+// false.
 func (o *sourceServer) follow(port string, from api.FollowResult) bool {
 	o.t.Helper()
 	var version string
