@@ -231,9 +231,9 @@ func logIn(ctx context.Context, n *drill.Node, password string) error {
 }
 
 // checkNoSecretLeaks searches for secrets wherever unauthorized users could read them: in the
-// process list, in the output of commands and the API, and in the nodes' files. It skips the files
-// that are meant to store secrets. It also skips the MySQL data directory: MySQL stores the
-// replication password there, but only the owner can read that directory.
+// process list, in the output of commands and the API, and in the nodes' files. For the files that
+// are meant to store secrets, it checks only the file mode. It skips the MySQL data directory,
+// which only its owner can read.
 func checkNoSecretLeaks(t *testing.T, c *drill.Cluster, secrets []string) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 2*time.Minute)

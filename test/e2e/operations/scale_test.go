@@ -54,9 +54,9 @@ type scaleRun struct {
 
 type cost struct{ wall, cpu time.Duration }
 
-// TestScale is the benchmark for docs/deploy/capacity-planning.md. It runs each long operation under a
-// light write load and prints its cost. It fails on an unplanned election, a lost write, or an
-// agent that uses more memory than fixture.AgentMemory. It never fails because an operation is
+// TestScale is the benchmark for docs/deploy/capacity-planning.md. It runs each long operation
+// under a light write load and prints its cost. It fails on an unplanned election, a lost write, or
+// an agent that uses more memory than fixture.AgentMemory. It never fails because an operation is
 // slow.
 func TestScale(t *testing.T) {
 	if *scaleSize == "" {
