@@ -16,8 +16,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestCommonClientProgramsAndToolsWork runs common client programs and tools. A transaction of 200 MB must not
-// starve the heartbeats that renew the lease.
+// TestCommonClientProgramsAndToolsWork runs common client programs and tools. A transaction of 200
+// MB must not starve the heartbeats that renew the lease.
 func TestCommonClientProgramsAndToolsWork(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

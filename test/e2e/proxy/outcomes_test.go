@@ -18,8 +18,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestClientsLearnOutcomeOfWritesAfterMasterFails checks that clients of the surviving nodes learn the outcome of every write
-// when the master dies.
+// TestClientsLearnOutcomeOfWritesAfterMasterFails checks that clients of the surviving nodes learn
+// the outcome of every write when the master dies.
 func TestClientsLearnOutcomeOfWritesAfterMasterFails(t *testing.T) {
 	fixture.Parallel(t)
 	knownOutcomes(t, fixture.Start(t, drill.Options{}), fixture.Size(2, 20))

@@ -13,7 +13,8 @@ import (
 )
 
 // onFollowers are statements that monitoring tools, reporting tools and users commonly run on
-// replicas. MySQL writes each of these statements to the replica's own binary log.
+// replicas. MySQL normally writes most of them to the replica's own binary log, where they would be
+// errant transactions.
 var onFollowers = []string{
 	"FLUSH STATUS", "FLUSH TABLES", "FLUSH LOCAL TABLES", "FLUSH PRIVILEGES", "FLUSH BINARY LOGS", "FLUSH OPTIMIZER_COSTS",
 	"REPAIR TABLE ro.t", "ANALYZE TABLE ro.t UPDATE HISTOGRAM ON v", "CALL ro.flush()", "PREPARE s FROM 'FLUSH STATUS'; EXECUTE s",
