@@ -81,8 +81,8 @@ func restoreTable(t *testing.T, s *fixture.Backup) {
 	}
 }
 
-// awaitTestRestore waits until a follower has run a test restore of the newest backup after the
-// given time.
+// awaitTestRestore waits until a member has run a trial restore after the given time, and returns
+// its result. In a trial restore, the member restores the newest backup to verify it.
 func awaitTestRestore(t *testing.T, s *fixture.Backup, since time.Time) api.BackupTrial {
 	t.Helper()
 	var trial api.BackupTrial
@@ -106,8 +106,8 @@ func awaitTestRestore(t *testing.T, s *fixture.Backup, since time.Time) api.Back
 	return trial
 }
 
-// verifyCorruptBackup corrupts one byte of the newest full backup. A test restore must detect the
-// corruption, and the next full backup must pass its test restore.
+// verifyCorruptBackup corrupts one byte of the newest full backup. A trial restore must detect the
+// corruption, and the next full backup must pass its trial restore.
 func verifyCorruptBackup(t *testing.T, s *fixture.Backup) {
 	t.Helper()
 	if out, err := s.Cluster.Run(fixture.Timeout(t, 5*time.Minute), "backup", "verify", "--wait"); err != nil {

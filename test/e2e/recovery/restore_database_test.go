@@ -15,7 +15,7 @@ import (
 
 // After DROP DATABASE, an account whose privileges are limited to that database must be able to
 // restore it. The restored database must appear on all members.
-func TestRestoreDroppedDatabase(t *testing.T) {
+func TestDroppedDatabaseIsRestoredOnAllMembers(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: "time_zone = \"America/New_York\"\n" + fixture.LongLease})
 	ctx := fixture.Timeout(t, 5*time.Minute)

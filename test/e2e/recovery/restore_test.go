@@ -62,7 +62,7 @@ func TestArchiveFromEarlierReleaseIsRestorable(t *testing.T) {
 
 // restoreRepaired checks that repairing a member's rows triggers a new full backup. It also checks
 // that a restore reproduces two special cases. The first is DDL that depends on session variables
-// which MySQL does not log. The second is a prepared XA transaction that spans several chunks.
+// which MySQL does not log. The second is a prepared XA transaction that spans several log entries.
 func restoreRepaired(t *testing.T, s *fixture.Backup) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 5*time.Minute)

@@ -53,9 +53,10 @@ func (s undoSession) exec(statements ...string) string {
 	return s.value("SELECT GTID_SUBTRACT(@@global.gtid_executed, '" + before + "')")
 }
 
-// TestUndoAcrossFailover kills the master's mysqld when an undo has written only one of its two
-// tables. The test repeats the undo on the new master, and once more after a switchover.
-func TestUndoAcrossFailover(t *testing.T) {
+// TestUndoInterruptedByFailoverIsAppliedOnce kills the master's mysqld when an undo has written
+// only one of its two tables. The test repeats the undo on the new master, and once more after a
+// switchover.
+func TestUndoInterruptedByFailoverIsAppliedOnce(t *testing.T) {
 	fixture.Parallel(t)
 	c, ctx := fixture.Start(t, drill.Options{Extra: fixture.LongLease}), fixture.Timeout(t, 4*time.Minute)
 	s := openUndoSession(t, ctx, c)
