@@ -44,7 +44,9 @@ type outcome struct {
 	Load   string  `json:"load"`   // the machine's one-minute load average
 }
 
-// TestNodesRejoin runs three cells of the rejoin matrix.
+// TestNodesRejoin makes a node fail while client work is in flight. The node must rejoin without a
+// clone, and must end up with the same data as the other members. The test covers three
+// combinations of role, work and failure; TestRejoinMatrix covers all of them.
 func TestNodesRejoin(t *testing.T) {
 	fixture.Parallel(t)
 	s := fixture.Share(t, drill.Options{Namespaces: true, Disks: true})
@@ -63,7 +65,9 @@ func TestNodesRejoin(t *testing.T) {
 	}
 }
 
-// TestRejoinMatrix runs all cells, on one cluster for each flush setting.
+// TestRejoinMatrix tests the recovery of a node for every combination of role, in-flight work and
+// failure, and prints the recovery times. It uses one cluster for each value of
+// engine.strict_flush.
 func TestRejoinMatrix(t *testing.T) {
 	if *rejoinState == "" {
 		testenv.RunBy(t, "rejoin-matrix")

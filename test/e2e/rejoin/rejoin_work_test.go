@@ -30,8 +30,9 @@ type inFlightWork struct {
 	chosen   bool           // the work may already have been replicated to the other nodes
 	oneWaits bool           // on a master, only one of the sessions can be waiting in its commit at a time
 	after    paxos.Instance // how many of the work's log entries are chosen before the node fails
-	// prepared returns, in order, the XA transactions that must be in the prepared state at the end
-	// of the test case.
+	// prepared returns, in sorted order, the XA transactions that must be in the prepared state at
+	// the end of the test case. The argument is true if the in-flight statements have completed,
+	// and false if they were lost with the master.
 	prepared func(done bool) []string
 	verify   func(a *attempt)
 }

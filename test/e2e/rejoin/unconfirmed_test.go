@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestUnreplicatedDDLIsRolledBackOnRejoin kills a master while a DDL statement waits for a quorum. The master's
-// mysqld has already executed the statement, but no other node has received it. When the node
-// rejoins as a follower, the DDL must be fully rolled back, without a clone.
+// TestUnreplicatedDDLIsRolledBackOnRejoin kills a master while a DDL statement waits for a quorum.
+// The master's mysqld has already executed the statement, but no other node has received it. When
+// the node rejoins as a follower, the DDL must be fully rolled back, without a clone.
 func TestUnreplicatedDDLIsRolledBackOnRejoin(t *testing.T) {
 	fixture.Parallel(t)
 	s := fixture.Share(t, drill.Options{Namespaces: true})

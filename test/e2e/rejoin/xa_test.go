@@ -12,10 +12,10 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestPreparedXATransactionsSurviveNodeKills prepares XA transactions, and kills nodes before the application
-// resolves them: the followers, the master, the master's mysqld, and all nodes. The application
-// reconnects to the current master, finds the prepared transactions and resolves them. Every node
-// rejoins automatically, and all have the same data.
+// TestPreparedXATransactionsSurviveNodeKills prepares XA transactions, and kills nodes before the
+// application resolves them: the followers, the master, the master's mysqld, and all nodes. The
+// application reconnects to the current master, finds the prepared transactions and resolves them.
+// Every node rejoins automatically, and all have the same data.
 func TestPreparedXATransactionsSurviveNodeKills(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})
