@@ -14,8 +14,8 @@ type alterCase struct {
 	create   []string // statements that create and fill the table
 	session  []string // statements that run in the session before the ALTER TABLE
 	text     string
-	tag      string // text that appears in the table's definition if and only if the ALTER TABLE has succeeded; may be empty
-	commutes bool   // followers can finish the ALTER TABLE before the master does, even with concurrent writes to the table
+	tag      string // text that appears in the table's definition if and only if the ALTER TABLE has succeeded
+	commutes bool   // a follower may commit the ALTER TABLE before the row changes that precede it in the log
 	fails    bool
 }
 

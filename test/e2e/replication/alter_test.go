@@ -185,8 +185,9 @@ func TestAlterFaults(t *testing.T) {
 	t.Logf("%d statements; faults: %v", rig.round, injected)
 }
 
-// until runs generated statements until one of them reaches the given phase, and injects the fault
-// in that phase.
+// until runs generated ALTER TABLE statements until one of them reaches the given phase, and
+// injects the fault in that phase. It skips the statements that accept rejects. The fault may be
+// nil.
 func (g *alterRig) until(inPlace bool, accept func(alterCase) bool, writes bool, phase alterPhase, fault func(*alterRound) error) *alterRound {
 	g.Helper()
 	for tries := 0; tries < 8; {

@@ -14,7 +14,7 @@ import (
 
 // A consistency check that encounters a blocked ALTER TABLE reports the table as not compared. It
 // neither waits for the statement nor rebuilds a member.
-func TestAuditDuringConcurrentAlter(t *testing.T) {
+func TestAuditSkipsTableLockedByConcurrentAlter(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
@@ -39,7 +39,7 @@ func TestAuditDuringConcurrentAlter(t *testing.T) {
 // refused while a long comparison is running. If the ALTER TABLE needs no comparison, the
 // switchover must not be delayed. The switchover must also not wait for a member that is down; that
 // member is repaired when it returns.
-func TestSwitchoverAfterAlter(t *testing.T) {
+func TestSwitchoverIsRefusedWhileAlteredTableIsCompared(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + "[audit]\nrate = 100\nprove_rate = 100\n"})

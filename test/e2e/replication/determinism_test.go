@@ -237,7 +237,8 @@ func TestMembersComputeSameValuesAsStandaloneServer(t *testing.T) {
 	shared.Run("deadlocks in cascades", deadlocksInCascades)
 }
 
-// concurrently repeats each group of statements in a session of its own until stop is called.
+// concurrently runs each script repeatedly in its own session, until stop is called or the script
+// has run 2000 times.
 func concurrently(t *testing.T, ctx context.Context, c *drill.Cluster, schema string, scripts ...string) (stop func()) {
 	t.Helper()
 	running, cancel := context.WithCancel(ctx)
@@ -287,8 +288,10 @@ func autoIncrementUnderWrites(t *testing.T, c *drill.Cluster) {
 	membersAgree(t, ctx, c, db, "busy", "SELECT * FROM t ORDER BY id")
 }
 
-// timeZonesDuringGrants tests a deadlock hazard: an account statement that waits for the semi-sync
-// acknowledgement can block the queries with which the agent inspects earlier commits.
+// timeZonesDuringGrants commits time-zone-dependent rows while another session runs GRANT and
+// REVOKE. The commits must not deadlock with those statements. The hazard is that an account
+// statement holds locks while it waits for the semi-sync acknowledgement, and so can block the
+// queries with which the agent inspects earlier commits.
 func timeZonesDuringGrants(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 2*time.Minute)
 	m := fixture.Master(t, c, ctx)
