@@ -243,8 +243,8 @@ func sessionFault(c *drill.Cluster, name string) sessiondiff.Fault {
 	}}
 }
 
-// killDuringCommands kills the master while commands are in flight. The fault name "kill" selects
-// the master's agent, and "mysqld" selects only its mysqld. With the suffix "-unread", mysqld has
+// killDuringCommands kills the master while commands are in flight. The fault "kill" kills both the
+// agent and mysqld, and the fault "mysqld" kills only mysqld. With the suffix "-unread", mysqld has
 // not read the commands yet. With the suffix "-committed", the commands' transactions have been
 // sent to the followers but not acknowledged. The function uses delays to make these states likely,
 // but no assertion depends on the timing.

@@ -18,8 +18,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// servers holds direct connections to the nodes' servers, beginning with the master's. They show where a
-// query has run, independently of the proxy's own counters.
+// servers holds direct connections to the nodes' servers, beginning with the master's. They show
+// where a query has run, independently of the proxy's own counters.
 type servers []*sql.DB
 
 func openServers(t *testing.T, c *drill.Cluster) (nodes drill.Nodes, all servers) {
@@ -33,7 +33,8 @@ func openServers(t *testing.T, c *drill.Cluster) (nodes drill.Nodes, all servers
 	return nodes, all
 }
 
-// count runs a query for a number on each server, and returns the master's result and the followers' sum.
+// count runs a query that returns one number on each server. It returns the master's result, and
+// the sum of the followers' results.
 func (s servers) count(t *testing.T, query string) (master, followers int) {
 	for i, db := range s {
 		var n int
@@ -54,8 +55,8 @@ const (
 		"JOIN performance_schema.threads USING (thread_id) WHERE variable_name = 'Sort_rows' AND processlist_user = '" + splitUser + "'"
 )
 
-// requireFollowerReads compares one batch of sessions without a fault, and checks that followers have run
-// a part of their queries. Otherwise the comparison would prove nothing about splitting.
+// requireFollowerReads compares one batch of sessions without a fault, and checks that followers
+// have run a part of their queries. Otherwise the comparison would prove nothing about splitting.
 func requireFollowerReads(t *testing.T, c *drill.Cluster, tester *sessiondiff.Tester, generate func(uint64) sessiondiff.Session) {
 	_, all := openServers(t, c)
 	var sessions []sessiondiff.Session
@@ -270,7 +271,8 @@ func (s *splitting) followerLocks(t *testing.T) {
 	reader.require(sumQuery, "0")
 }
 
-// Changes under LOCK TABLES become visible together.
+// A query must not see any change that another session makes under LOCK TABLES ... WRITE until that
+// session unlocks the table, although each change is committed separately.
 func (s *splitting) tableLocks(t *testing.T) {
 	s.write(t, "UPDATE split.t SET n = 0")
 	for _, n := range s.nodes {
@@ -304,7 +306,7 @@ func (s *splitting) temporaryTables(t *testing.T) {
 	}
 }
 
-// KILL ends a query on a follower, from whichever port it is sent.
+// KILL must end a query that runs on a follower, whichever port receives the KILL statement.
 func (s *splitting) kill(t *testing.T) {
 	const running = "SELECT COUNT(*) FROM performance_schema.processlist WHERE user = '" + splitUser + "' AND info LIKE '%AS endless%'"
 	for i, kill := range []string{"KILL QUERY ", "KILL QUERY ", "KILL QUERY ", "KILL ", "KILL ", "DO SLEEP(0.5); KILL QUERY "} {
@@ -402,7 +404,8 @@ func (s *splitting) largeResults(t *testing.T) {
 	}
 }
 
-// A session is not idle while its queries run on a follower, whether they are short or long.
+// wait_timeout must not close a session whose queries run on a follower, although its connection to
+// the master is idle meanwhile. The test covers many short queries and one long query.
 func (s *splitting) waitTimeout(t *testing.T) {
 	short, long, killer := s.connect(t, s.nodes[1].Split), s.connect(t, s.nodes[0].Split), s.connect(t, s.nodes[0].RW)
 	ids := [...]string{short.value("SELECT CONNECTION_ID()"), long.value("SELECT CONNECTION_ID()")}
