@@ -32,7 +32,7 @@ type backups struct {
 
 // startBackups configures backups, waits for the first full backup and starts the faults.
 func startBackups(ctx context.Context, c *Cluster, seed uint64) (*backups, error) {
-	b := &backups{c: c, random: Site{Seed: seed}.random("backups"), target: c.path("target"), key: c.path("backup.key")}
+	b := &backups{c: c, random: Env{Seed: seed}.random("backups"), target: c.path("target"), key: c.path("backup.key")}
 	if err := errors.Join(os.Mkdir(c.path("volume"), 0o750), os.Mkdir(c.path("mountpoint"), 0o750), b.mount("volume")); err != nil {
 		return nil, err
 	}

@@ -25,7 +25,7 @@ const (
 // transaction. Auditors sum all accounts on every port, including the read-only and splitting ports.
 type bank struct {
 	*clientGroup
-	site   Site
+	env    Env
 	random *rand.Rand
 	next   atomic.Int64
 
@@ -35,7 +35,7 @@ type bank struct {
 	violations []string
 }
 
-func startBank(ctx context.Context, s Site) (Load, error) {
+func startBank(ctx context.Context, s Env) (Load, error) {
 	statements := []string{
 		"CREATE DATABASE IF NOT EXISTS " + bankSchema,
 		"CREATE TABLE IF NOT EXISTS bank.accounts (id INT PRIMARY KEY, balance BIGINT NOT NULL)",
@@ -51,7 +51,7 @@ func startBank(ctx context.Context, s Site) (Load, error) {
 	if err := prepare(ctx, s.Target, append(statements, "INSERT IGNORE INTO bank.accounts VALUES "+values)...); err != nil {
 		return nil, err
 	}
-	b := &bank{clientGroup: newClientGroup(ctx), site: s, random: s.random("bank"), transfers: map[int64]Outcome{}}
+	b := &bank{clientGroup: newClientGroup(ctx), env: s, random: s.random("bank"), transfers: map[int64]Outcome{}}
 	for _, p := range s.Target.Ports() {
 		for range 2 {
 			if err := b.client(s, p.RW, bankSchema, bankPause, b.transfer); err != nil {
@@ -76,7 +76,7 @@ func startBank(ctx context.Context, s Site) (Load, error) {
 func (b *bank) transfer(conn *sql.Conn) error {
 	id, from := b.next.Add(1), b.random.IntN(accounts)
 	to, amount := (from+1+b.random.IntN(accounts-1))%accounts, 1+b.random.IntN(50)
-	begin := b.site.Rec.Now()
+	begin := b.env.Rec.Now()
 	o, err := transaction(conn, func(ctx context.Context) error {
 		for _, q := range []string{
 			fmt.Sprintf("UPDATE accounts SET balance = balance - %d WHERE id = %d", amount, from),
@@ -89,7 +89,7 @@ func (b *bank) transfer(conn *sql.Conn) error {
 		}
 		return nil
 	})
-	b.site.Rec.Write("bank", begin, b.site.Rec.Now(), o,
+	b.env.Rec.Write("bank", begin, b.env.Rec.Now(), o,
 		map[string]int64{"id": id, "from": int64(from), "to": int64(to), "amount": int64(amount)}, err)
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -126,19 +126,19 @@ func sumInTransaction(ctx context.Context, conn *sql.Conn) (n, total int64, err 
 
 func (b *bank) startAuditor(node int, addr string, sum summation) error {
 	where := fmt.Sprintf("node %d, %s", node, addr)
-	return b.client(b.site, addr, bankSchema, auditPause, func(conn *sql.Conn) error { return b.audit(conn, where, sum) })
+	return b.client(b.env, addr, bankSchema, auditPause, func(conn *sql.Conn) error { return b.audit(conn, where, sum) })
 }
 
 // audit sums the balances of all accounts, and records a violation if the total is wrong.
 func (b *bank) audit(conn *sql.Conn, where string, sum summation) error {
 	ctx, cancel := context.WithTimeout(context.Background(), registerTimeout)
 	defer cancel()
-	begin := b.site.Rec.Now()
+	begin := b.env.Rec.Now()
 	n, total, err := sum(ctx, conn)
 	if err != nil {
 		return err
 	}
-	b.site.Rec.Read("bank", begin, b.site.Rec.Now(), map[string]any{"port": where, "total": total})
+	b.env.Rec.Read("bank", begin, b.env.Rec.Now(), map[string]any{"port": where, "total": total})
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.audits++
@@ -156,7 +156,7 @@ func (b *bank) Check(ctx context.Context) (Finding, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	violations := b.violations
-	for _, p := range b.site.Target.Ports() {
+	for _, p := range b.env.Target.Ports() {
 		w, err := b.checkNode(ctx, p)
 		if err != nil {
 			return Finding{}, fmt.Errorf("read bank of node %d: %w", p.Node, err)
@@ -172,7 +172,7 @@ func (b *bank) Check(ctx context.Context) (Finding, error) {
 }
 
 func (b *bank) checkNode(ctx context.Context, p Ports) ([]string, error) {
-	db, err := b.site.Target.Open(p.RO, bankSchema)
+	db, err := b.env.Target.Open(p.RO, bankSchema)
 	if err != nil {
 		return nil, err
 	}

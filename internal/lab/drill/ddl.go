@@ -23,7 +23,7 @@ const (
 // Cluster.Compare compares the complete final state of the members.
 type ddl struct {
 	*clientGroup
-	site  Site
+	env   Env
 	round int
 
 	mu                             sync.Mutex
@@ -31,11 +31,11 @@ type ddl struct {
 	acknowledged, refused, unknown int
 }
 
-func startDDL(ctx context.Context, s Site) (Load, error) {
+func startDDL(ctx context.Context, s Env) (Load, error) {
 	if err := prepare(ctx, s.Target, "CREATE DATABASE IF NOT EXISTS "+ddlSchema); err != nil {
 		return nil, err
 	}
-	d := &ddl{clientGroup: newClientGroup(ctx), site: s}
+	d := &ddl{clientGroup: newClientGroup(ctx), env: s}
 	// A single client, on the first port, keeps the table names and the statement order deterministic.
 	return d, d.client(s, s.Target.Ports()[0].RW, ddlSchema, ddlPause, d.runRound)
 }
@@ -103,7 +103,7 @@ func (d *ddl) runRound(conn *sql.Conn) error {
 	}
 	table := fmt.Sprintf("t%d", d.round)
 	for i, q := range steps {
-		d.site.Pace.wait(d.ctx)
+		d.env.Pace.wait(d.ctx)
 		o, err := d.statement(conn, q)
 		d.mu.Lock()
 		switch {
@@ -129,10 +129,10 @@ func (d *ddl) runRound(conn *sql.Conn) error {
 func (d *ddl) statement(conn *sql.Conn, q string) (Outcome, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), ddlLimit)
 	defer cancel()
-	begin := d.site.Rec.Now()
+	begin := d.env.Rec.Now()
 	_, err := conn.ExecContext(ctx, q)
 	o := classifyStatement(err)
-	d.site.Rec.Write("ddl", begin, d.site.Rec.Now(), o, q, err)
+	d.env.Rec.Write("ddl", begin, d.env.Rec.Now(), o, q, err)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch o {
@@ -160,9 +160,9 @@ func classifyStatement(err error) Outcome {
 
 // If a statement fails with one of these server error codes, it may still have taken effect.
 const (
-	codeShutdown    = 1053
-	codeCarriedOut  = 1105
-	codeInterrupted = 1317
+	codeShutdown     = 1053
+	codeUnknownError = 1105
+	codeInterrupted  = 1317
 )
 
 // Check verifies that each table exists if its last acknowledged statement was CREATE, and is
@@ -172,8 +172,8 @@ func (d *ddl) Check(ctx context.Context) (Finding, error) {
 	defer d.mu.Unlock()
 	f := Finding{Load: "ddl", Acked: d.acknowledged,
 		Summary: fmt.Sprintf("%d statements acknowledged, %d refused, %d unknown", d.acknowledged, d.refused, d.unknown)}
-	for _, p := range d.site.Target.Ports() {
-		db, err := d.site.Target.Open(p.RO, "")
+	for _, p := range d.env.Target.Ports() {
+		db, err := d.env.Target.Open(p.RO, "")
 		if err != nil {
 			return f, err
 		}

@@ -22,8 +22,8 @@ const (
 // startIdleClient starts a client that rarely uses its connection, and avoids using it while the
 // port does not respond. Once the master behind the port is deposed, the client reads the most
 // recently written register, to detect a stale read.
-func (r *Registers) startIdleClient(site Site, port string, client int) error {
-	return r.client(site, port, registersSchema, time.Millisecond, func(conn *sql.Conn) error {
+func (r *Registers) startIdleClient(env Env, port string, client int) error {
+	return r.client(env, port, registersSchema, time.Millisecond, func(conn *sql.Conn) error {
 		op := r.idle(port)
 		if r.ctx.Err() != nil {
 			return r.ctx.Err()

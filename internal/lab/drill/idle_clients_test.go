@@ -9,7 +9,7 @@ import (
 // startIdle calls Registers.idle in a goroutine, for a port whose last response was at the given
 // time. The channel receives the resulting operation.
 func startIdle(t *testing.T, lastResponse time.Duration) (*Registers, <-chan registerOp) {
-	r := &Registers{clientGroup: newClientGroup(t.Context()), random: Site{}.random("registers"), begun: time.Now(),
+	r := &Registers{clientGroup: newClientGroup(t.Context()), random: Env{}.random("registers"), begun: time.Now(),
 		lastResponse: map[string]int64{"one": int64(lastResponse)}, acked: ackedWrite{began: int64(lastResponse)}}
 	got := make(chan registerOp, 1)
 	r.wg.Go(func() { got <- r.idle("one") })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"time"
 )
 
@@ -46,17 +47,7 @@ func between(as, bs []*Node, both bool) netPaths {
 
 // without returns the nodes that are not in group.
 func (c *Cluster) without(group []*Node) []*Node {
-	var out []*Node
-	for _, n := range c.Nodes {
-		in := false
-		for _, g := range group {
-			in = in || g == n
-		}
-		if !in {
-			out = append(out, n)
-		}
-	}
-	return out
+	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return slices.Contains(group, n) })
 }
 
 // partition creates a fault that drops all packets on the network paths selected by the given

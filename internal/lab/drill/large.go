@@ -33,7 +33,7 @@ const (
 // none.
 type large struct {
 	*clientGroup
-	site   Site
+	env    Env
 	random *mrand.Rand
 
 	mu          sync.Mutex
@@ -49,7 +49,7 @@ type large struct {
 	maxRows     int64     // maximum number of rows per transaction
 }
 
-func startLarge(ctx context.Context, s Site) (Load, error) {
+func startLarge(ctx context.Context, s Env) (Load, error) {
 	err := prepare(ctx, s.Target, "CREATE DATABASE IF NOT EXISTS "+largeSchema,
 		"CREATE TABLE IF NOT EXISTS large.t (id BIGINT NOT NULL, part INT NOT NULL, seed CHAR(32) NOT NULL, "+
 			"data LONGTEXT CHARACTER SET ascii NOT NULL, PRIMARY KEY (id, part))")
@@ -57,7 +57,7 @@ func startLarge(ctx context.Context, s Site) (Load, error) {
 		return nil, err
 	}
 	size := cmp.Or(s.Large, DefaultLarge)
-	l := &large{clientGroup: newClientGroup(ctx), site: s, random: s.random("large"), rows: map[int64]int64{},
+	l := &large{clientGroup: newClientGroup(ctx), env: s, random: s.random("large"), rows: map[int64]int64{},
 		written: map[int64]Outcome{}, deleted: map[int64]Outcome{}, oldest: 1, maxRows: max(1, size/largeRow)}
 	ports := s.Target.Ports()
 	if err := l.client(s, ports[l.random.IntN(len(ports))].RW, largeSchema, largeReadPause, l.write); err != nil {
@@ -102,7 +102,7 @@ func (l *large) insert(conn *sql.Conn) error {
 	n = max(1, n)
 	l.rows[id], l.written[id] = n, Unknown // record the transaction first, because readers may see it as soon as it is sent
 	l.mu.Unlock()
-	begin := l.site.Rec.Now()
+	begin := l.env.Rec.Now()
 	o, err := transactionWithin(largeLimit, conn, func(ctx context.Context) error {
 		for part := range n {
 			var seed [largeSeed / 2]byte
@@ -115,7 +115,7 @@ func (l *large) insert(conn *sql.Conn) error {
 		}
 		return nil
 	})
-	l.site.Rec.Write("large", begin, l.site.Rec.Now(), o, map[string]int64{"id": id, "rows": n}, err)
+	l.env.Rec.Write("large", begin, l.env.Rec.Now(), o, map[string]int64{"id": id, "rows": n}, err)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.written[id] = o
@@ -133,10 +133,10 @@ func (l *large) delete(conn *sql.Conn) error {
 	l.oldest++
 	l.deleted[id] = Unknown
 	l.mu.Unlock()
-	begin := l.site.Rec.Now()
+	begin := l.env.Rec.Now()
 	_, err := conn.ExecContext(ctx, fmt.Sprintf("DELETE FROM t WHERE id = %d", id))
 	o := classify(err)
-	l.site.Rec.Write("large", begin, l.site.Rec.Now(), o, map[string]int64{"delete": id}, err)
+	l.env.Rec.Write("large", begin, l.env.Rec.Now(), o, map[string]int64{"delete": id}, err)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.deleted[id] = o
@@ -178,8 +178,8 @@ func (l *large) Check(ctx context.Context) (Finding, error) {
 	f := Finding{Load: "large", Acked: n[Acknowledged], Violations: l.violations}
 	f.Summary = fmt.Sprintf("%d transactions of %d MiB in total acknowledged, %d refused, %d unknown; %d reads",
 		n[Acknowledged], l.bytes>>20, n[Refused], n[Unknown], l.reads)
-	for _, p := range l.site.Target.Ports() {
-		db, err := l.site.Target.Open(p.RO, largeSchema)
+	for _, p := range l.env.Target.Ports() {
+		db, err := l.env.Target.Open(p.RO, largeSchema)
 		if err != nil {
 			return f, err
 		}

@@ -39,7 +39,7 @@ var (
 // lists is a workload whose transactions append unique values to lists, and read the lists back.
 type lists struct {
 	*clientGroup
-	site   Site
+	env    Env
 	random *rand.Rand
 	at     listLevel
 	next   atomic.Int64
@@ -49,14 +49,14 @@ type lists struct {
 	txns []history.Txn
 }
 
-func startListsAt(at listLevel) func(context.Context, Site) (Load, error) {
-	return func(ctx context.Context, s Site) (Load, error) {
+func startListsAt(at listLevel) func(context.Context, Env) (Load, error) {
+	return func(ctx context.Context, s Env) (Load, error) {
 		err := prepare(ctx, s.Target, "CREATE DATABASE IF NOT EXISTS "+listsSchema,
 			fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s.%s (k BIGINT PRIMARY KEY, v TEXT NOT NULL)", listsSchema, at.table))
 		if err != nil {
 			return nil, err
 		}
-		l := &lists{clientGroup: newClientGroup(ctx), site: s, random: s.random("lists"), at: at}
+		l := &lists{clientGroup: newClientGroup(ctx), env: s, random: s.random("lists"), at: at}
 		for _, p := range s.Target.Ports() {
 			for range clientsOfLists {
 				if err := l.start(p); err != nil {
@@ -73,7 +73,7 @@ func startListsAt(at listLevel) func(context.Context, Site) (Load, error) {
 func (l *lists) start(p Ports) error {
 	var ready *sql.Conn
 	id := int(l.ids.Add(1))
-	return l.client(l.site, p.RW, listsSchema, listsPause, func(conn *sql.Conn) error {
+	return l.client(l.env, p.RW, listsSchema, listsPause, func(conn *sql.Conn) error {
 		if conn != ready {
 			ctx, cancel := context.WithTimeout(context.Background(), registerTimeout)
 			defer cancel()
@@ -91,7 +91,7 @@ func (l *lists) start(p Ports) error {
 
 // runTxn runs and records one transaction.
 func (l *lists) runTxn(conn *sql.Conn, client int) error {
-	t := history.Txn{Client: client, Begin: l.site.Rec.Now()}
+	t := history.Txn{Client: client, Begin: l.env.Rec.Now()}
 	o, err := transaction(conn, func(ctx context.Context) error {
 		for range 1 + l.random.IntN(4) {
 			op, err := l.step(ctx, conn)
@@ -104,9 +104,9 @@ func (l *lists) runTxn(conn *sql.Conn, client int) error {
 		}
 		return nil
 	})
-	t.End = l.site.Rec.Now()
+	t.End = l.env.Rec.Now()
 	t.Outcome = map[Outcome]history.Outcome{Acknowledged: history.Committed, Refused: history.Aborted, Unknown: history.Unknown}[o]
-	l.site.Rec.Write(l.at.name, t.Begin, t.End, o, t, err)
+	l.env.Rec.Write(l.at.name, t.Begin, t.End, o, t, err)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.txns = append(l.txns, t)
@@ -149,7 +149,7 @@ func (l *lists) Check(ctx context.Context) (Finding, error) {
 	defer l.mu.Unlock()
 	f := Finding{Load: l.at.name}
 	reported := ""
-	for i, p := range l.site.Target.Ports() {
+	for i, p := range l.env.Target.Ports() {
 		final, err := l.final(ctx, p)
 		if err != nil {
 			return f, fmt.Errorf("read lists of node %d: %w", p.Node, err)
@@ -162,7 +162,7 @@ func (l *lists) Check(ctx context.Context) (Finding, error) {
 				f.Notes = append(f.Notes, "allowed by MySQL at "+l.at.level.String()+": "+r.Names(r.Allowed))
 			}
 		}
-		if l.site.StaleReads {
+		if l.env.StaleReads {
 			var old []history.Anomaly
 			r.Forbidden, old = withoutStale(r.Forbidden)
 			if len(old) > 0 && i == 0 {
@@ -201,7 +201,7 @@ func withoutStale(all []history.Anomaly) (rest, stale []history.Anomaly) {
 }
 
 func (l *lists) final(ctx context.Context, p Ports) (map[history.Key][]history.Value, error) {
-	db, err := l.site.Target.Open(p.RO, listsSchema)
+	db, err := l.env.Target.Open(p.RO, listsSchema)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package drill
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -41,8 +42,8 @@ func (c *Cluster) Ports() []Ports {
 	return ps
 }
 
-// Site is the environment in which a workload runs.
-type Site struct {
+// Env is the environment in which a workload runs.
+type Env struct {
 	Target Target
 	Rec    *Recorder
 	Dir    string // output directory for reports
@@ -78,7 +79,7 @@ type LoadKind struct {
 	Name        string
 	Description string
 	// Start starts the clients, which run until Stop or until the context ends.
-	Start func(ctx context.Context, s Site) (Load, error)
+	Start func(ctx context.Context, s Env) (Load, error)
 }
 
 // Loads lists all workloads in start order.
@@ -116,7 +117,7 @@ func FindLoads(names []string) ([]LoadKind, error) {
 
 // startLoads starts the given workloads. If a workload fails to start, startLoads stops the
 // workloads that are already running.
-func startLoads(ctx context.Context, kinds []LoadKind, s Site) ([]Load, error) {
+func startLoads(ctx context.Context, kinds []LoadKind, s Env) ([]Load, error) {
 	var loads []Load
 	for _, k := range kinds {
 		l, err := k.Start(ctx, s)
@@ -154,6 +155,9 @@ type clientGroup struct {
 	cancel context.CancelFunc
 	ctx    context.Context
 	wg     sync.WaitGroup
+	// keepSessions makes a client continue in the same session after a failed step, unless the
+	// connection is broken. Set it only if the steps leave no state in the session.
+	keepSessions bool
 }
 
 func newClientGroup(ctx context.Context) *clientGroup {
@@ -169,8 +173,8 @@ func (c *clientGroup) Stop() {
 
 // client starts a client goroutine that connects to a port and calls the step function repeatedly.
 // Between two calls, the client waits for a random time up to the given pause. It reconnects when a
-// step fails.
-func (c *clientGroup) client(s Site, addr, database string, pause time.Duration, step func(*sql.Conn) error, with ...Setting) error {
+// step fails, unless keepSessions is set.
+func (c *clientGroup) client(s Env, addr, database string, pause time.Duration, step func(*sql.Conn) error, with ...Setting) error {
 	db, err := s.Target.Open(addr, database, with...)
 	if err != nil {
 		return err
@@ -191,7 +195,9 @@ func (c *clientGroup) client(s Site, addr, database string, pause time.Duration,
 				}
 			}
 			if conn != nil {
-				_ = conn.Raw(func(any) error { return errBad })
+				if !c.keepSessions {
+					discard(conn)
+				}
 				_ = conn.Close()
 			}
 			wait(c.ctx, retryPause)
@@ -206,6 +212,12 @@ func connect(ctx context.Context, db *sql.DB) (*sql.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	return db.Conn(ctx)
+}
+
+// discard ends the session of a connection. Conn.Close alone returns the connection to its pool,
+// with the session's variables, locks and open transaction.
+func discard(conn *sql.Conn) {
+	_ = conn.Raw(func(any) error { return driver.ErrBadConn })
 }
 
 // transaction calls the given function between START TRANSACTION and COMMIT. If anything fails

@@ -19,7 +19,7 @@ const (
 
 // startSet starts the "set" workload, which inserts single rows. It adapts the type Workload to the
 // Load interface.
-func startSet(ctx context.Context, s Site) (Load, error) {
+func startSet(ctx context.Context, s Env) (Load, error) {
 	w, err := startWorkload(ctx, &Workload{target: s.Target, rec: s.Rec, pace: setPace, pacer: s.Pace})
 	return (*setLoad)(w), err
 }
@@ -35,13 +35,9 @@ func (l *setLoad) Check(ctx context.Context) (Finding, error) {
 	f := Finding{Load: "set", Acked: w.Count(Acknowledged),
 		Summary: fmt.Sprintf("%d inserts acknowledged, %d refused, %d unknown", w.Count(Acknowledged), w.Count(Refused), w.Count(Unknown))}
 	for _, p := range w.target.Ports() {
-		list, err := ids(ctx, w.target, p.RO)
+		present, err := rowIDs(ctx, w.target, p.RO)
 		if err != nil {
 			return f, err
-		}
-		present := make(map[int64]bool, len(list))
-		for _, id := range list {
-			present[id] = true
 		}
 		w.mu.Lock()
 		f.Violations = append(f.Violations, checkSet(p.Node, "rows", w.outcomes, present)...)
@@ -89,7 +85,7 @@ func formatViolations(node int, what string, found map[string][]int64) []string 
 }
 
 // startRegisters starts the Registers workload, and adapts it to the Load interface.
-func startRegisters(ctx context.Context, s Site) (Load, error) {
+func startRegisters(ctx context.Context, s Env) (Load, error) {
 	r, err := startRegistersOf(ctx, &Registers{target: s.Target, random: s.random("registers"), rec: s.Rec, dir: s.Dir,
 		lifetime: registersLifetime, pause: registersPause, pacer: s.Pace, idleClients: registersIdle, staleReads: s.StaleReads}, registersPorts)
 	if err != nil {

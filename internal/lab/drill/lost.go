@@ -1,22 +1,19 @@
 package drill
 
-import (
-	"context"
-	"slices"
-)
+import "context"
 
 // Lost counts the acknowledged writes that at least one node lacks. The workload must be stopped and
 // the cluster healthy.
 func (w *Workload) Lost(ctx context.Context) (int, error) {
 	lost := map[int64]bool{}
 	for _, p := range w.target.Ports() {
-		present, err := ids(ctx, w.target, p.RO)
+		present, err := rowIDs(ctx, w.target, p.RO)
 		if err != nil {
 			return 0, err
 		}
 		w.mu.Lock()
 		for id, o := range w.outcomes {
-			if _, found := slices.BinarySearch(present, id); o == Acknowledged && !found {
+			if o == Acknowledged && !present[id] {
 				lost[id] = true
 			}
 		}

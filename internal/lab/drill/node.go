@@ -43,11 +43,11 @@ type Node struct {
 	pipe     *logPipe // feeds the log file; nil if unused
 }
 
-// ownReads holds settings that make a node's read-only port always serve that node's own data, as
+// localReadEnv holds settings that make a node's read-only port always serve that node's own data, as
 // the drill's checks require. The settings are passed as environment variables, because earlier
 // releases ignore unknown variables but reject unknown keys in a configuration file. A cluster-wide
 // setting overrides the variables.
-var ownReads = []string{"PHXSQL_READ_PORT_FORWARD=never", "PHXSQL_READ_PORT_MAX_STALENESS=0s"}
+var localReadEnv = []string{"PHXSQL_READ_PORT_FORWARD=never", "PHXSQL_READ_PORT_MAX_STALENESS=0s"}
 
 // Start starts the node's agent.
 func (n *Node) Start() error { return n.run("server", "--config", n.ConfigFile) }
@@ -85,7 +85,7 @@ func (n *Node) run(args ...string) error {
 		return fmt.Errorf("start node %d: it is already running", n.ID)
 	}
 	c := n.cluster
-	cmd := launch.Command{Program: c.opt.Program, Args: args, Env: slices.Concat(ownReads, n.Env), LogFile: n.LogFile}
+	cmd := launch.Command{Program: c.opt.Program, Args: args, Env: slices.Concat(localReadEnv, n.Env), LogFile: n.LogFile}
 	if c.opt.Clocks {
 		cmd.Env = append(cmd.Env, host.EnvSkew+"="+n.clock.path)
 	}

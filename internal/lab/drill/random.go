@@ -9,7 +9,7 @@ import (
 // random returns the random number generator with which the clients of a workload choose their
 // operations. The generator is safe for concurrent use. The seed determines the sequence of
 // numbers, but goroutine scheduling decides which client gets which number.
-func (s Site) random(workload string) *rand.Rand {
+func (s Env) random(workload string) *rand.Rand {
 	return rand.New(&lockedSource{source: rand.NewPCG(s.Seed, uint64(crc32.ChecksumIEEE([]byte(workload))))})
 }
 

@@ -74,7 +74,7 @@ type registerOp struct {
 
 // StartRegisters creates the registers table and starts the clients.
 func (c *Cluster) StartRegisters(ctx context.Context, seed uint64) (*Registers, error) {
-	return startRegistersOf(ctx, &Registers{target: c, random: Site{Seed: seed}.random("registers"), dir: c.opt.Dir, pause: registerPause}, clientsPerPort)
+	return startRegistersOf(ctx, &Registers{target: c, random: Env{Seed: seed}.random("registers"), dir: c.opt.Dir, pause: registerPause}, clientsPerPort)
 }
 
 func startRegistersOf(ctx context.Context, r *Registers, clients int) (*Registers, error) {
@@ -84,12 +84,13 @@ func startRegistersOf(ctx context.Context, r *Registers, clients int) (*Register
 		return nil, err
 	}
 	r.clientGroup, r.begun, r.lastResponse = newClientGroup(ctx), time.Now(), map[string]int64{}
-	site := Site{Target: r.target, Rec: r.rec, Pace: r.pacer}
+	r.keepSessions = true // a session must not read stale data after an error either
+	env := Env{Target: r.target, Rec: r.rec, Pace: r.pacer}
 	r.ports, r.lastOperation = r.target.Ports(), map[int]int64{}
 	for _, p := range r.ports {
-		err = r.startClients(site, p.RW, clients, r.idleClients)
+		err = r.startClients(env, p.RW, clients, r.idleClients)
 		if err == nil && p.Split != "" {
-			err = r.startClients(site, p.Split, (clients+1)/2, r.idleClients/2)
+			err = r.startClients(env, p.Split, (clients+1)/2, r.idleClients/2)
 		}
 		if err != nil {
 			r.Stop()
@@ -100,14 +101,14 @@ func startRegistersOf(ctx context.Context, r *Registers, clients int) (*Register
 }
 
 // startClients starts the active and the idle clients of one port.
-func (r *Registers) startClients(site Site, port string, active, idle int) (err error) {
+func (r *Registers) startClients(env Env, port string, active, idle int) (err error) {
 	for i := 0; i < active+idle && err == nil; i++ {
 		id := r.clients
 		r.clients++
 		if i < active {
-			err = r.client(site, port, registersSchema, r.pause, func(conn *sql.Conn) error { return r.execute(conn, port, id, r.randomOp()) })
+			err = r.client(env, port, registersSchema, r.pause, func(conn *sql.Conn) error { return r.execute(conn, port, id, r.randomOp()) })
 		} else {
-			err = r.startIdleClient(site, port, id)
+			err = r.startIdleClient(env, port, id)
 		}
 	}
 	return err
@@ -122,8 +123,7 @@ func (r *Registers) randomOp() registerOp {
 	return op
 }
 
-// execute runs one operation through a port and records it. An error means that the connection is
-// no longer usable.
+// execute runs one operation through a port and records it. It returns the operation's error.
 func (r *Registers) execute(conn *sql.Conn, port string, client int, op registerOp) error {
 	ctx, cancel := context.WithTimeout(context.Background(), registerTimeout)
 	defer cancel()

@@ -185,7 +185,7 @@ func (r *run) drill(ctx context.Context) error {
 // startWorkloads starts the workloads on a target and waits for the first commit. The caller must
 // stop the workloads, even if an error is returned.
 func (r *run) startWorkloads(ctx context.Context, on Target) (err error) {
-	r.loads, err = startLoads(ctx, r.plan.Loads, Site{
+	r.loads, err = startLoads(ctx, r.plan.Loads, Env{
 		Target: on, Rec: r.rec, Dir: r.plan.Out, Pace: newPacer(r.plan.Rate), Large: r.plan.Large, Seed: r.plan.Seed,
 		StaleReads: slices.ContainsFunc(r.plan.Kinds, func(k Kind) bool { return k.ViolatedAssumption != "" }),
 	})

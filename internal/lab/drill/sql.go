@@ -26,19 +26,19 @@ const (
 // for all workloads.
 type sqlLoad struct {
 	*clientGroup
-	site Site
-	log  *statementLog
+	env Env
+	log *statementLog
 
 	mu                             sync.Mutex
 	sessions                       int
 	acknowledged, refused, unknown int
 }
 
-func startSQL(ctx context.Context, s Site) (Load, error) {
+func startSQL(ctx context.Context, s Env) (Load, error) {
 	if err := prepare(ctx, s.Target, statements.Setup...); err != nil {
 		return nil, err
 	}
-	o := &sqlLoad{clientGroup: newClientGroup(ctx), site: s, log: newStatementLog(s.Dir)}
+	o := &sqlLoad{clientGroup: newClientGroup(ctx), env: s, log: newStatementLog(s.Dir)}
 	for i, p := range s.Target.Ports() {
 		for j, addr := range []string{p.RW, p.RO} {
 			client, readOnly := 2*i+j, j == 1
@@ -69,10 +69,10 @@ func (o *sqlLoad) session(conn *sql.Conn, client int, s statements.Session) erro
 	o.mu.Lock()
 	o.sessions++
 	o.mu.Unlock()
-	o.log.session(client, s.Scenes)
+	o.log.session(client, s.Scenarios)
 	for _, step := range s.Steps {
 		wait(o.ctx, rand.N(sqlPause))
-		if o.site.Pace.wait(o.ctx); o.ctx.Err() != nil {
+		if o.env.Pace.wait(o.ctx); o.ctx.Err() != nil {
 			return o.ctx.Err()
 		}
 		if outcome, err := o.step(conn, client, step); outcome == Unknown {
@@ -85,12 +85,12 @@ func (o *sqlLoad) session(conn *sql.Conn, client int, s statements.Session) erro
 func (o *sqlLoad) step(conn *sql.Conn, client int, s statements.Step) (Outcome, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), sqlLimit)
 	defer cancel()
-	begin := o.site.Rec.Now()
+	begin := o.env.Rec.Now()
 	err := execute(ctx, conn, s)
 	outcome := classifyStatement(err)
-	end := o.site.Rec.Now()
+	end := o.env.Rec.Now()
 	if s.Commits {
-		o.site.Rec.Write("sql", begin, end, outcome, s.Text, err)
+		o.env.Rec.Write("sql", begin, end, outcome, s.Text, err)
 	}
 	o.log.add(client, begin, s, outcome, err)
 	o.mu.Lock()
@@ -137,7 +137,7 @@ func (o *sqlLoad) Check(ctx context.Context) (Finding, error) {
 	f := Finding{Load: "sql", Acked: o.acknowledged,
 		Summary: fmt.Sprintf("%d sessions, %d statements acknowledged, %d refused, %d unknown", o.sessions, o.acknowledged, o.refused, o.unknown)}
 	o.mu.Unlock()
-	db, err := o.site.Target.Open(o.site.Target.Ports()[0].RW, "")
+	db, err := o.env.Target.Open(o.env.Target.Ports()[0].RW, "")
 	if err != nil {
 		return f, err
 	}

@@ -53,10 +53,10 @@ func (l *statementLog) client(n int, port string) {
 	l.clients[n] = port
 }
 
-func (l *statementLog) session(client int, scenes []string) {
+func (l *statementLog) session(client int, scenarios []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.sent = append(l.sent, loggedStatement{client: client, text: strings.Join(scenes, ", "), sessionStart: true})
+	l.sent = append(l.sent, loggedStatement{client: client, text: strings.Join(scenarios, ", "), sessionStart: true})
 }
 
 func (l *statementLog) add(client int, at int64, s statements.Step, o Outcome, err error) {

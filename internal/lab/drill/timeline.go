@@ -106,19 +106,15 @@ func outcomesByID(writes []pastWrite) map[int64]Outcome {
 }
 
 func checkPastSet(ctx context.Context, c Target, p Ports, writes []pastWrite) ([]string, error) {
-	list, err := ids(ctx, c, p.RO)
+	present, err := rowIDs(ctx, c, p.RO)
 	if err != nil {
 		return nil, err
-	}
-	present := map[int64]bool{}
-	for _, id := range list {
-		present[id] = true
 	}
 	return checkSet(p.Node, "rows", outcomesByID(writes), present), nil
 }
 
 func checkPastBank(ctx context.Context, c Target, p Ports, writes []pastWrite) ([]string, error) {
-	return (&bank{site: Site{Target: c}, transfers: outcomesByID(writes)}).checkNode(ctx, p)
+	return (&bank{env: Env{Target: c}, transfers: outcomesByID(writes)}).checkNode(ctx, p)
 }
 
 func checkPastXA(ctx context.Context, c Target, p Ports, writes []pastWrite) ([]string, error) {
@@ -133,7 +129,7 @@ func checkPastXA(ctx context.Context, c Target, p Ports, writes []pastWrite) ([]
 			}
 		}
 	}
-	rows, prepared, err := (&xa{site: Site{Target: c}}).readState(ctx, p)
+	rows, prepared, err := (&xa{env: Env{Target: c}}).readState(ctx, p)
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -143,7 +142,8 @@ func (w *Workload) write(ctx context.Context, db *sql.DB, node int, id int64) {
 		cancel()
 		w.note(id, begin, sent, classify(err), err)
 		if err != nil {
-			_ = conn.Raw(func(any) error { return errBad }) // takes the connection out of the pool
+			discard(conn)
+			wait(ctx, retryPause)
 		}
 		conn.Close()
 		if w.pace > 0 && !w.surging.Load() {
@@ -151,8 +151,6 @@ func (w *Workload) write(ctx context.Context, db *sql.DB, node int, id int64) {
 		}
 	}
 }
-
-var errBad = errors.New("this connection has failed")
 
 func classify(err error) Outcome {
 	if err == nil {
@@ -164,7 +162,7 @@ func classify(err error) Outcome {
 		return Unknown
 	case refusals[m.Number], m.Number == codeShutdown && strings.Contains(m.Message, msgNotExecuted):
 		return Refused
-	case m.Number == codeCarriedOut && strings.Contains(m.Message, msgExecuted):
+	case m.Number == codeUnknownError && strings.Contains(m.Message, msgExecuted):
 		return Acknowledged
 	}
 	return Unknown
@@ -256,40 +254,22 @@ func (w *Workload) Stop() {
 func (w *Workload) Verify(ctx context.Context) error {
 	var errs []error
 	for _, p := range w.target.Ports() {
-		ids, err := ids(ctx, w.target, p.RO)
+		present, err := rowIDs(ctx, w.target, p.RO)
 		if err != nil {
 			return err
 		}
-		errs = append(errs, w.check(p.Node, ids))
+		w.mu.Lock()
+		maps.DeleteFunc(present, func(id int64, _ bool) bool { return w.outcomes[id] == 0 }) // other Workloads share the table
+		for _, violation := range checkSet(p.Node, "rows", w.outcomes, present) {
+			errs = append(errs, errors.New(violation))
+		}
+		w.mu.Unlock()
 	}
 	return errors.Join(errs...)
 }
 
-// check returns an error if a node lacks a row whose write was acknowledged, or has a row whose
-// write was refused.
-func (w *Workload) check(node int, ids []int64) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	var lost, ghosts []int64
-	for id, o := range w.outcomes {
-		_, there := slices.BinarySearch(ids, id)
-		switch {
-		case o == Acknowledged && !there:
-			lost = append(lost, id)
-		case o == Refused && there:
-			ghosts = append(ghosts, id)
-		}
-	}
-	if len(lost)+len(ghosts) == 0 {
-		return nil
-	}
-	slices.Sort(lost)
-	slices.Sort(ghosts)
-	return fmt.Errorf("node %d: %d acknowledged rows are lost %v, %d refused rows are present %v",
-		node, len(lost), lost[:min(5, len(lost))], len(ghosts), ghosts[:min(5, len(ghosts))])
-}
-
-func ids(ctx context.Context, t Target, addr string) ([]int64, error) {
+// rowIDs returns the IDs of all rows that Workloads have inserted.
+func rowIDs(ctx context.Context, t Target, addr string) (map[int64]bool, error) {
 	db, err := t.Open(addr, schema)
 	if err != nil {
 		return nil, err
@@ -300,13 +280,13 @@ func ids(ctx context.Context, t Target, addr string) ([]int64, error) {
 		return nil, fmt.Errorf("read rows of %s: %w", addr, err)
 	}
 	defer rows.Close()
-	var ids []int64
+	ids := map[int64]bool{}
 	for rows.Next() {
 		var id int64
 		if err := rows.Scan(&id); err != nil {
 			return nil, err
 		}
-		ids = append(ids, id)
+		ids[id] = true
 	}
 	return ids, rows.Err()
 }

@@ -46,7 +46,7 @@ func (t *xaTxn) name() string { return fmt.Sprintf("'%s%d'", xaPrefix, t.id) }
 // seconds later through any port, possibly on a new master.
 type xa struct {
 	*clientGroup
-	site   Site
+	env    Env
 	random *rand.Rand
 	next   atomic.Int64
 
@@ -56,13 +56,13 @@ type xa struct {
 	violations []string
 }
 
-func startXA(ctx context.Context, s Site) (Load, error) {
+func startXA(ctx context.Context, s Env) (Load, error) {
 	err := prepare(ctx, s.Target, "CREATE DATABASE IF NOT EXISTS "+xaSchema,
 		"CREATE TABLE IF NOT EXISTS "+xaSchema+".t (id BIGINT NOT NULL, part INT NOT NULL, PRIMARY KEY (id, part))")
 	if err != nil {
 		return nil, err
 	}
-	x := &xa{clientGroup: newClientGroup(ctx), site: s, random: s.random("xa"), txns: map[int64]*xaTxn{}}
+	x := &xa{clientGroup: newClientGroup(ctx), env: s, random: s.random("xa"), txns: map[int64]*xaTxn{}}
 	for _, p := range s.Target.Ports() {
 		for _, one := range []func(*sql.Conn) error{x.prepare, x.decide} {
 			if err := x.client(s, p.RW, xaSchema, xaPause, one); err != nil {
@@ -81,7 +81,7 @@ func (x *xa) prepare(conn *sql.Conn) error {
 	defer cancel()
 	t := &xaTxn{id: x.next.Add(1), prepared: Refused, commit: x.random.IntN(3) > 0, due: time.Now().Add(rand.N(xaMaxDelay))}
 	name := t.name()
-	begin := x.site.Rec.Now()
+	begin := x.env.Rec.Now()
 	steps := []string{"XA START " + name}
 	for part := range xaParts {
 		steps = append(steps, fmt.Sprintf("INSERT INTO t VALUES (%d, %d)", t.id, part))
@@ -96,7 +96,7 @@ func (x *xa) prepare(conn *sql.Conn) error {
 		_, err = conn.ExecContext(ctx, "XA PREPARE "+name)
 		t.prepared = classify(err)
 	}
-	x.site.Rec.Write("xa", begin, x.site.Rec.Now(), t.prepared, map[string]any{"prepare": t.id}, err)
+	x.env.Rec.Write("xa", begin, x.env.Rec.Now(), t.prepared, map[string]any{"prepare": t.id}, err)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.txns[t.id] = t
@@ -118,10 +118,10 @@ func (x *xa) decide(conn *sql.Conn) error {
 	if t.commit {
 		word = "COMMIT"
 	}
-	begin := x.site.Rec.Now()
+	begin := x.env.Rec.Now()
 	_, err := conn.ExecContext(ctx, "XA "+word+" "+t.name())
 	o := classify(err)
-	x.site.Rec.Write("xa", begin, x.site.Rec.Now(), o, map[string]any{word: t.id}, err)
+	x.env.Rec.Write("xa", begin, x.env.Rec.Now(), o, map[string]any{word: t.id}, err)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if violations := t.recordDecision(err); violations != "" && len(x.violations) < 20 {
@@ -194,7 +194,7 @@ func (x *xa) Check(ctx context.Context) (Finding, error) {
 	}
 	f.Summary = fmt.Sprintf("%d transactions prepared, %d unknown; %d of them decided by other sessions, %d still prepared",
 		n["prepared"], n["unsure"], n["decided"], len(x.waiting))
-	for _, p := range x.site.Target.Ports() {
+	for _, p := range x.env.Target.Ports() {
 		rows, prepared, err := x.readState(ctx, p)
 		if err != nil {
 			return f, fmt.Errorf("read XA transactions of node %d: %w", p.Node, err)
@@ -206,7 +206,7 @@ func (x *xa) Check(ctx context.Context) (Finding, error) {
 
 // readState returns a node's row count for each transaction, and its prepared transactions.
 func (x *xa) readState(ctx context.Context, p Ports) (map[int64]int64, map[int64]bool, error) {
-	db, err := x.site.Target.Open(p.RO, xaSchema)
+	db, err := x.env.Target.Open(p.RO, xaSchema)
 	if err != nil {
 		return nil, nil, err
 	}

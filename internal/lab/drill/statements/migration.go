@@ -22,9 +22,9 @@ var SourceSetup = []string{
 	"CREATE TABLE " + MemoryTable + " (id INT PRIMARY KEY, hits INT) ENGINE=MEMORY",
 }
 
-// sourceScenes are scenarios that are typical of older servers and hosted services.
+// sourceScenarios are scenarios that are typical of older servers and hosted services.
 // NewSourceSession picks each of them twice as often as an ordinary scenario.
-var sourceScenes = []scene{
+var sourceScenarios = []scenario{
 	{"reserved words", reservedWords}, {"create select", createSelect}, {"other engines", otherEngines}, {"heartbeat", heartbeat},
 	{"logins", logins}, {"defaults", defaults}, {"schedules", schedules},
 }
@@ -32,7 +32,7 @@ var sourceScenes = []scene{
 // NewSourceSession is like NewSession, but for the source server of a migration, which may be as
 // old as MySQL 5.7. The statements in Setup and SourceSetup must have run on that server.
 func NewSourceSession(seed uint64, client, number int) Session {
-	return newSession(seed, client, number, slices.Concat(writers, sourceScenes, sourceScenes), false)
+	return newSession(seed, client, number, slices.Concat(writers, sourceScenarios, sourceScenarios), false)
 }
 
 // reservedWords uses unquoted identifiers that are reserved words in later MySQL releases.

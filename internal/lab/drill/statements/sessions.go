@@ -140,13 +140,13 @@ func writes(d *Generator) {
 // writers holds the scenarios for sessions on read-write ports, and readers holds the scenarios for
 // sessions on read-only ports.
 var (
-	writers = []scene{
+	writers = []scenario{
 		{"evaluated", evaluated}, {"numbered", autoIncrementAdded}, {"altered", altered}, {"strange", unusualTables}, {"partitions", partitions},
 		{"foreign keys", foreignKeys}, {"renamed", renamed},
 		{"stored", storedObjects}, {"events", events}, {"letters", nonASCIINames}, {"accounts", accounts}, {"upkeep", administration}, {"rows", rows},
 		{"transactions", transactions}, {"xa", xa},
 		{"locks", locks}, {"temporary", temporary}, {"prepared", prepared},
 	}
-	readers = []scene{{"upkeep", administration}, {"upkeep", administration}, {"temporary", temporary}, {"locks", locks},
+	readers = []scenario{{"upkeep", administration}, {"upkeep", administration}, {"temporary", temporary}, {"locks", locks},
 		{"writes", writes}, {"prepared", prepared}}
 )

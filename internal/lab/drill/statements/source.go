@@ -63,8 +63,8 @@ type Step struct {
 
 // Session is the sequence of statements that a client sends on one connection.
 type Session struct {
-	Scenes []string // names of the scenarios that generated the statements
-	Steps  []Step
+	Scenarios []string // names of the scenarios that generated the statements
+	Steps     []Step
 }
 
 // Generator accumulates the random statements of one session.
@@ -76,8 +76,8 @@ type Generator struct {
 	steps     []Step
 }
 
-// scene is a scenario: a generator of related statements.
-type scene struct {
+// scenario is a generator of related statements.
+type scenario struct {
 	name     string
 	generate func(d *Generator)
 }
@@ -91,7 +91,7 @@ func NewSession(seed uint64, client, number int, readOnly bool) Session {
 	return newSession(seed, client, number, writers, false)
 }
 
-func newSession(seed uint64, client, number int, scenes []scene, readOnly bool) Session {
+func newSession(seed uint64, client, number int, scenarios []scenario, readOnly bool) Session {
 	d := &Generator{rng: rand.New(rand.NewPCG(seed, uint64(client)<<32|uint64(number))), client: client, number: number}
 	var s Session
 	d.add("SET lock_wait_timeout = 3, innodb_lock_wait_timeout = 2") // the default lock_wait_timeout of one year is longer than a drill
@@ -99,8 +99,8 @@ func newSession(seed uint64, client, number int, scenes []scene, readOnly bool) 
 		if d.oneIn(2) {
 			d.settings()
 		}
-		c := scenes[d.intN(len(scenes))]
-		s.Scenes = append(s.Scenes, c.name)
+		c := scenarios[d.intN(len(scenarios))]
+		s.Scenarios = append(s.Scenarios, c.name)
 		c.generate(d)
 		if !readOnly {
 			d.resetAndWrite(c.name)
@@ -135,7 +135,8 @@ func (d *Generator) commented(text string) string {
 // resetAndWrite ends a scenario on a read-write port. It resets the session's transaction state and
 // commits a write. That write must succeed after any scenario.
 func (d *Generator) resetAndWrite(after string) {
-	d.add("ROLLBACK", "UNLOCK TABLES", "SET autocommit = 1", "SET SESSION TRANSACTION READ WRITE")
+	// With completion_type = CHAIN, a plain ROLLBACK starts a new transaction, and the write would not commit.
+	d.add("ROLLBACK AND NO CHAIN", "UNLOCK TABLES", "SET autocommit = 1", "SET SESSION TRANSACTION READ WRITE")
 	d.steps = append(d.steps, Step{Text: fmt.Sprintf("INSERT INTO %s.beats (client, said) VALUES (%d, '%s')", Schema, d.client, after), Commits: true})
 }
 

@@ -28,12 +28,12 @@ func TestStatementsAreDeterministic(t *testing.T) {
 // meant to test.
 func TestSessionsCoverAllStatementKinds(t *testing.T) {
 	var all strings.Builder
-	scenes := map[string]bool{}
+	scenarios := map[string]bool{}
 	for client := range 6 {
 		for number := range 300 {
 			s := NewSession(3, client, number, client%2 == 1)
-			for _, n := range s.Scenes {
-				scenes[n] = true
+			for _, n := range s.Scenarios {
+				scenarios[n] = true
 			}
 			for _, step := range s.Steps {
 				if strings.Contains(step.Text, "%!") || strings.Contains(step.Text, "//") {
@@ -47,8 +47,8 @@ func TestSessionsCoverAllStatementKinds(t *testing.T) {
 		}
 	}
 	for _, s := range append(writers, readers...) {
-		if !scenes[s.name] {
-			t.Errorf("no session has the scene %q", s.name)
+		if !scenarios[s.name] {
+			t.Errorf("no session has the scenario %q", s.name)
 		}
 	}
 	for _, want := range []string{

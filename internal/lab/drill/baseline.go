@@ -123,7 +123,7 @@ func Control(ctx context.Context, dir string, kinds []LoadKind, duration time.Du
 	if err != nil {
 		return nil, err
 	}
-	loads, err := startLoads(ctx, kinds, Site{Target: p, Rec: rec, Dir: dir})
+	loads, err := startLoads(ctx, kinds, Env{Target: p, Rec: rec, Dir: dir})
 	if err != nil {
 		return nil, err
 	}
