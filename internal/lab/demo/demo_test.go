@@ -164,23 +164,28 @@ func TestOpenRejectsInvalidNodeCountOrPort(t *testing.T) {
 }
 
 func TestUnrelatedDirectoryIsNotModified(t *testing.T) {
-	dir := t.TempDir()
-	file := filepath.Join(dir, "thesis.tex")
-	if err := os.WriteFile(file, []byte("x"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	l, err := Open(dir, 0, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := l.write(); err == nil {
-		t.Error("a demo was created in a directory with other files")
-	}
-	if err := Clean(dir); err == nil {
-		t.Error("an unrelated directory was removed")
-	}
-	if _, err := os.Stat(file); err != nil {
-		t.Error(err)
+	for _, name := range []string{"thesis.tex", lockName} {
+		dir := t.TempDir()
+		file := filepath.Join(dir, name)
+		if err := os.WriteFile(file, []byte("x"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		l, err := Open(dir, 0, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := Prepare(t.Context(), Options{Layout: l, Logf: t.Logf}); err == nil || !strings.Contains(err.Error(), "is not empty") {
+			t.Errorf("a directory with the file %s was not refused: %v", name, err)
+		}
+		if err := Clean(dir); err == nil {
+			t.Error("an unrelated directory was removed")
+		}
+		if text, err := os.ReadFile(file); string(text) != "x" {
+			t.Errorf("%s contains %q; error: %v", name, text, err)
+		}
+		if files, err := os.ReadDir(dir); len(files) != 1 {
+			t.Errorf("the directory contains %v; error: %v", files, err)
+		}
 	}
 }
 

@@ -141,9 +141,6 @@ func (l Layout) write() error {
 		return fmt.Errorf("create demo directory: %w", err)
 	}
 	if _, err := os.Stat(l.statePath()); errors.Is(err, fs.ErrNotExist) {
-		if err := l.mustBeEmpty(); err != nil {
-			return err
-		}
 		b, err := json.Marshal(l)
 		if err != nil {
 			return fmt.Errorf("encode demo: %w", err)
@@ -165,14 +162,15 @@ func (l Layout) write() error {
 	return nil
 }
 
-// mustBeEmpty fails if the directory contains anything but the demo's lock file.
+// mustBeEmpty fails if the directory contains anything but the demo's lock file, which is empty
+// or holds a process ID. The directory need not exist.
 func (l Layout) mustBeEmpty() error {
 	es, err := os.ReadDir(l.Dir)
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("read demo directory: %w", err)
 	}
 	for _, e := range es {
-		if e.Name() != lockName {
+		if info, err := e.Info(); err != nil || e.Name() != lockName || info.Size() > 0 && l.runner() == 0 {
 			return hint.Add(fmt.Errorf("%s is not empty and does not contain a demo", l.Dir), "use another --dir")
 		}
 	}

@@ -58,10 +58,13 @@ func Prepare(ctx context.Context, o Options) error {
 	return prepare(ctx, o)
 }
 
-// claim takes the lock of the demo's directory. For a new demo, it first checks that the ports are
-// free, so that a port conflict leaves no directory behind.
+// claim takes the lock of the demo's directory. For a new demo, it first checks that the directory
+// is empty and the ports are free, so that a refused demo creates and changes no file.
 func (o Options) claim() (*lock, error) {
 	if !Exists(o.Layout.Dir) {
+		if err := o.Layout.mustBeEmpty(); err != nil {
+			return nil, err
+		}
 		if err := o.Layout.checkPorts(); err != nil {
 			return nil, err
 		}
