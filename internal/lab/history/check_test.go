@@ -115,7 +115,7 @@ var anomalyCases = []struct {
 	{name: "a refused value is there at the end", text: `
 		aborted 0-10 a1=1
 		final r1=1`, serializable: G1a, forbiddenRR: G1a},
-	{name: "G1b: a value in the midst of a transaction is read", text: `
+	{name: "G1b: an intermediate value of a transaction is read", text: `
 		committed 0-100 a1=1 a1=2
 		committed 0-100 r1=1
 		final r1=1,2`, serializable: GSingle + "," + G1b, forbiddenRR: G1b},

@@ -132,11 +132,11 @@ func (b *analysis) checkOrders() {
 			w, ok := b.wrote[version{k, v}]
 			switch {
 			case seen[v]:
-				b.found.add(Duplicate, "value %d is twice in list %d: %s", v, k, shorten(b.order[k]))
+				b.found.add(Duplicate, "value %d occurs twice in list %d: %s", v, k, shorten(b.order[k]))
 			case !ok:
 				b.found.add(Garbage, "value %d of list %d was never written", v, k)
 			case b.txns[w.txn].Outcome == Aborted:
-				b.found.add(G1a, "value %d of list %d is of a transaction that was refused: T%d %v", v, k, w.txn, b.txns[w.txn])
+				b.found.add(G1a, "value %d of list %d was written by an aborted transaction: T%d %v", v, k, w.txn, b.txns[w.txn])
 			}
 			seen[v] = true
 		}
@@ -193,9 +193,9 @@ func (b *analysis) checkReads(i int) {
 		switch {
 		case !endsWith(o.Read, own[k]):
 			b.found.add(OwnWrite, "list %d was read as %s, without its own %v: T%d %v", k, shorten(o.Read), own[k], i, t)
-		case known[k] && !equal(o.Read[:before], read[k]) && len(own[k]) == 0:
+		case known[k] && !slices.Equal(o.Read[:before], read[k]) && len(own[k]) == 0:
 			b.found.add(FuzzyRead, "list %d was %s and then %s: T%d %v", k, shorten(read[k]), shorten(o.Read), i, t)
-		case known[k] && !equal(o.Read[:before], read[k]):
+		case known[k] && !slices.Equal(o.Read[:before], read[k]):
 			b.found.add(Internal, "list %d was %s, and after its own append %s: T%d %v", k, shorten(read[k]), shorten(o.Read), i, t)
 		}
 		read[k], known[k], own[k] = o.Read, true, nil
@@ -213,7 +213,7 @@ func (b *analysis) checkRead(i int, o Op) {
 			b.found.add(G1a, "T%d read value %d of list %d, which was refused: T%d %v", i, v, o.Key, w.txn, b.txns[w.txn])
 		}
 		if ok && w.txn != i && !w.last && n == len(o.Read)-1 {
-			b.found.add(G1b, "T%d read value %d of list %d, in the midst of T%d %v", i, v, o.Key, w.txn, b.txns[w.txn])
+			b.found.add(G1b, "T%d read value %d of list %d, an intermediate value of T%d %v", i, v, o.Key, w.txn, b.txns[w.txn])
 		}
 	}
 }
@@ -254,20 +254,8 @@ func (b *analysis) checkFreshness() {
 	}
 }
 
-func equal(a, b []Value) bool { return len(a) == len(b) && isPrefix(a, b) }
-
-func isPrefix(p, l []Value) bool {
-	if len(p) > len(l) {
-		return false
-	}
-	for i := range p {
-		if p[i] != l[i] {
-			return false
-		}
-	}
-	return true
-}
+func isPrefix(p, l []Value) bool { return len(p) <= len(l) && slices.Equal(p, l[:len(p)]) }
 
 func endsWith(l, tail []Value) bool {
-	return len(tail) <= len(l) && isPrefix(tail, l[len(l)-len(tail):])
+	return len(tail) <= len(l) && slices.Equal(tail, l[len(l)-len(tail):])
 }

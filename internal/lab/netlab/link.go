@@ -82,7 +82,7 @@ func (lab *Lab) addRelay(i int) (*relay, error) {
 		return nil, errors.Join(err, r.bridge.Close())
 	}
 	if err := netlink.LinkSetNoMaster(veth); err != nil {
-		return nil, errors.Join(fmt.Errorf("take link off the bridge: %w", err), r.bridge.Close(), r.veth.Close())
+		return nil, errors.Join(fmt.Errorf("detach link from bridge: %w", err), r.bridge.Close(), r.veth.Close())
 	}
 	return r, nil
 }
@@ -245,7 +245,7 @@ const (
 func disableOffloads(link string) error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return fmt.Errorf("switch off offloads: %w", err)
+		return fmt.Errorf("disable offloads: %w", err)
 	}
 	defer unix.Close(fd) //nolint:errcheck // no data was sent
 	for _, cmd := range []uint32{ethtoolSTSO, ethtoolSGSO, ethtoolStxCsum} {
@@ -258,7 +258,7 @@ func disableOffloads(link string) error {
 		copy(req.name[:], link)
 		req.data = unsafe.Pointer(&value)
 		if _, _, e := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.SIOCETHTOOL, uintptr(unsafe.Pointer(&req))); e != 0 {
-			return fmt.Errorf("switch off offloads of %s (ethtool command %#x): %w", link, cmd, e)
+			return fmt.Errorf("disable offloads of %s (ethtool command %#x): %w", link, cmd, e)
 		}
 	}
 	return nil

@@ -69,7 +69,7 @@ func (lab *Lab) name(i int) string { return fmt.Sprintf("%s-%d", lab.tag, i) }
 // New creates a lab with the given number of nodes. It requires root.
 func New(nodes int) (*Lab, error) {
 	if os.Geteuid() != 0 {
-		return nil, errors.New("make network namespaces: only root may; run this as root")
+		return nil, errors.New("create network namespaces: root is required")
 	}
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
