@@ -28,12 +28,12 @@ func Compare(ctx context.Context, suite install.Regression, cluster, single Serv
 		sessions[i] = one
 	}
 	for _, t := range tests {
-		reason, err := t.LeftOut()
+		reason, err := t.SkipReason()
 		if err != nil {
 			return err
 		}
 		began := time.Now()
-		r := Result{Test: t.Name, Verdict: LeftOut, Reason: reason}
+		r := Result{Test: t.Name, Verdict: Skipped, Reason: reason}
 		if reason == "" {
 			if r, err = compare(ctx, suite, sessions, t, dir); err != nil {
 				return fmt.Errorf("%s: %w", t.Name, err)
@@ -59,20 +59,20 @@ func compare(ctx context.Context, suite install.Regression, servers [2]*session,
 	cluster, single := first[0].text(), first[1].text()
 	switch {
 	case first[1].skip:
-		return Result{Test: t.Name, Verdict: LeftOut, Reason: "does not suit a server with default settings"}, nil
+		return Result{Test: t.Name, Verdict: Skipped, Reason: "does not suit a server with default settings"}, nil
 	case cluster == single && first[1].ended != "":
-		return Result{Test: t.Name, Verdict: LeftOut, Reason: "does not run to its end on a server with default settings"}, nil
+		return Result{Test: t.Name, Verdict: Skipped, Reason: "does not run to its end on a server with default settings"}, nil
 	case cluster == single:
 		return Result{Test: t.Name, Verdict: Same}, nil
 	}
 	second, err := runOnBoth(ctx, suite, servers, t, dir)
-	switch {
-	case err != nil:
+	if err != nil {
 		return Result{}, err
-	case second[0].text() == second[1].text():
-		return Result{Test: t.Name, Verdict: Same}, nil
-	case second[1].text() != single:
-		return Result{Test: t.Name, Verdict: LeftOut, Reason: "does not say the same twice on a single server"}, nil
+	}
+	verdict, reason := judgeRuns(first, second)
+	r := Result{Test: t.Name, Verdict: verdict, Reason: reason}
+	if verdict != Differs {
+		return r, nil
 	}
 	for i, text := range []string{cluster, single} {
 		file := filepath.Join(dir, t.Name+[]string{".cluster", ".single"}[i])
@@ -80,7 +80,24 @@ func compare(ctx context.Context, suite install.Regression, servers [2]*session,
 			return Result{}, err
 		}
 	}
-	return Result{Test: t.Name, Verdict: Differs, Reason: firstDifference(cluster, single)}, nil
+	return r, nil
+}
+
+// judgeRuns returns the verdict on a test whose outputs differed in the first of two runs. Each run
+// holds the cluster's outcome and then the single server's. The difference is excused only if the
+// single server's own output varies.
+func judgeRuns(first, second [2]outcome) (verdict Verdict, reason string) {
+	deterministic, agreed := first[1].text() == second[1].text(), second[0].text() == second[1].text()
+	difference := firstDifference(first[0].text(), first[1].text())
+	switch {
+	case deterministic && agreed:
+		return Differs, "in the first of two runs only, " + difference
+	case deterministic:
+		return Differs, difference
+	case agreed:
+		return Same, ""
+	}
+	return Skipped, "is not deterministic on a single server"
 }
 
 // runOnBoth runs a test on both servers at the same time.

@@ -30,7 +30,7 @@ func TestNewAndResolvedDifferencesAreReported(t *testing.T) {
 	}
 	faults := Judge([]Result{
 		{Test: "main.new", Verdict: Differs}, {Test: "main.good", Verdict: Same}, {Test: listed, Verdict: Same},
-		{Test: "main.not_run", Verdict: LeftOut},
+		{Test: "main.not_run", Verdict: Skipped},
 	})
 	if len(faults) != 2 || !strings.HasPrefix(faults[0], "main.new differs") || !strings.HasPrefix(faults[1], listed) {
 		t.Errorf("faults: %q", faults)
@@ -77,7 +77,7 @@ func TestCasesWithUnmetRequirementsAreSkipped(t *testing.T) {
 	}
 	got := map[string]string{}
 	for _, one := range tests {
-		if got[one.Name], err = one.LeftOut(); err != nil {
+		if got[one.Name], err = one.SkipReason(); err != nil {
 			t.Error(err)
 		}
 	}
@@ -86,6 +86,18 @@ func TestCasesWithUnmetRequirementsAreSkipped(t *testing.T) {
 	for name, reason := range want {
 		if r, ok := got[name]; !ok || r != reason {
 			t.Errorf("%s: %q, not %q", name, r, reason)
+		}
+	}
+}
+
+func TestDifferenceIsExcusedOnlyIfSingleServerVaries(t *testing.T) {
+	first := [2]outcome{{output: "wrong"}, {output: "right"}}
+	for _, c := range []struct {
+		cluster, single string // the outputs of the second run
+		want            Verdict
+	}{{"wrong", "right", Differs}, {"right", "right", Differs}, {"other", "other", Same}, {"wrong", "other", Skipped}} {
+		if got, reason := judgeRuns(first, [2]outcome{{output: c.cluster}, {output: c.single}}); got != c.want {
+			t.Errorf("%+v: %s (%s)", c, got, reason)
 		}
 	}
 }

@@ -16,7 +16,7 @@ type Verdict string
 const (
 	Same    Verdict = "same"
 	Differs Verdict = "differs"
-	LeftOut Verdict = "left out"
+	Skipped Verdict = "left out"
 )
 
 // Result is a test with its verdict.

@@ -27,8 +27,11 @@ func Tests(dir string) ([]Test, error) {
 		return nil, err
 	}
 	more, err := filepath.Glob(filepath.Join(dir, "suite/*/t/*.test"))
-	if err != nil || len(files) == 0 {
-		return nil, fmt.Errorf("list tests in %s: no tests found: %w", dir, err)
+	if err != nil {
+		return nil, err
+	}
+	if len(files) == 0 {
+		return nil, fmt.Errorf("list tests in %s: no tests found", dir)
 	}
 	all := &scripts{dir: dir, read: map[string]script{}}
 	var tests []Test
@@ -69,16 +72,16 @@ var requirements = []requirement{
 		"uses files of the server's machine"},
 	{regexp.MustCompile(`set\s+(@@)?(global|persist|persist_only)\b|,\s*(@@)?(global|persist)[. ]\s*\w+\s*=|@@(global|persist|persist_only)\.\w+\s*:?=`),
 		"changes options of the server"},
-	{regexp.MustCompile(`big_test\.inc`), "takes long by its own account"},
+	{regexp.MustCompile(`big_test\.inc`), "is marked as a big test"},
 }
 
 // options are the suffixes of the option and script files that can accompany a test. If a test has
 // one of these files, mysql-test-run starts a dedicated server for the test.
 var options = []string{"-master.opt", "-slave.opt", "-client.opt", "-master.sh", "-slave.sh", ".cnf"}
 
-// LeftOut returns the reason why a test cannot run on an already running server, or "" if the test
+// SkipReason returns the reason why a test cannot run on an already running server, or "" if the test
 // can run there.
-func (t Test) LeftOut() (string, error) {
+func (t Test) SkipReason() (string, error) {
 	for _, ending := range options {
 		if _, err := os.Stat(strings.TrimSuffix(t.file, ".test") + ending); err == nil {
 			return "needs options of its own", nil
