@@ -172,7 +172,7 @@ func (b *bench) measureOnce(ctx context.Context, sys system, test string, thread
 	}
 	switch {
 	case b.backlog > 0:
-		s.result, err = b.runPaused(ctx, sys, test, threads, pids[len(pids)-1])
+		s.result, err = b.runPaused(ctx, sys, test, threads, pids)
 	case test == tpccTest:
 		s.result, err = b.runTPCC(ctx, sys, threads)
 	default:

@@ -35,9 +35,9 @@ func (h *haproxy) address() (host, port, user, password string) {
 	return "127.0.0.1", strconv.Itoa(h.port), user, password
 }
 
-// fronted is a system whose clients connect through HAProxy. The report lists HAProxy as a separate
+// proxiedSystem is a system whose clients connect through HAProxy. The report lists HAProxy as a separate
 // node.
-type fronted struct {
+type proxiedSystem struct {
 	haproxy
 	cmd *exec.Cmd
 }
@@ -56,17 +56,17 @@ func behindHAProxy(ctx context.Context, sys system, dir string) (system, error) 
 	if err != nil {
 		return nil, err
 	}
-	return &fronted{haproxy{sys, own}, cmd}, nil
+	return &proxiedSystem{haproxy{sys, own}, cmd}, nil
 }
 
-func (f *fronted) name() string { return f.system.name() + ", HAProxy" }
+func (f *proxiedSystem) name() string { return f.system.name() + ", HAProxy" }
 
-func (f *fronted) pids() ([][]int, error) {
+func (f *proxiedSystem) pids() ([][]int, error) {
 	all, err := f.system.pids()
 	return append(all, []int{f.cmd.Process.Pid}), err
 }
 
-func (f *fronted) close() {
+func (f *proxiedSystem) close() {
 	_, _ = f.cmd.Process.Kill(), f.cmd.Wait()
 	f.system.close()
 }

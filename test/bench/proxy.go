@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -105,13 +104,7 @@ func reportProxyCosts(s settings, got map[string][]cost) {
 
 // medianCost returns the median query rate and the median CPU time of several measurements.
 func medianCost(cs []cost) cost {
-	var queries, cpu []float64
-	for _, c := range cs {
-		queries, cpu = append(queries, c.queries), append(cpu, c.cpu)
-	}
-	slices.Sort(queries)
-	slices.Sort(cpu)
-	return cost{queries[len(cs)/2], cpu[len(cs)/2]}
+	return cost{median(cs, func(c cost) float64 { return c.queries }), median(cs, func(c cost) float64 { return c.cpu })}
 }
 
 // cost measures the CPU time per query of a route's proxy process. The process's idle CPU use is

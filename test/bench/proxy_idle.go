@@ -4,11 +4,9 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"os"
-	"strconv"
-	"strings"
 
 	"github.com/go-sql-driver/mysql"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
 // idleSessions is the number of concurrent idle sessions that are opened.
@@ -56,14 +54,6 @@ func (b *bench) measureIdleSessions(ctx context.Context, p *phxsql) error {
 
 // resident returns the resident set size of a process, in MiB.
 func resident(pid int) (float64, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		return 0, fmt.Errorf("read memory: %w", err)
-	}
-	_, rest, _ := strings.Cut(string(b), "VmRSS:")
-	kib, err := strconv.ParseFloat(strings.Fields(rest + " -")[0], 64)
-	if err != nil {
-		return 0, fmt.Errorf("read memory: %w", err)
-	}
-	return kib / 1024, nil
+	s, err := proc.StatOf(pid)
+	return float64(s.Resident) / (1 << 20), err
 }

@@ -14,16 +14,16 @@ import (
 // rangeTest is a sysbench workload whose only statement is an autocommit SUM of up to 10,000 rows.
 const rangeTest = "oltp_read_only:skip_trx=on:point_selects=0:simple_ranges=0:order_ranges=0:distinct_ranges=0:sum_ranges=1:range_size=10000"
 
-// entrance is a cluster together with the set of client ports to benchmark, such as its splitting
+// portSet is a cluster together with the set of client ports to benchmark, such as its splitting
 // ports. All ports are on one host.
-type entrance struct {
+type portSet struct {
 	*phxsql
 	title     string
 	addresses []string
 }
 
 // address returns the ports as a list, over which sysbench distributes its connections.
-func (e entrance) address() (host, port, user, password string) {
+func (e portSet) address() (host, port, user, password string) {
 	var ports []string
 	for _, addr := range e.addresses {
 		host, port, _ = net.SplitHostPort(addr)
@@ -48,38 +48,38 @@ func runSplitComparison(ctx context.Context, e *environment) error {
 		return err
 	}
 	others := sys.others()
-	entrances := []entrance{
+	portSets := []portSet{
 		{sys, "read-write port of the master", []string{sys.master.RW}},
 		{sys, "splitting port of the master", []string{sys.master.Split}},
 		{sys, "splitting ports of all nodes", []string{others[0].Split, others[1].Split, sys.master.Split}},
 	}
-	if err := e.compareEntrances(ctx, entrances, "point selects without a quota", proxyTest, 1); err != nil {
+	if err := e.comparePorts(ctx, portSets, "point selects without a quota", proxyTest, 1); err != nil {
 		return err
 	}
 	if err := e.limitCPU(sys); err != nil {
 		return err
 	}
 	for _, threads := range e.threads {
-		if err := e.compareEntrances(ctx, entrances, fmt.Sprintf("range sums, %g cores per node", e.cores), rangeTest, threads); err != nil {
+		if err := e.comparePorts(ctx, portSets, fmt.Sprintf("range sums, %g cores per node", e.cores), rangeTest, threads); err != nil {
 			return err
 		}
-		if err := e.compareEntrances(ctx, entrances, fmt.Sprintf("point selects, %g cores per node", e.cores), proxyTest, threads); err != nil {
+		if err := e.comparePorts(ctx, portSets, fmt.Sprintf("point selects, %g cores per node", e.cores), proxyTest, threads); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// compareEntrances measures one workload on several sets of client ports (entrances), and prints a
+// comparePorts measures one workload on several sets of client ports, and prints a
 // table. Each ratio is relative to the first set's result in the same round.
-func (e *environment) compareEntrances(ctx context.Context, entrances []entrance, title, test string, threads int) error {
-	samples := make([][]sample, len(entrances))
+func (e *environment) comparePorts(ctx context.Context, portSets []portSet, title, test string, threads int) error {
+	samples := make([][]sample, len(portSets))
 	for round := range e.rounds {
-		for turn := range entrances {
-			i := (turn + round) % len(entrances)
-			s, err := e.measureReads(ctx, entrances[i], test, threads)
+		for turn := range portSets {
+			i := (turn + round) % len(portSets)
+			s, err := e.measureReads(ctx, portSets[i], test, threads)
 			if err != nil {
-				return fmt.Errorf("run %s on the %s: %w", title, entrances[i].title, err)
+				return fmt.Errorf("run %s on the %s: %w", title, portSets[i].title, err)
 			}
 			samples[i] = append(samples[i], s)
 		}
@@ -98,14 +98,14 @@ func (e *environment) compareEntrances(ctx context.Context, entrances []entrance
 			nodes = append(nodes, fmt.Sprintf("%.0f+%.0f", of(0), of(1)))
 		}
 		rate := median(own, func(s sample) float64 { return s.tps })
-		fmt.Printf("| %s | %.0f | %.2f [%.2f-%.2f] | %.3f | %s | %.0f%% |\n", entrances[i].title, rate,
+		fmt.Printf("| %s | %.0f | %.2f [%.2f-%.2f] | %.3f | %s | %.0f%% |\n", portSets[i].title, rate,
 			median(ratios, func(r float64) float64 { return r }), slices.Min(ratios), slices.Max(ratios),
 			1000*float64(threads)/rate, strings.Join(nodes, ", "), median(own, func(s sample) float64 { return s.others }))
 	}
 	return nil
 }
 
-func (e *environment) measureReads(ctx context.Context, at entrance, test string, threads int) (s sample, err error) {
+func (e *environment) measureReads(ctx context.Context, at portSet, test string, threads int) (s sample, err error) {
 	pids, err := at.pids()
 	if err != nil {
 		return s, err

@@ -25,8 +25,7 @@ var errDone = errors.New("all rows received")
 // lastKey.
 type rowPrinter struct {
 	canal.DummyEventHandler
-	mode string
-	n    int
+	n int
 }
 
 const lastKey = 99
@@ -36,14 +35,14 @@ func (r *rowPrinter) OnRow(e *canal.RowsEvent) error {
 		return nil
 	}
 	r.n++
-	fmt.Printf("%s, change %d\t%s %v\n", r.mode, r.n, e.Action, e.Rows)
+	fmt.Printf("by position, change %d\t%s %v\n", r.n, e.Action, e.Rows)
 	if e.Rows[0][0] == int32(lastKey) {
 		return errDone
 	}
 	return nil
 }
 
-func (r *rowPrinter) String() string { return r.mode }
+func (r *rowPrinter) String() string { return "by position" }
 
 func main() {
 	ctx, cancel := context.WithTimeout(context.Background(), runTimeout)
@@ -52,7 +51,7 @@ func main() {
 	if len(os.Args) == 3 {
 		err = follow(ctx, os.Args[1], os.Args[2])
 	} else {
-		err = run(ctx, "by position")
+		err = run(ctx)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "canal:", err)
@@ -68,13 +67,13 @@ func newConfig() *canal.Config {
 	return cfg
 }
 
-func run(ctx context.Context, mode string) error {
+func run(ctx context.Context) error {
 	c, err := canal.NewCanal(newConfig())
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	c.SetEventHandler(&rowPrinter{mode: mode})
+	c.SetEventHandler(&rowPrinter{})
 	at, err := c.GetMasterPos()
 	if err != nil {
 		return err

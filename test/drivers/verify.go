@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -177,7 +178,7 @@ func (p *pool) hasProgressed() bool {
 // exitError describes the unexpected exit of a client.
 func (p *pool) exitError() error {
 	text, _ := os.ReadFile(p.errs)
-	return fmt.Errorf("%s has ended: %w\n%s", p.name, p.result, text)
+	return fmt.Errorf("%s has ended: %w\n%s", p.name, cmp.Or(p.result, errors.New("exit status 0")), text)
 }
 
 // verify waits for the clients to exit, and checks their results against the stored rows. Clients
@@ -263,7 +264,7 @@ func (p *pool) verify(stored map[int64]string) (violations []string) {
 		case counts && o == unknown:
 			maybe++
 		case o == done && parts != want, o == notDone && parts != "", o == unknown && parts != "" && parts != want:
-			violations = append(violations, fmt.Sprintf("number %d is said to be %s, and there are the parts %q of it, of %q", id, o, parts, want))
+			violations = append(violations, fmt.Sprintf("operation %d was reported as %s; stored parts %q, full set %q", id, o, parts, want))
 		}
 	}
 	for id := range p.done {

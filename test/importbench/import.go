@@ -58,24 +58,31 @@ func (p *progress) Write(text []byte) (int, error) {
 // It then runs the cut-over.
 func (b *bench) finish(ctx context.Context, w *writers) error {
 	began, printed := time.Now(), time.Now()
-	rows := int64(0)
+	var rows int64
+	var mismatch error // ends the wait, because a finished comparison is final
 	if err := drill.Eventually(ctx, func() error {
 		st, err := api.GetFollowStatus.Call(ctx, b.cluster.API())
+		if err != nil {
+			return err
+		}
 		c := st.Compared
 		if c != nil && time.Since(printed) > progressInterval {
 			printed = time.Now()
 			fmt.Printf("           %d rows of about %d compared; %v behind; %s\n", c.Rows, c.RowsTotal, time.Duration(st.Lag), c.Problem)
 		}
-		if err != nil || c == nil || c.Done.IsZero() {
-			return fmt.Errorf("not all rows are compared: %+v, %+v, %w", c, st.Problem, err)
+		if c == nil || c.Done.IsZero() {
+			return fmt.Errorf("not all rows are compared: %+v, %+v", c, st.Problem)
 		}
 		if len(c.Differ) > 0 || len(c.Skipped) > 0 {
-			return fmt.Errorf("rows differ, or are not compared: %+v", c)
+			mismatch = fmt.Errorf("rows differ, or are not compared: %+v", c)
 		}
 		rows = c.Rows
 		return nil
 	}); err != nil {
 		return err
+	}
+	if mismatch != nil {
+		return mismatch
 	}
 	took := time.Since(began).Seconds()
 	fmt.Printf("           all %d rows compared under writes in %.1f s: %.0f rows/s\n", rows, took, float64(rows)/took)

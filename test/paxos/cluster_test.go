@@ -161,14 +161,14 @@ func (p *process) status() (status, error) {
 func (c *cluster) leader() *process {
 	c.t.Helper()
 	var lead *process
-	c.until("leader", func() error {
+	testenv.EventuallyNil(c.t, "leader", func() error {
 		for _, p := range c.nodes {
 			if s, err := p.status(); err == nil && s.Leads {
 				lead = p
 				return nil
 			}
 		}
-		return errors.New("nobody leads")
+		return errors.New("there is no leader")
 	})
 	return lead
 }
@@ -180,7 +180,7 @@ func (c *cluster) other(p *process, k int) *process { return c.nodes[(p.id-1+k)%
 // chosen.
 func (c *cluster) awaitCaughtUp() {
 	c.t.Helper()
-	c.until("all nodes at one point", func() error {
+	testenv.EventuallyNil(c.t, "all nodes to catch up", func() error {
 		var want uint64
 		for _, p := range c.nodes {
 			s, err := p.status()
@@ -192,18 +192,16 @@ func (c *cluster) awaitCaughtUp() {
 			}
 		}
 		for _, p := range c.nodes {
-			if s, err := p.status(); err != nil || want == 0 || s.Applied < want {
-				return fmt.Errorf("node %d has %d of %d: %w", p.id, s.Applied, want, err)
+			s, err := p.status()
+			if err != nil {
+				return fmt.Errorf("node %d: %w", p.id, err)
+			}
+			if want == 0 || s.Applied < want {
+				return fmt.Errorf("node %d has applied %d of %d entries", p.id, s.Applied, want)
 			}
 		}
 		return nil
 	})
-}
-
-// until waits until ok returns nil.
-func (c *cluster) until(what string, ok func() error) {
-	c.t.Helper()
-	testenv.EventuallyNil(c.t, what, ok)
 }
 
 func (c *cluster) logTails() string {

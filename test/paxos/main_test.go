@@ -157,9 +157,9 @@ func TestHistoriesOnBadLinksAreLinearizable(t *testing.T) {
 	slow, slower := netlab.Shape{Delay: 80 * time.Millisecond}, netlab.Shape{Delay: 1500 * time.Millisecond}
 	checkUnderFaults(t, 3,
 		shaped("the leader's link is slow", false, slow, slow),
-		shaped("the leader is heard late", true, slower, netlab.Shape{}),
+		shaped("the leader has delayed outgoing messages", true, slower, netlab.Shape{}),
 		shaped("the leader hears late", true, netlab.Shape{}, slower),
-		shaped("the leader's link is thin", true, netlab.Shape{Rate: 32 << 10}, netlab.Shape{Rate: 32 << 10}),
+		shaped("the leader's link has low bandwidth", true, netlab.Shape{Rate: 32 << 10}, netlab.Shape{Rate: 32 << 10}),
 		shapedAll("all links are slow", false, netlab.Shape{Delay: 40 * time.Millisecond}),
 		shapedAll("all links lose packets", true, netlab.Shape{Loss: 0.15}),
 	)
@@ -212,7 +212,7 @@ func runWithFaults(t *testing.T, nodes int, query string, faults ...fault) (*clu
 		time.Sleep(f.served)
 		f.heal(c, lead)
 		healed := time.Now()
-		c.awaitAck(l, f.name+", mended")
+		c.awaitAck(l, f.name+", healed")
 		c.awaitCaughtUp()
 		t.Logf("%s: served after %v, caught up %v after healing", f.name, served.Round(time.Millisecond), time.Since(healed).Round(time.Millisecond))
 		for _, p := range c.nodes {
@@ -229,7 +229,7 @@ func runWithFaults(t *testing.T, nodes int, query string, faults ...fault) (*clu
 func (c *cluster) awaitAck(l *load, when string) {
 	c.t.Helper()
 	since := l.now()
-	c.until("change acknowledged: "+when, func() error {
+	testenv.EventuallyNil(c.t, "change acknowledged: "+when, func() error {
 		if !l.ackedSince(since) {
 			return fmt.Errorf("none since %v", time.Duration(since))
 		}

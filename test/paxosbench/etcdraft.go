@@ -188,7 +188,11 @@ func (g *etcdGroup) ready(rd raft.Ready) {
 	if rd.SoftState != nil {
 		leads := rd.SoftState.RaftState == raft.StateLeader
 		if leads && !g.leads {
-			close(g.elected)
+			select {
+			case <-g.elected: // the node has led before
+			default:
+				close(g.elected)
+			}
 		}
 		g.leads = leads
 	}

@@ -76,6 +76,11 @@ func benchMain() error {
 	read(&p.many, many)
 	read(&p.sizes, sizes)
 	read(&p.proposers, proposers)
+	for _, size := range p.sizes {
+		if size < 8 {
+			errs = append(errs, fmt.Errorf("size %d is too small: each value begins with an ID of 8 bytes", size))
+		}
+	}
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}

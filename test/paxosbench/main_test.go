@@ -105,8 +105,8 @@ func TestReportComparesResultsWithGoals(t *testing.T) {
 	r.print(&b)
 	for _, want := range []string{
 		"| 0.90 (b) | 2.5 |\n",
-		"geometric mean of 4 cells: 3.28 (goal 1.5); below level: 1: 100 B/1 0.90\n",
-		"p50 at one proposer in floors (goal 2.1): 100 B/1 2.5\n",
+		"geometric mean of 4 cells: 3.28 (goal 1.5); slower than the best peer: 1: 100 B/1 0.90\n",
+		"p50 / baseline at one proposer (goal 2.1): 100 B/1 2.5\n",
 		"us of CPU per commit at 100 proposers (goal 30): 1 KB/100 30\n",
 		"Commits/s of 20 groups (goal 15000): 20 groups 1 KB/100 16000\n",
 		"Most MB of memory of a node (goal 100): 100 KB/1 120\n",

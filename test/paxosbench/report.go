@@ -103,7 +103,7 @@ func (r *report) print(w io.Writer) {
 	for _, sys := range r.systems {
 		fmt.Fprintf(w, " %s |", sys)
 	}
-	fmt.Fprintf(w, " ratio to the best peer | p50 in floors |\n|---|---|---|%s---|---|\n", strings.Repeat("---|", len(r.systems)))
+	fmt.Fprintf(w, " ratio to the best peer | p50 / baseline |\n|---|---|---|%s---|---|\n", strings.Repeat("---|", len(r.systems)))
 	slices.SortFunc(r.cells, func(a, b cell) int {
 		return slices.Compare([]int{a.groups, a.size, a.proposers}, []int{b.groups, b.size, b.proposers})
 	})
@@ -111,7 +111,7 @@ func (r *report) print(w io.Writer) {
 		r.printCell(w, c)
 	}
 	fmt.Fprintf(w, "\nEach cell: commits/s; p50 / p99 in ms; us of CPU per commit of all three nodes; peak memory of a node in MB.\n")
-	fmt.Fprintf(w, "p50 in floors: the p50 of %s over that of the first floor.\n\n", r.systems[0])
+	fmt.Fprintf(w, "p50 / baseline: the p50 of %s over that of the first disk baseline.\n\n", r.systems[0])
 	r.printGoals(w)
 	for _, f := range r.faults {
 		fmt.Fprintf(w, "fault: %s\n", f)
@@ -164,7 +164,8 @@ func (r *report) printGoals(w io.Writer) {
 				below = append(below, fmt.Sprintf("%v %.2f", c, v))
 			}
 		}
-		fmt.Fprintf(w, "Ratio to the best peer, geometric mean of %d cells: %.2f (goal %.1f); below level: %d%s\n", n, mean, goalMean, len(below), list(below))
+		fmt.Fprintf(w, "Ratio to the best peer, geometric mean of %d cells: %.2f (goal %.1f); slower than the best peer: %d%s\n",
+			n, mean, goalMean, len(below), list(below))
 	}
 	goal := func(what, format string, goal float64, count func(cell) bool, of func(cell) float64) {
 		var got []string
@@ -180,7 +181,7 @@ func (r *report) printGoals(w io.Writer) {
 	ours := func(f func(sample) float64) func(cell) float64 {
 		return func(c cell) float64 { return median(r.samples[c][r.systems[0]], f) }
 	}
-	goal("p50 at one proposer in floors", "%.1f", goalFloors, func(c cell) bool { return c.proposers == 1 && c.size <= smallValue }, r.inFloors)
+	goal("p50 / baseline at one proposer", "%.1f", goalFloors, func(c cell) bool { return c.proposers == 1 && c.size <= smallValue }, r.inFloors)
 	goal("us of CPU per commit at 100 proposers", "%.0f", goalCPU,
 		func(c cell) bool { return c.groups == 1 && c.proposers == 100 && c.size <= smallValue }, ours(cpuPerCommit))
 	goal("Commits/s of 20 groups", "%.0f", goalGroups, func(c cell) bool { return c.groups == 20 && c.proposers == 100 && c.size == smallValue }, ours(rate))
@@ -214,7 +215,7 @@ func (r *report) printFloors(w io.Writer) {
 		if len(fs) == 0 {
 			continue
 		}
-		fmt.Fprintf(w, "floor, %s: %.0f/s, p50 %.2f ms, p99 %.2f ms\n", name,
+		fmt.Fprintf(w, "disk baseline, %s: %.0f/s, p50 %.2f ms, p99 %.2f ms\n", name,
 			median(fs, func(f result) float64 { return float64(f.Commits) / f.Time.Seconds() }),
 			median(fs, p50), median(fs, func(f result) float64 { return ms(f.P99) }))
 	}
