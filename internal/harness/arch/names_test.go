@@ -18,9 +18,9 @@ var (
 	testsRow   = regexp.MustCompile(`(?m)^\| (\d+) \| (.*?) \|(.*)\|$`)
 )
 
-// testsInGate returns a map with the names of all tests in the module. The value is true if 'make
+// testsByDefaultSuite returns a map with the names of all tests in the module. The value is true if 'make
 // test' runs that test.
-func testsInGate(t *testing.T) map[string]bool {
+func testsByDefaultSuite(t *testing.T) map[string]bool {
 	tests := map[string]bool{}
 	for _, file := range files(t, "_test.go") {
 		for _, m := range testFunc.FindAllStringSubmatch(read(t, file), -1) {
@@ -46,7 +46,7 @@ func mentions(t *testing.T, pattern *regexp.Regexp, check func(file, name string
 }
 
 func TestDocumentedTestsExist(t *testing.T) {
-	tests := testsInGate(t)
+	tests := testsByDefaultSuite(t)
 	mentions(t, testName, func(file, name string) {
 		if _, ok := tests[name]; !ok {
 			t.Errorf("%s: no test %s", file, name)
@@ -72,7 +72,7 @@ func TestDocumentedMakeTargetsExist(t *testing.T) {
 }
 
 func TestEveryGuaranteeHasTestInDefaultSuite(t *testing.T) {
-	tests := testsInGate(t)
+	tests := testsByDefaultSuite(t)
 	if tests["TestRejoinMatrix"] {
 		t.Error("a test of another suite is not recognized")
 	}

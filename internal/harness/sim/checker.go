@@ -69,7 +69,7 @@ func (j *checker) declared(n *node, e *paxos.Entry) {
 		return
 	}
 	if e.Instance > paxos.Instance(len(j.decisions)) {
-		j.w.fail("order", "node %d declares instance %d chosen, nobody knows %d", n.id, e.Instance, len(j.decisions))
+		j.w.fail("order", "node %d declares instance %d chosen, but instance %d is not chosen yet", n.id, e.Instance, len(j.decisions))
 	}
 	if e.Instance == paxos.Instance(len(j.decisions)) {
 		j.decide(n, e, sum)
@@ -131,7 +131,7 @@ func (j *checker) acked(n *node, id uint64, i paxos.Instance, err error) {
 	}
 	j.values[id].ackedAt = i
 	j.visible = max(j.visible, i)
-	j.w.stats.Told++
+	j.w.stats.Acknowledged++
 }
 
 // lease checks that no other node holds a lease while the given node does.

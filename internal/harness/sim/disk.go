@@ -84,7 +84,7 @@ func (n *node) cannotStart(what string, err error) {
 		w.queue.push(item{at: w.now + simTime(noSpacePause), kind: itemRestart, node: n.index, incarnation: n.incarnation})
 	case n.corrupted && (errors.Is(err, replica.ErrDamaged) || errors.As(err, &bad)):
 		n.gone = true
-		w.stats.Gone++
+		w.stats.Lost++
 		if w.tracing {
 			w.tracef("-- n%d is lost: %v", n.id, err)
 		}

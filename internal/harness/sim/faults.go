@@ -350,7 +350,7 @@ func (t *faultInjector) trim(n *node) {
 type final struct {
 	deadline simTime
 	asked    uint64 // number of the last value proposed
-	sum      uint64
+	round    uint64
 	done     bool
 }
 
@@ -399,7 +399,7 @@ func (f *final) check(w *world) {
 			f.done = w.allKnow(at) && w.allRepaired() && w.settled()
 			return
 		}
-		if n := w.leader(); n != nil && n.lead.Term.Round == f.sum {
+		if n := w.leader(); n != nil && n.lead.Term.Round == f.round {
 			return // the proposal is still pending
 		}
 	}
@@ -413,7 +413,7 @@ func (f *final) check(w *world) {
 		n.queue = append(n.queue, proposal{f.asked, b})
 		w.history.proposed(w, n, f.asked)
 	}
-	f.sum = n.lead.Term.Round
+	f.round = n.lead.Term.Round
 	n.wake()
 }
 

@@ -134,7 +134,7 @@ func (h *history) check(w *world) {
 		w.stats.Histories++
 		w.stats.Ops += len(ops[key])
 		if !porcupine.CheckOperations(listModel, ops[key]) {
-			w.fail("linearizability", "the history of list %d, of %d operations, has no order", key, len(ops[key]))
+			w.fail("linearizability", "the history of list %d, of %d operations, is not linearizable", key, len(ops[key]))
 		}
 	}
 }

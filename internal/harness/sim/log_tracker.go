@@ -94,9 +94,7 @@ func (l *logTracker) Append(recs ...wal.Record) (wal.LSN, error) {
 			}
 			l.written = b
 			l.marks = append(l.marks, mark{lsn: lsn, promise: b})
-		case r.Key == keyChosen:
-			l.marks = append(l.marks, mark{lsn: lsn, chosen: paxos.Instance(binary.LittleEndian.Uint64(r.Head))})
-		case r.Key == keyMembers:
+		case r.Key == keyChosen, r.Key == keyMembers:
 			l.marks = append(l.marks, mark{lsn: lsn, chosen: paxos.Instance(binary.LittleEndian.Uint64(r.Head))})
 		case r.Key == keySnapshot:
 			through := paxos.Instance(binary.LittleEndian.Uint64(r.Head))

@@ -54,16 +54,16 @@ func oneOf[T any](rng *rand.Rand, list ...T) T { return list[rng.IntN(len(list))
 
 // The seed determines what a simulation tests. Each constant stands for a kind of fault, and a seed
 // that is a multiple of the constant concentrates on that kind. If several constants divide the
-// seed, the first of Restore, Far, Lengths, Reshuffle, Forget and Disk applies. Reads can be
+// seed, the first of Restore, SlowLinks, LeaseDurations, Reshuffle, Snapshots and Disk applies. Reads can be
 // combined with any of the others.
 const (
-	Disk      = 4  // bit flips, full disks and failing syncs
-	Forget    = 5  // members that are down until the others have trimmed the log, and need snapshots
-	Reshuffle = 6  // frequent membership changes
-	Reads     = 7  // reads by index and under the lease; porcupine checks the history
-	Lengths   = 11 // leases of different lengths, some with members of an older release
-	Far       = 13 // links with a delay of 130 ms and more
-	Restore   = 17 // a disk that is reverted to a snapshot, or exchanged with a copy; see restore.go
+	Disk           = 4  // bit flips, full disks and failing syncs
+	Snapshots      = 5  // members that are down until the others have trimmed the log, and need snapshots
+	Reshuffle      = 6  // frequent membership changes
+	Reads          = 7  // reads by index and under the lease; porcupine checks the history
+	LeaseDurations = 11 // leases of different lengths, some with members of an older release
+	SlowLinks      = 13 // links with a delay of 130 ms and more
+	Restore        = 17 // a disk that is reverted to a snapshot, or exchanged with a copy; see restore.go
 )
 
 // randomProfile generates the parameters of a schedule. Most profiles mix all kinds of faults, but
@@ -112,13 +112,13 @@ func randomProfile(seed uint64, rng *rand.Rand) profile {
 	switch {
 	case seed%Restore == 0:
 		p.makeRestore(rng)
-	case seed%Far == 0:
+	case seed%SlowLinks == 0:
 		p.makeFar(rng)
-	case seed%Lengths == 0:
+	case seed%LeaseDurations == 0:
 		p.makeLengths(rng)
 	case seed%Reshuffle == 0:
 		p.makeReshuffle(rng)
-	case seed%Forget == 0:
+	case seed%Snapshots == 0:
 		p.makeForget(rng)
 	case seed%Disk == 0:
 		p.makeDisk(rng)

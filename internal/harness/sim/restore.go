@@ -223,16 +223,16 @@ func (j *checker) integrity(n *node, in replica.Integrity) {
 // been detected.
 func (w *world) settled() bool {
 	if w.checker.suspended {
-		if a, _ := w.silentBranch(); a != nil {
+		if a, _ := w.undetectedDivergence(); a != nil {
 			return false
 		}
 	}
 	return w.faults.victim.integrity.LostBy == 0
 }
 
-// branch returns the first instance for which two nodes have reported different chosen values. It
+// firstDivergence returns the first instance for which two nodes have reported different chosen values. It
 // returns 0 if the nodes agree.
-func branch(a, b *node) paxos.Instance {
+func firstDivergence(a, b *node) paxos.Instance {
 	for i := paxos.Instance(1); i <= min(a.declared, b.declared); i++ {
 		if a.values[i] != b.values[i] {
 			return i
@@ -245,13 +245,13 @@ func (n *node) refuses(o *node) bool {
 	return slices.ContainsFunc(n.integrity.Conflicts, func(c replica.Conflict) bool { return c.Member == o.id })
 }
 
-// silentBranch looks for an undetected divergence. It returns two nodes that have chosen different
+// undetectedDivergence returns two nodes that have chosen different
 // values for the same instance, where a has not reported a conflict with b. It returns nil if there
 // is no such pair.
-func (w *world) silentBranch() (a, b *node) {
+func (w *world) undetectedDivergence() (a, b *node) {
 	for _, a := range w.nodes {
 		for _, b := range w.nodes {
-			if branch(a, b) != 0 && !a.refuses(b) {
+			if firstDivergence(a, b) != 0 && !a.refuses(b) {
 				return a, b
 			}
 		}
@@ -261,7 +261,7 @@ func (w *world) silentBranch() (a, b *node) {
 
 // conflictReported reports whether histories conflict and all affected nodes report it.
 func (w *world) conflictReported() bool {
-	if a, _ := w.silentBranch(); a != nil || !slices.ContainsFunc(w.nodes, func(n *node) bool { return len(n.integrity.Conflicts) > 0 }) {
+	if a, _ := w.undetectedDivergence(); a != nil || !slices.ContainsFunc(w.nodes, func(n *node) bool { return len(n.integrity.Conflicts) > 0 }) {
 		return false
 	}
 	w.stats.Conflicts = 1
@@ -273,8 +273,8 @@ func (j *checker) compareBranches() {
 	if !j.suspended {
 		return
 	}
-	if a, b := j.w.silentBranch(); a != nil {
+	if a, b := j.w.undetectedDivergence(); a != nil {
 		j.w.fail("silent-branch", "nodes %d and %d have chosen different values at instance %d, and node %d reports no conflict",
-			a.id, b.id, branch(a, b), a.id)
+			a.id, b.id, firstDivergence(a, b), a.id)
 	}
 }

@@ -11,8 +11,8 @@ import (
 func TestScriptedScenariosViolateNoInvariant(t *testing.T) {
 	for _, sc := range Scenarios {
 		t.Run(sc.Name, func(t *testing.T) {
-			for _, blind := range []bool{false, true} {
-				_, v := sc.Run(blind, true)
+			for _, skipEarlyChecks := range []bool{false, true} {
+				_, v := sc.Run(skipEarlyChecks, true)
 				if v != nil {
 					t.Fatalf("%v\n%s", v, strings.Join(v.Trace[max(0, len(v.Trace)-60):], "\n"))
 				}

@@ -27,12 +27,12 @@ func FindScenario(name string) (Scenario, bool) {
 	return Scenarios[k], true
 }
 
-// Run runs the scenario. If blind is true, Run skips the checks that reveal a bug before it causes
+// Run runs the scenario. If skipEarlyChecks is true, Run skips the checks that reveal a bug before it causes
 // harm, such as the check that a promise is durable before it is sent. The run then fails only on
 // actual harm, such as two values chosen for one instance.
-func (sc Scenario) Run(blind, tracing bool) (Stats, *Violation) {
+func (sc Scenario) Run(skipEarlyChecks, tracing bool) (Stats, *Violation) {
 	w := newWorld(1, tracing)
-	w.blind = blind
+	w.skipEarlyChecks = skipEarlyChecks
 	return w.play(func() {
 		w.p = quiet(len(sc.members.List))
 		w.faultsOff = true

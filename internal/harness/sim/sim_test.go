@@ -60,8 +60,8 @@ func TestFixedSeedsViolateNoInvariant(t *testing.T) {
 		sum.Add(check(t, seed+1))
 	}
 	// Check that the schedules exercise enough faults to find bugs.
-	if sum.Chosen < 5000 || sum.Told < 4000 || sum.Terms < 200 || sum.Crashes < 500 || sum.Members < 100 || sum.Snapshots < 30 || sum.Refused < 5 ||
-		sum.Flips < 50 || sum.Repaired < 3 || sum.Gone < 3 || sum.Full < 20 || sum.SyncFails < 20 || sum.Ops < 1000 || sum.Abstained < 3 {
+	if sum.Chosen < 5000 || sum.Acknowledged < 4000 || sum.Terms < 200 || sum.Crashes < 500 || sum.Members < 100 || sum.Snapshots < 30 || sum.Refused < 5 ||
+		sum.Flips < 50 || sum.Repaired < 3 || sum.Lost < 3 || sum.Full < 20 || sum.SyncFails < 20 || sum.Ops < 1000 || sum.Abstained < 3 {
 		t.Errorf("the schedules exercise too few faults: %+v", sum)
 	}
 	t.Logf("%+v", sum)

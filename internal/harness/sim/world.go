@@ -31,26 +31,26 @@ func (v *Violation) Error() string {
 
 // Stats counts what happened in schedules.
 type Stats struct {
-	Schedules int
-	Steps     int
-	Chosen    int // instances decided
-	Told      int // proposals acknowledged as chosen
-	Terms     int // terms in which a node became the leader
-	Crashes   int
-	Members   int // memberships decided
-	Reads     int // linearizable reads, under a lease or by read index
-	Snapshots int // snapshots installed
-	Refused   int // snapshots that were too old
-	Flips     int // bits flipped on disks
-	Repaired  int // damaged entries repaired from others
-	Gone      int // nodes that refused to start on a damaged log
-	Full      int // syncs that found the disk full
-	SyncFails int // syncs that failed
-	Restores  int // disks that were reverted, or exchanged with a copy
-	Abstained int // members that stopped voting because they detected that they had lost state
-	Conflicts int // schedules that ended with a reported conflict of histories
-	Histories int // client histories checked by porcupine
-	Ops       int // operations in the checked histories
+	Schedules    int
+	Steps        int
+	Chosen       int // instances decided
+	Acknowledged int // proposals acknowledged as chosen
+	Terms        int // terms in which a node became the leader
+	Crashes      int
+	Members      int // memberships decided
+	Reads        int // linearizable reads, under a lease or by read index
+	Snapshots    int // snapshots installed
+	Refused      int // snapshots that were too old
+	Flips        int // bits flipped on disks
+	Repaired     int // damaged entries repaired from others
+	Lost         int // nodes that refused to start on a damaged log
+	Full         int // syncs that found the disk full
+	SyncFails    int // syncs that failed
+	Restores     int // disks that were reverted, or exchanged with a copy
+	Abstained    int // members that stopped voting because they detected that they had lost state
+	Conflicts    int // schedules that ended with a reported conflict of histories
+	Histories    int // client histories checked by porcupine
+	Ops          int // operations in the checked histories
 }
 
 // Add adds the counts of another run.
@@ -58,7 +58,7 @@ func (s *Stats) Add(o Stats) {
 	s.Schedules += o.Schedules
 	s.Steps += o.Steps
 	s.Chosen += o.Chosen
-	s.Told += o.Told
+	s.Acknowledged += o.Acknowledged
 	s.Terms += o.Terms
 	s.Crashes += o.Crashes
 	s.Members += o.Members
@@ -67,7 +67,7 @@ func (s *Stats) Add(o Stats) {
 	s.Refused += o.Refused
 	s.Flips += o.Flips
 	s.Repaired += o.Repaired
-	s.Gone += o.Gone
+	s.Lost += o.Lost
 	s.Full += o.Full
 	s.SyncFails += o.SyncFails
 	s.Restores += o.Restores
@@ -100,8 +100,8 @@ type world struct {
 	final   final
 	stats   *Stats // shared by all components
 
-	script *script // nil except in scenarios
-	blind  bool    // if set, the invariants listed in the package variable "early" are not checked
+	script          *script // nil except in scenarios
+	skipEarlyChecks bool    // if set, the invariants listed in the package variable earlyChecks are not checked
 
 	unguarded bool // if set, replica.Guard is off on all members, regardless of the profile
 
@@ -175,7 +175,7 @@ func (w *world) play(begin func()) (stats Stats, v *Violation) {
 // next processes the next event.
 func (w *world) next() {
 	if w.stats.Steps++; w.stats.Steps > maxSteps {
-		w.fail("liveness", "%d steps and no end", maxSteps)
+		w.fail("liveness", "the schedule did not finish in %d steps", maxSteps)
 	}
 	it := w.queue.pop()
 	w.now = it.at
@@ -186,14 +186,14 @@ func (w *world) violation(rule, detail string) *Violation {
 	return &Violation{Seed: w.seed, Rule: rule, Detail: detail, At: time.Duration(w.now), Trace: w.trace}
 }
 
-// early lists the invariants whose violation reveals a bug before it causes harm, that is, before
+// earlyChecks lists the invariants whose violation reveals a bug before it causes harm, that is, before
 // two nodes act on different values.
-var early = []string{"answer-before-sync", "promise-shrinks", "not-durable"}
+var earlyChecks = []string{"answer-before-sync", "promise-shrinks", "not-durable"}
 
 // fail ends the run with a violation of the named invariant, unless the check for that invariant is
 // disabled.
 func (w *world) fail(rule, format string, args ...any) {
-	if w.blind && slices.Contains(early, rule) {
+	if w.skipEarlyChecks && slices.Contains(earlyChecks, rule) {
 		return
 	}
 	panic(w.violation(rule, fmt.Sprintf(format, args...)))

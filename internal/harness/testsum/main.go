@@ -46,9 +46,6 @@ const maxKept = 1 << 20
 // show progress.
 const slowTest = 5
 
-// maxLine limits one line of the input.
-const maxLine = 16 << 20
-
 type summary struct {
 	w                       io.Writer
 	show                    string // packages whose output is streamed
@@ -89,9 +86,6 @@ func (s *summary) read(r io.Reader) error {
 	br := bufio.NewReaderSize(r, 1<<16)
 	for {
 		line, err := br.ReadString('\n')
-		if len(line) > maxLine {
-			return fmt.Errorf("read test output: a line of %d bytes", len(line))
-		}
 		if line != "" {
 			s.line(line)
 		}

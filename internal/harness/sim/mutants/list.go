@@ -68,15 +68,15 @@ var All = []Mutant{
 	{Name: "read-before-ready", Every: sim.Reads, Why: "a new leader answers readers before it knows what was chosen", File: read,
 		Old: ` && l.log.chosen >= l.start`, New: ``},
 
-	{Name: "install-forgets-promise", Every: sim.Forget, Why: "a snapshot discards the promise along with the log", File: recovery,
+	{Name: "install-forgets-promise", Every: sim.Snapshots, Why: "a snapshot discards the promise along with the log", File: recovery,
 		Old: `log.Append(wal.Record{Group: group, Kind: wal.KindState, Key: stateSnapshot,`,
 		New: `log.Append(wal.Record{Group: group, Kind: wal.KindState, Key: stateBallot, Head: make([]byte, 16)}, ` +
 			`wal.Record{Group: group, Kind: wal.KindState, Key: stateSnapshot,`},
-	{Name: "install-before-sync", Every: sim.Forget, Why: "a member continues from a snapshot that is not on disk yet", File: recovery,
+	{Name: "install-before-sync", Every: sim.Snapshots, Why: "a member continues from a snapshot that is not on disk yet", File: recovery,
 		Old: `if _, err := log.Sync(); err != nil {`, New: `if err := error(nil); err != nil {`},
-	{Name: "install-keeps-members", Every: sim.Forget, Why: "behind a snapshot the members are those from before", File: recovery,
+	{Name: "install-keeps-members", Every: sim.Snapshots, Why: "behind a snapshot the members are those from before", File: recovery,
 		Old: `if at > newest {`, New: `if at > newest && key == stateMembers {`},
-	{Name: "install-keeps-log", Every: sim.Forget, Why: "entries covered by a snapshot stay in the log, with holes", File: replica,
+	{Name: "install-keeps-log", Every: sim.Snapshots, Why: "entries covered by a snapshot stay in the log, with holes", File: replica,
 		Old: "\ttrimBelowSnapshot(log, group)\n", New: ""},
 	{Name: "install-torn", Test: "TestSnapshotInstallIsAtomic",
 		Why: "a crash may come between the record of a snapshot and the trim of the log", File: recovery,
@@ -101,7 +101,7 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 	if b, ok := log.State(group, stateSnapshot); ok && b == nil {`},
 	{Name: "old-snapshot", Test: "TestInstallRejectsOldSnapshot", Why: "a member that has learned more meanwhile goes back to a snapshot", File: recovery,
 		Old: `chosen >= through || r.core.`, New: `r.core.`},
-	{Name: "trimmed-not-told", Every: sim.Forget, Why: "who asks for what is trimmed gets no answer", File: replica,
+	{Name: "trimmed-not-told", Every: sim.Snapshots, Why: "a request for trimmed entries gets no response", File: replica,
 		Old: `max(oldest, paxos.Instance(first)) > f.First {`, New: `oldest > f.First {`},
 
 	{Name: "failed-sync-counts", Every: sim.Disk, Why: "a sync that fails is tried again, and the second success counts", File: walSync,
@@ -138,7 +138,7 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 		Old: `		r.damaged[i] = true
 `, New: ``},
 	{Name: "damage-hides-the-log", Test: "TestRequestForDamagedEntryReturnsNextAvailablePosition",
-		Why: "who asks for what is damaged at the leader gets no answer", File: replica,
+		Why: "a request for a damaged entry gets no response", File: replica,
 		Old: `				oldest = i + 1
 `, New: ``},
 	{Name: "repair-from-proposal", Test: "TestRepairUsesOnlyChosenEntries",
@@ -147,10 +147,10 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 
 	{Name: "window-kept", Test: "TestSendWindowShrinksAfterFollowerReportsGap", In: "paxos", Why: "a leader resends everything after each gap", File: leader,
 		Old: `p.shipped, p.window = min(p.next, m.Received+1), l.env.now, 0, 0`, New: `p.shipped = min(p.next, m.Received+1), l.env.now, 0`},
-	{Name: "impatient-candidate", Every: sim.Far, Why: "a candidate gives members that are far away no more time than those nearby", File: proposer,
+	{Name: "impatient-candidate", Every: sim.SlowLinks, Why: "a candidate gives members that are far away no more time than those nearby", File: proposer,
 		Old: `		d.timeout *= 2
 `, New: ``},
-	{Name: "phase1-in-what-is-left", Every: sim.Far, Why: "phase 1 has only the time that the canvass has left over", File: proposer,
+	{Name: "phase1-in-what-is-left", Every: sim.SlowLinks, Why: "phase 1 has only the time that the canvass has left over", File: proposer,
 		Old: `		d.startTimeout()
 `, New: ``},
 
@@ -182,15 +182,15 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 		Old: `float64(length) * (1 - l.env.cfg.ClockError) / (1 + l.env.cfg.ClockError)`, New: `float64(length)`},
 	{Name: "lease-cut-short", Why: "a follower refuses others for half of the lease", File: lease,
 		Old: `end := g.env.now.Add(d)`, New: `end := g.env.now.Add(d / 2)`},
-	{Name: "lease-of-own-length", Every: sim.Lengths, Why: "the leader counts its own length, whatever is granted", File: lease,
+	{Name: "lease-of-own-length", Every: sim.LeaseDurations, Why: "the leader counts its own length, whatever is granted", File: lease,
 		Old: "\tlength := m.Lease\n", New: "\tlength := l.grants.length\n"},
-	{Name: "longest-grant-counts", Every: sim.Lengths, Why: "the lease lasts until the longest grant ends, not until a majority's do", File: lease,
+	{Name: "longest-grant-counts", Every: sim.LeaseDurations, Why: "the lease lasts until the longest grant ends, not until a majority's do", File: lease,
 		Old: `l.lease = ends[n-l.log.members.Quorum()]`, New: `l.lease = ends[n-1]`},
 	{Name: "grant-cut-short", Story: "lease_length", Why: "a shorter duration shortens an existing grant", File: lease,
 		Old: `		end = max(end, g.end)
 `, New: `		end = max(end, g.env.now)
 `},
-	{Name: "restart-waits-as-configured", Every: sim.Lengths,
+	{Name: "restart-waits-as-configured", Every: sim.LeaseDurations,
 		Why: "a restarted member waits for the length in its configuration, not for the longest that it granted", File: lease,
 		Old: `max(e.cfg.Lease, st.Lease)`, New: `e.cfg.Lease`},
 	{Name: "bound-relaxed-early", Story: "lease_length", Why: "a shorter bound is recorded while longer leases run", File: lease,
@@ -203,7 +203,8 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 	end`, New: `		d = g.length
 	}
 	end`},
-	{Name: "old-answer-counts-as-own", Every: sim.Lengths, Why: "what a member of such a release grants is taken to be as long as the own length", File: lease,
+	{Name: "old-answer-counts-as-own", Every: sim.LeaseDurations,
+		Why: "what a member of such a release grants is taken to be as long as the own length", File: lease,
 		Old: `		length = l.env.cfg.Lease
 `, New: `		length = l.grants.length
 `},

@@ -53,7 +53,7 @@ func (m Mutant) Source(root string) ([]byte, error) {
 	}
 	if n := bytes.Count(b, []byte(m.Old)); n != 1 {
 		return nil, fmt.Errorf("patch mutant %s: its text is %d times in %s, want once "+
-			"(hint: the source has moved on, bring the mutant up to date)", m.Name, n, m.File)
+			"(hint: the source has changed; update the mutant)", m.Name, n, m.File)
 	}
 	return bytes.Replace(b, []byte(m.Old), []byte(m.New), 1), nil
 }
@@ -151,13 +151,13 @@ func (m Mutant) By() string {
 		return "a fixed seed"
 	case m.Every == sim.Reshuffle:
 		return "seeds of changing members"
-	case m.Every == sim.Forget:
+	case m.Every == sim.Snapshots:
 		return "seeds of snapshots"
 	case m.Every == sim.Reads:
 		return "seeds of reads"
-	case m.Every == sim.Far:
+	case m.Every == sim.SlowLinks:
 		return "seeds of slow links"
-	case m.Every == sim.Lengths:
+	case m.Every == sim.LeaseDurations:
 		return "seeds of lengths of leases"
 	case m.Every == sim.Disk:
 		return "seeds of failing disks"

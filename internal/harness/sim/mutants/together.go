@@ -13,14 +13,14 @@ import (
 // several.
 const activeEnv = "PHXSIM_MUTANT"
 
-// planted is the template of a source file that Together adds to each patched package.
-const planted = `package %s
+// switchSource is the template of a source file that Together adds to each patched package.
+const switchSource = `package %s
 
 import "os"
 
-var awakeMutant = os.Getenv(%q)
+var activeMutant = os.Getenv(%q)
 
-func planted(name string) bool { return name == awakeMutant }
+func isActive(name string) bool { return name == activeMutant }
 `
 
 // Together builds one simulator binary that contains several mutants, all inactive. Mutant.Search
@@ -38,10 +38,10 @@ func Together(ctx context.Context, root, dir string, list []Mutant) (program str
 				return "", fmt.Errorf("read source of mutant %s: %w", m.Name, err)
 			}
 		}
-		both := fmt.Sprintf("if planted(%q) {\n%s\n} else {\n%s\n}\n", m.Name, m.New, m.Old)
+		both := fmt.Sprintf("if isActive(%q) {\n%s\n} else {\n%s\n}\n", m.Name, m.New, m.Old)
 		sources[m.File] = bytes.Replace(src, []byte(m.Old), []byte(both), 1)
 		pkg := path.Dir(m.File)
-		sources[pkg+"/planted.go"] = fmt.Appendf(nil, planted, path.Base(pkg), activeEnv)
+		sources[pkg+"/planted.go"] = fmt.Appendf(nil, switchSource, path.Base(pkg), activeEnv)
 	}
 	overlay, err := writeOverlay(root, dir, "together", sources)
 	if err != nil {

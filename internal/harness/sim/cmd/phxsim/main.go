@@ -30,7 +30,7 @@ func main() {
 	keep := flag.Bool("keep", false, "continue after a failure")
 	workers := flag.Int("j", 1, "number of schedules at a time")
 	scenario := flag.String("scenario", "", "play this scenario instead of seeds")
-	blind := flag.Bool("blind", false, "in a scenario, disable the checks that detect a bug before it causes harm")
+	skipEarlyChecks := flag.Bool("blind", false, "in a scenario, disable the checks that detect a bug before it causes harm")
 	prints := flag.Bool("fingerprints", false, "print a hash of what the nodes send and write in each of -n seeds, instead of reporting failures")
 	profile := flag.String("cpuprofile", "", "write a CPU profile to this file")
 	flag.Parse()
@@ -49,7 +49,7 @@ func main() {
 		defer pprof.StopCPUProfile()
 	}
 	if *scenario != "" {
-		os.Exit(play(*scenario, *blind, *lines, *quiet))
+		os.Exit(play(*scenario, *skipEarlyChecks, *lines, *quiet))
 	}
 	if *prints {
 		fingerprints(*seed, *step, *count)
@@ -72,8 +72,8 @@ func main() {
 		"%d flipped bits (%d entries repaired, %d nodes lost), %d restored disks (%d abstentions, %d conflicts), "+
 		"%d operations in %d histories, %d failures\n",
 		sum.Schedules, *seed, took.Round(time.Millisecond), float64(sum.Schedules)/took.Seconds(), float64(sum.Schedules)/cpuSeconds(),
-		sum.Steps, sum.Chosen, sum.Told, sum.Terms, sum.Crashes, sum.Members, sum.Snapshots, sum.Refused, sum.Full, sum.SyncFails,
-		sum.Flips, sum.Repaired, sum.Gone, sum.Restores, sum.Abstained, sum.Conflicts, sum.Ops, sum.Histories, failures)
+		sum.Steps, sum.Chosen, sum.Acknowledged, sum.Terms, sum.Crashes, sum.Members, sum.Snapshots, sum.Refused, sum.Full, sum.SyncFails,
+		sum.Flips, sum.Repaired, sum.Lost, sum.Restores, sum.Abstained, sum.Conflicts, sum.Ops, sum.Histories, failures)
 	if failures > 0 {
 		pprof.StopCPUProfile()
 		os.Exit(1)
@@ -132,7 +132,7 @@ func cpuSeconds() float64 {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano()).Seconds()
 }
 
-func play(name string, blind bool, lines int, quiet bool) (code int) {
+func play(name string, skipEarlyChecks bool, lines int, quiet bool) (code int) {
 	sc, ok := sim.FindScenario(name)
 	if !ok {
 		fmt.Fprintf(os.Stderr, "phxsim: there is no scenario %q; there are:\n", name)
@@ -142,7 +142,7 @@ func play(name string, blind bool, lines int, quiet bool) (code int) {
 		return 2
 	}
 	start := time.Now()
-	_, v := sc.Run(blind, !quiet)
+	_, v := sc.Run(skipEarlyChecks, !quiet)
 	switch {
 	case v == nil:
 		fmt.Printf("phxsim: scenario %s holds\n", name)
