@@ -91,7 +91,9 @@ func repeatable(d *dispatcher) bool {
 	d.s.mu.Lock()
 	suspected := d.s.kill.suspected
 	d.s.mu.Unlock()
-	return !suspected && len(d.packet) < wire.HeaderSize+wire.MaxPayload && !d.command.Analysis.Has(statement.Call, statement.Kill) && !renamesTables(d)
+	c := &d.command
+	return !suspected && len(d.packet) < wire.HeaderSize+wire.MaxPayload && !renamesTables(c) &&
+		!c.MayRun(func(s statement.Statement) bool { return s.Kind == statement.Call || s.Kind == statement.Kill })
 }
 
 // killed reports whether a KILL may have been meant for the interrupted command.
@@ -101,12 +103,13 @@ func (i *interruption) killed(s *session) bool {
 	return !i.returned && s.kill.expected()
 }
 
-// renamesTables reports whether the command is RENAME TABLE, which must not be retried on a new
+// renamesTables reports whether the command runs RENAME TABLE, which must not be retried on a new
 // master. Tools that swap tables need their RENAME to stay ahead of the blocked writers in the lock
 // queue. On a new master, the writers could run first, and write to the table that is being
 // replaced.
-func renamesTables(d *dispatcher) bool {
-	return ddl.ParseText(d.command.Text, d.command.Mode).Is(ddl.Rename, ddl.Table)
+func renamesTables(c *state.Command) bool {
+	return c.MayRun(func(s statement.Statement) bool { return ddl.Parse(s.Tokens).Is(ddl.Rename, ddl.Table) }) ||
+		ddl.ParseText(c.Executed(), c.Mode).Is(ddl.Rename, ddl.Table) // a statement that could not be analyzed has no tokens
 }
 
 // abandon ends a session that has lost its server and cannot migrate. If a write was interrupted

@@ -125,27 +125,39 @@ func TestFailoverRollsBackOpenTransaction(t *testing.T) {
 }
 
 // A RENAME TABLE that swaps tables relies on being ahead of the writers in the metadata lock queue.
-// That position is lost with the master, so the statement must not be retried.
-func TestBlockedRenameIsNotRetriedAfterFailover(t *testing.T) {
-	l := startFailoverFixture(t)
-	lock, err := openDB(t, l.master.rw, "sha2", func(c *mysql.Config) { c.TLSConfig = "skip-verify" }).Begin()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer lock.Rollback()
-	if _, err := lock.Exec("SELECT 1 FROM k LIMIT 0"); err != nil {
-		t.Fatal(err)
-	}
+// That position is lost with the master, so the statement must not be retried. Neither is a CALL.
+func TestBlockedRenameOrCallIsNotRetriedAfterFailover(t *testing.T) {
 	const swap = "RENAME TABLE k TO swapped, swapped TO k"
-	done := make(chan error)
-	go func() {
-		_, err := l.conn.ExecContext(t.Context(), swap)
-		done <- err
-	}()
-	l.awaitRunning(t, swap)
-	l.loseMaster()
-	if serverErr, ok := errors.AsType[*mysql.MySQLError](<-done); !ok || serverErr.Number != state.RolledBack.Code {
-		t.Errorf("got %v, want error %d", serverErr, state.RolledBack.Code)
+	s := realMysqld(t)
+	s.exec(t, "CREATE PROCEDURE t.swap() "+swap)
+	defer s.exec(t, "DROP PROCEDURE t.swap")
+	for _, c := range []struct{ name, prepared, command string }{
+		{"RENAME", "DO 0", swap},
+		{"prepared RENAME", swap, "EXECUTE s"},
+		{"prepared CALL", "CALL swap()", "EXECUTE s"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			l := startFailoverFixture(t)
+			l.run(t, "PREPARE s FROM '"+c.prepared+"'")
+			lock, err := openDB(t, l.master.rw, "sha2", func(c *mysql.Config) { c.TLSConfig = "skip-verify" }).Begin()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer lock.Rollback()
+			if _, err := lock.Exec("SELECT 1 FROM k LIMIT 0"); err != nil {
+				t.Fatal(err)
+			}
+			done := make(chan error)
+			go func() {
+				_, err := l.conn.ExecContext(t.Context(), c.command)
+				done <- err
+			}()
+			l.awaitRunning(t, swap)
+			l.loseMaster()
+			if err := <-done; !wire.HasCode(err, state.RolledBack.Code) {
+				t.Errorf("got %v, want error %d", err, state.RolledBack.Code)
+			}
+		})
 	}
 }
 

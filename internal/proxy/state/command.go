@@ -150,6 +150,22 @@ func (c *Command) runsPrograms() bool {
 	return c.Analysis.Has(statement.Call, statement.Execute, statement.Compound)
 }
 
+// MayRun reports whether the command contains a statement that satisfies the predicate, or may run
+// one with EXECUTE. The result is true if the command both prepares an unknown text and contains
+// EXECUTE.
+func (c *Command) MayRun(matches func(statement.Statement) bool) bool {
+	executes := c.Analysis.Has(statement.Execute)
+	return slices.ContainsFunc(c.Analysis.Statements, func(s statement.Statement) bool {
+		switch p := c.session.prepared.byName[s.Name]; {
+		case s.Kind == statement.Execute && p != nil:
+			return slices.ContainsFunc(p.analysis.Statements, matches)
+		case s.Kind == statement.Prepare && executes:
+			return s.Source.Kind != sqltext.String || slices.ContainsFunc(c.analyze(new(statement.Analysis), s.Source.Value, false).Statements, matches)
+		}
+		return matches(s)
+	})
+}
+
 // hasAssigned reports whether the command's statements, up to and including the current statement,
 // assign the named system variable.
 func (c *Command) hasAssigned(name string) bool {
