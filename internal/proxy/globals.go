@@ -266,9 +266,8 @@ func changesGlobals(c *state.Command) bool {
 	return statement.MayBeGlobal(c.Text) && statement.ParseGlobal(c.Text, c.Mode) != nil
 }
 
-// prepareObserver records the statement ID that the server assigns when the proxy prepares a
-// substitute in place of a client's statement. Substitutes are used for SET GLOBAL, and by the
-// Binder.
+// prepareObserver records the statement ID that the server assigns in its response to
+// COM_STMT_PREPARE, and passes the response on to another observer.
 type prepareObserver struct {
 	protocol.Observer // can be nil
 	record            func(id uint32)
@@ -283,6 +282,14 @@ func (o *prepareObserver) Prepared(id uint32, parameters int, warnings uint16) u
 		return id
 	}
 	return o.Observer.Prepared(id, parameters, warnings)
+}
+
+// Failed implements protocol.Observer.
+func (o *prepareObserver) Failed(e *wire.Error) *wire.Error {
+	if o.Observer == nil {
+		return e
+	}
+	return o.Observer.Failed(e)
 }
 
 // Done implements protocol.Observer.

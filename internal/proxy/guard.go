@@ -19,8 +19,9 @@ type Guard interface {
 	// and must be cheap.
 	Concerns(text []byte) bool
 	// Admit is called before the command is executed. It returns a *wire.Error to reject the
-	// command. Otherwise it can return an optional callback, which is called when the response is
-	// complete and must not block. The context is canceled when the session ends.
+	// command. Otherwise it can return an optional callback, which is called once when the
+	// command has been answered or abandoned, and must not block. The context is canceled when the
+	// session ends.
 	Admit(ctx context.Context, c *GuardedCommand) (done func(), err error)
 }
 
@@ -56,6 +57,34 @@ type guardState struct {
 	GuardedSession
 	prepared map[uint32]string // texts of the prepared statements that the Guard must see, by ID; only for a forwarded session
 	ctx      context.Context   // canceled when the session ends; created on first use
+	done     func()            // the Guard's callback for the current command, or nil; always guarded by the session's mu
+}
+
+// commandEnded calls the Guard's callback for the current command, if there is one. The caller holds
+// the session's mu.
+func (g *guardState) commandEnded() {
+	if g.done != nil {
+		g.done()
+		g.done = nil
+	}
+}
+
+// observePrepare returns an observer that records the text of a statement that a forwarded session
+// prepares.
+func (g *guardState) observePrepare(text string) protocol.Observer {
+	return &prepareObserver{record: func(id uint32) {
+		if g.prepared == nil {
+			g.prepared = map[uint32]string{}
+		}
+		if len(g.prepared) == maxGuardedStatements {
+			oldest := id
+			for other := range g.prepared {
+				oldest = min(oldest, other)
+			}
+			delete(g.prepared, oldest)
+		}
+		g.prepared[id] = text
+	}}
 }
 
 // admitGuarded passes a command to the Guard, and returns the observer for the command's response.
@@ -91,16 +120,16 @@ func (d *dispatcher) admitGuarded(payload []byte, c *state.Command) (protocol.Ob
 		Connection: s.handshake.Greeting.Connection, Text: text, Executes: s.port.rw && !prepares, InTransaction: open,
 		Session: &d.guard.GuardedSession, Query: d.countRows,
 	})
+	s.mu.Lock()
+	d.guard.done = done
+	s.mu.Unlock()
 	if err != nil { // check whether the server is gone, so that a lost connection is not reported as a rejection
 		if _, lost := d.Do([]byte{wire.ComPing}); lost != nil {
 			return observer, lost
 		}
 	}
-	switch {
-	case prepares && c == nil:
-		observer = &guardObserver{state: &d.guard, prepares: text, done: done}
-	case done != nil:
-		observer = &guardObserver{next: observer, done: done}
+	if prepares && c == nil {
+		observer = d.guard.observePrepare(text)
 	}
 	return observer, err
 }
@@ -141,51 +170,6 @@ func (d *dispatcher) countRows(sql string) (int, error) {
 		return 0, r.Err
 	}
 	return len(r.Rows), nil
-}
-
-// guardObserver notifies the Guard when a response is complete. If guardObserver.state is not nil,
-// each newly prepared statement is also recorded there.
-type guardObserver struct {
-	next     protocol.Observer // can be nil
-	state    *guardState
-	prepares string
-	done     func()
-}
-
-// Result implements protocol.Observer.
-func (o *guardObserver) Result(r *protocol.Result) {
-	if o.next != nil {
-		o.next.Result(r)
-	}
-}
-
-// Prepared implements protocol.Observer.
-func (o *guardObserver) Prepared(id uint32, parameters int, warnings uint16) uint32 {
-	if o.state == nil {
-		return o.next.Prepared(id, parameters, warnings)
-	}
-	if o.state.prepared == nil {
-		o.state.prepared = map[uint32]string{}
-	}
-	if len(o.state.prepared) == maxGuardedStatements {
-		oldest := id
-		for other := range o.state.prepared {
-			oldest = min(oldest, other)
-		}
-		delete(o.state.prepared, oldest)
-	}
-	o.state.prepared[id] = o.prepares
-	return id
-}
-
-// Done implements protocol.Observer.
-func (o *guardObserver) Done(code uint16) {
-	if o.done != nil {
-		o.done()
-	}
-	if o.next != nil {
-		o.next.Done(code)
-	}
 }
 
 // Refuse ends the session that has the given connection ID on the local server. The client receives

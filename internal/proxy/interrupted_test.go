@@ -39,6 +39,7 @@ func (b *fakeOutcomes) Find(_ context.Context, l outcome.Lost) (outcome.Done, er
 type failoverFixture struct {
 	*realServer
 	outcomes      fakeOutcomes
+	guard         countingGuard
 	master, other *node
 	conn          *sql.Conn // a client that is connected to the other member
 	// since is a connection ID that is higher than all IDs of earlier tests. It is used to ignore
@@ -55,7 +56,7 @@ func startFailoverFixture(t *testing.T) *failoverFixture {
 		opt.Key = l.key
 		l.withTLSTermination(&opt)
 		l.withTracking(t, &opt)
-		opt.Passwords, opt.Outcomes = passwords, &l.outcomes
+		opt.Passwords, opt.Outcomes, opt.Guard = passwords, &l.outcomes, &l.guard
 		return startNode(t, opt)
 	}
 	l.master, l.other = start(), start()
@@ -157,6 +158,7 @@ func TestBlockedRenameOrCallIsNotRetriedAfterFailover(t *testing.T) {
 			if err := <-done; !wire.HasCode(err, state.RolledBack.Code) {
 				t.Errorf("got %v, want error %d", err, state.RolledBack.Code)
 			}
+			l.guard.checkIdle(t)
 		})
 	}
 }

@@ -60,7 +60,7 @@ func TestReadOnlyPortOfMasterRefusesWhatFollowerRefuses(t *testing.T) {
 	follower, _ := masterNode(t, nil)
 	master, _ := masterNode(t, func(opt *Options) {
 		s.withTracking(t, opt)
-		opt.Writable = func() bool { return true }
+		opt.Writable, opt.Guard = func() bool { return true }, new(countingGuard)
 		if _, err := opt.Programs.EffectsSince(t.Context(), new(statement.NameSet), past); err != nil {
 			t.Fatal(err)
 		}

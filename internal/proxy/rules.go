@@ -135,6 +135,7 @@ func (d *dispatcher) delayRefusal() {
 // commandEnded is called when the current command has been answered, or will not be answered by the
 // current server. The caller holds the session's mu.
 func (d *dispatcher) commandEnded() {
+	d.guard.commandEnded()
 	d.settleRollback()
 	if r := &d.rules; r.set != nil || r.permits.held != nil || r.permits.upstream.Load() {
 		r.limitedCommand = limitedCommand{}

@@ -39,7 +39,8 @@ func TestPreparedShowGrantsNamesReplicationSlave(t *testing.T) {
 
 func TestShowCreateTableIsEditedHoweverItIsSent(t *testing.T) {
 	editor := RowEditor{Warning: "edited", Edit: strings.NewReplacer("CREATE TABLE", "EDITED TABLE").Replace}
-	n := startNodes(t, func(o *Options) { o.ShownTables = editor })
+	guard := new(countingGuard)
+	n := startNodes(t, func(o *Options) { o.ShownTables, o.Guard = editor, guard })
 	n.exec(t, "CREATE TABLE t.shown (a INT PRIMARY KEY)")
 	defer n.exec(t, "DROP TABLE t.shown")
 	n.all[1].SetLocal(true, "")
@@ -77,4 +78,5 @@ func TestShowCreateTableIsEditedHoweverItIsSent(t *testing.T) {
 	if err := db.QueryRow("SHOW WARNINGS").Scan(new(string), new(int), &warning); err != nil || warning != editor.Warning {
 		t.Errorf("warning %q, %v", warning, err)
 	}
+	guard.checkIdle(t)
 }

@@ -13,14 +13,11 @@ type Observer interface {
 	Result(r *Result)
 	// Prepared is called for a new prepared statement, and returns the ID that the client gets.
 	Prepared(id uint32, parameters int, warnings uint16) uint32
+	// Failed is called before Done if the response is an error. It returns the error that the
+	// client gets.
+	Failed(e *wire.Error) *wire.Error
 	// Done is called at the end of the response, with the error code or 0.
 	Done(code uint16)
-}
-
-// ErrorEditor is an Observer that can replace the server's error.
-type ErrorEditor interface {
-	// Failed is called before Done, and returns the error that the client gets.
-	Failed(e *wire.Error) *wire.Error
 }
 
 // stage identifies the part of a response that the parser expects next.
@@ -107,8 +104,8 @@ func (p *parser) packet(payload []byte) []byte {
 		edited := e
 		if p.interruption != nil && (e.Code == codeInterrupted || e.Code == codeHookFailed) {
 			edited = p.interruption
-		} else if editor, ok := p.observer.(ErrorEditor); ok {
-			edited = editor.Failed(e)
+		} else if p.observer != nil {
+			edited = p.observer.Failed(e)
 		}
 		if edited != e {
 			e, payload = edited, append(payload[:0], wire.AppendError(nil, 1, *edited)[wire.HeaderSize:]...)

@@ -87,7 +87,7 @@ const (
 	codeRoutineDenied  = 1370 // ER_PROCACCESS_DENIED_ERROR
 )
 
-// Failed implements protocol.ErrorEditor. It replaces two errors that the proxy's own changes have
+// Failed implements protocol.Observer. It replaces two errors that the proxy's own changes have
 // caused. If a write fails because the proxy has made the transaction read-only, the client gets
 // the error that a follower would return. If the proxy has rewritten a statement to a procedure
 // call and the account may not call that procedure, the client gets the privilege error of the
