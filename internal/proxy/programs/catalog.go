@@ -3,13 +3,14 @@
 // a session may have state that the session's own statements do not reveal.
 //
 // The catalog loads the definitions from the local server. It also reads new definitions from the
-// log, because they appear in the log before the server applies them. The catalog remembers the
-// effects of a dropped program, because a session may have run that program before it was dropped.
+// log, because they appear in the log before the server applies them. The catalog remembers how
+// a dropped program changed session state, because a session may have run it before it was dropped.
 package programs
 
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -41,8 +42,9 @@ type Catalog struct {
 	observed []definition  // definitions seen in the log since the last load began
 	effects  effectsByName // combined effects of the loaded and observed definitions; nil if they must be recomputed
 	retired  map[object]retirement
-	gaps     int  // number of times that statements may have been missed; see Invalidate
-	complete bool // the catalog lacks no program: a load has succeeded, and no statement was missed since that load began
+	evicted  retirement // the combined entries that were removed from retired; it applies to every name
+	gaps     int        // number of times that statements may have been missed; see Invalidate
+	complete bool       // the catalog lacks no program: a load has succeeded, and no statement was missed since that load began
 }
 
 // retirement records the effects that a program no longer has, because it was dropped or redefined,
@@ -61,6 +63,10 @@ const (
 	// maxObserved limits the number of observed definitions that are kept until the next load.
 	// Beyond the limit, the catalog is incomplete.
 	maxObserved = 100_000
+	// maxRetired limits the number of dropped or redefined programs that are remembered by name.
+	// Beyond the limit, the older half is evicted, and every session that began before those
+	// programs were retired is assumed to have run them.
+	maxRetired = 10_000
 )
 
 // New returns a catalog that is incomplete until Run has loaded it.
@@ -133,12 +139,28 @@ func (c *Catalog) load(ctx context.Context, began time.Time) error {
 	c.loaded, c.observed, c.effects, c.complete = loaded, slices.Clone(c.observed[observed:]), nil, gaps == c.gaps
 	for name, schemas := range before {
 		for schema, effects := range schemas {
-			if o, gone := (object{schema, name}), effects&^c.current()[name][schema]; gone != 0 {
+			if o, gone := (object{schema, name}), effects&statement.ChangesSession&^c.current()[name][schema]; gone != 0 {
 				c.retired[o] = retirement{c.retired[o].effects | gone, began}
 			}
 		}
 	}
+	if len(c.retired) > maxRetired {
+		c.evictRetired()
+	}
 	return nil
+}
+
+// evictRetired merges at least the older half of the retired programs into c.evicted. The caller
+// holds mu.
+func (c *Catalog) evictRetired() {
+	byAge := slices.SortedFunc(maps.Values(c.retired), func(a, b retirement) int { return a.at.Compare(b.at) })
+	c.evicted.at = byAge[len(byAge)/2].at
+	for o, r := range c.retired {
+		if !r.at.After(c.evicted.at) {
+			c.evicted.effects |= r.effects
+			delete(c.retired, o)
+		}
+	}
 }
 
 // current returns the effects of the existing programs. The caller holds mu.
@@ -196,6 +218,9 @@ func (c *Catalog) KnownEffectsSince(used *statement.NameSet, since time.Time) (e
 		if !r.at.Before(since) && o.in(used) {
 			effects |= r.effects
 		}
+	}
+	if !c.evicted.at.Before(since) {
+		effects |= c.evicted.effects
 	}
 	return effects, c.complete
 }

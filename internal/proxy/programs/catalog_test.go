@@ -2,6 +2,7 @@ package programs
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
@@ -37,6 +38,21 @@ func TestCatalogTracksSideEffectsOfStoredPrograms(t *testing.T) {
 	expect("s", "v", 25, 0, true)
 	c.Invalidate()
 	expect("s", "v", 25, 0, false)
+
+	createAndDrop := func(format string, at int64) {
+		for i := range maxRetired {
+			c.Observe(fmt.Sprintf(format, i), sqltext.Mode{})
+		}
+		c.load(t.Context(), time.Unix(at, 0))
+		if len(c.retired) > maxRetired {
+			t.Errorf("%d dropped programs are remembered, limit %d", len(c.retired), maxRetired)
+		}
+	}
+	createAndDrop("CREATE VIEW v%d AS SELECT 1", 30)
+	expect("other", "t", 15, 0, true) // views that change no session state cause no eviction
+	createAndDrop("CREATE PROCEDURE p%d() SET @a = 1", 40)
+	expect("s", "v", 15, statement.TakesLocks|statement.SetsUserVariables, true)
+	expect("s", "v", 45, 0, true)
 }
 
 // The server resolves routine names without regard to accents.

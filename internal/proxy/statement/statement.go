@@ -60,6 +60,8 @@ const (
 	NeedsMaster
 	HidesTables
 
+	// ChangesSession is the set of effects that change session state.
+	ChangesSession = ReadsInsertID - 1
 	// All is the set of effects that an unknown text is assumed to have.
 	All = SetsReadPolicy - 1
 )
