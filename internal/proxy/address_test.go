@@ -85,10 +85,7 @@ func sendLateHeader(t *testing.T, port string) {
 		t.Fatalf("greeting: %q", first)
 	}
 	h := header.Hop{Client: netip.MustParseAddrPort("192.0.2.7:40000"), Node: 2, Version: header.Markers}
-	b, err := header.AppendHop(nil, hopSecret, h)
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := header.AppendHop(nil, hopSecret, h)
 	write(t, conn, b)
 	if _, mark := readPacket(t, conn); len(mark) != 0 {
 		t.Fatalf("got %q, want the marker", mark)

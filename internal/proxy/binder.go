@@ -167,8 +167,13 @@ func (d *dispatcher) ownRows(sql string) (rows [][][]byte, err error) {
 	if err != nil {
 		return nil, err
 	}
+	return rowFields(r), nil
+}
+
+// rowFields returns the fields of each row of a text result.
+func rowFields(r *protocol.Response) (rows [][][]byte) {
 	for _, row := range r.Rows {
 		rows = append(rows, protocol.Fields(row))
 	}
-	return rows, nil
+	return rows
 }

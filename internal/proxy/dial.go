@@ -78,11 +78,7 @@ func (w resolvedRoute) greet(conn net.Conn, down *connReader, hop header.Hop, pr
 	marked := w.hop >= header.Markers
 	if w.route.Kind == RouteRemote {
 		hop.Version = w.hop
-		b, err := header.AppendHop(nil, proofFor(w.route.Addr), hop)
-		if err != nil {
-			return nil, err
-		}
-		if _, err := conn.Write(b); err != nil {
+		if _, err := conn.Write(header.AppendHop(nil, proofFor(w.route.Addr), hop)); err != nil {
 			return nil, fmt.Errorf("forward to the master: %w", err)
 		}
 	}

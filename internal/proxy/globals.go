@@ -41,14 +41,12 @@ const (
 	globalValues = "@phxsql_globals"
 	nullValue    = "NULL"
 
-	codeNeedsPrivilege = 1227 // ER_SPECIFIC_ACCESS_DENIED_ERROR
-	codeWrongValue     = 1231 // ER_WRONG_VALUE_FOR_VAR
-	stateInvalid       = "42000"
+	codeWrongValue = 1231 // ER_WRONG_VALUE_FOR_VAR
+	stateInvalid   = "42000"
 )
 
 // errNotAdministrator is MySQL's error for SET GLOBAL without the privilege.
-var errNotAdministrator = wire.Error{Code: codeNeedsPrivilege, State: stateInvalid,
-	Message: "Access denied; you need (at least one of) the SUPER or SYSTEM_VARIABLES_ADMIN privilege(s) for this operation"}
+var errNotAdministrator = state.PrivilegeError("SUPER or SYSTEM_VARIABLES_ADMIN")
 
 // preparedGlobals holds, by statement ID, the prepared statements that change global variables. It
 // is used only for a forwarded session, whose state this node does not track. The server's
@@ -159,7 +157,7 @@ func (d *dispatcher) setGlobals(substitute []byte, o protocol.Observer, g *state
 		s.finish(ending{kind: endCut, failure: outcomeUnknown(err.Error())})
 		return errDetached
 	case !allowed:
-		refusal = &errNotAdministrator
+		refusal = errNotAdministrator
 	default:
 		refusal = d.changeGlobals(g, values)
 	}
@@ -202,10 +200,14 @@ func (d *dispatcher) evaluate(substitute []byte, o protocol.Observer) (ok protoc
 // ownQuery runs a statement in the session, and leaves the client's command untouched. A server
 // error is returned as a *wire.Error.
 func (d *dispatcher) ownQuery(sql string) (*protocol.Response, error) {
-	var c state.Command
+	return d.queryAs(new(state.Command), sql)
+}
+
+// queryAs is like ownQuery, but stores the description of the statement in c.
+func (d *dispatcher) queryAs(c *state.Command, sql string) (*protocol.Response, error) {
 	payload := protocol.Query(sql, d.s.handshake.Caps)
-	d.state.Describe(&c, payload)
-	r, err := d.roundTrip(payload, &c)
+	d.state.Describe(c, payload)
+	r, err := d.roundTrip(payload, c)
 	if err == nil && r.Err != nil {
 		return nil, r.Err
 	}
@@ -219,9 +221,10 @@ func (d *dispatcher) changeGlobals(g *statement.Global, values string) *wire.Err
 	s := d.s
 	switch {
 	case !s.port.rw:
-		return new(failure(codeNeedsPrivilege, stateInvalid, "global variables are settings of the whole cluster; change them through the read-write port"))
+		return new(failure(wire.CodePrivilegeNeeded, stateInvalid,
+			"global variables are settings of the whole cluster; change them through the read-write port"))
 	case g.Unsupported != "":
-		return new(failure(codeNeedsPrivilege, stateInvalid, g.Unsupported))
+		return new(failure(wire.CodePrivilegeNeeded, stateInvalid, g.Unsupported))
 	}
 	change := GlobalChange{User: s.handshake.Login.User, Client: s.addr(), Set: map[string]string{}, Reset: map[string]bool{}}
 	for _, a := range g.Assignments {

@@ -171,10 +171,7 @@ func (x *Exchange) Query(sql string) (columns []string, rows [][][]byte, err err
 	for _, c := range r.Columns {
 		columns = append(columns, c.Name)
 	}
-	for _, row := range r.Rows {
-		rows = append(rows, protocol.Fields(row))
-	}
-	return columns, rows, nil
+	return columns, rowFields(r), nil
 }
 
 // Amend runs a statement in the session, passes each value of the result through the callback, and
@@ -208,11 +205,6 @@ func (x *Exchange) Amend(sql string, edit func(string) string, warning string) e
 
 // execute runs a statement in the session. A server error is returned as a *wire.Error.
 func (x *Exchange) execute(sql string) (*protocol.Response, error) {
-	d, payload := &x.s.dispatcher, protocol.Query(sql, x.Capabilities())
-	d.state.Describe(&d.command, payload)
-	r, err := d.roundTrip(payload, &d.command)
-	if err == nil && r.Err != nil {
-		return nil, r.Err
-	}
-	return r, err
+	d := &x.s.dispatcher
+	return d.queryAs(&d.command, sql)
 }

@@ -380,8 +380,8 @@ func TestRefusalAtCommitReachesClientBeforeDisconnect(t *testing.T) {
 	s.mu.Lock()
 	s.client = hookedConn{s.client, func() { s.cut("the master is restarting") }}
 	s.mu.Unlock()
-	l.master.Refuse(id, &errNotAdministrator)
-	if err := <-done; !wire.HasCode(err, codeNeedsPrivilege) {
+	l.master.Refuse(id, errNotAdministrator)
+	if err := <-done; !wire.HasCode(err, wire.CodePrivilegeNeeded) {
 		t.Errorf("got %v, want the refusal", err)
 	}
 }

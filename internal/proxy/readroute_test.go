@@ -120,10 +120,7 @@ func TestKillFindsForwardedReadOnlySession(t *testing.T) {
 	r.all[0].ForwardReads(r.all[1].ro)
 	late := dial(t, r.all[1].ro) // the connection of a member whose header arrives after the greeting
 	readPacket(t, late)
-	hop, err := header.AppendHop(nil, hopSecret, header.Hop{Client: netip.MustParseAddrPort("192.0.2.7:40000"), Node: 1, Version: header.Markers})
-	if err != nil {
-		t.Fatal(err)
-	}
+	hop := header.AppendHop(nil, hopSecret, header.Hop{Client: netip.MustParseAddrPort("192.0.2.7:40000"), Node: 1, Version: header.Markers})
 	write(t, late, hop)
 	readPacket(t, late) // the marker
 	for _, c := range []*testClient{{tb: t, conn: dial(t, r.all[0].ro)}, {tb: t, conn: late}} {

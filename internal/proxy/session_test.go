@@ -214,10 +214,7 @@ func TestForgedHopHeaderIsRefused(t *testing.T) {
 	n, _ := fakeMaster(t, nil)
 	n.SetRoute(None("nobody"))
 	client := dial(t, n.rw)
-	forged, err := header.AppendHop(nil, []byte("another secret"), header.Hop{Node: 2, Sent: time.Now(), Version: header.Plain})
-	if err != nil {
-		t.Fatal(err)
-	}
+	forged := header.AppendHop(nil, []byte("another secret"), header.Hop{Node: 2, Sent: time.Now(), Version: header.Plain})
 	write(t, client, forged)
 	if _, p := readPacket(t, client); errorOf(t, p) != codeBadHop {
 		t.Errorf("got %q", p)

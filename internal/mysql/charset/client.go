@@ -9,6 +9,9 @@ import (
 	"golang.org/x/text/encoding/traditionalchinese"
 )
 
+// GB18030 is the ID of gb18030_chinese_ci, the default collation of the gb18030 character set.
+const GB18030 = 248
+
 // characterSets holds the client character sets other than UTF-8, by collation ID in
 // information_schema.collations.
 var characterSets = func() map[uint16]encoding.Encoding {
@@ -42,7 +45,7 @@ var characterSets = func() map[uint16]encoding.Encoding {
 		{keybcs2, []uint16{37, 73}},
 		{macce, []uint16{38, 43}},
 		{simplifiedchinese.GBK, []uint16{24, 28, 86, 87}}, // gb2312 is a subset of GBK
-		{simplifiedchinese.GB18030, []uint16{248, 249, 250}},
+		{simplifiedchinese.GB18030, []uint16{GB18030, 249, 250}},
 		{traditionalchinese.Big5, []uint16{1, 84}},
 		{japanese.ShiftJIS, []uint16{13, 88, 95, 96}},
 		{japanese.EUCJP, []uint16{12, 91, 97, 98}},

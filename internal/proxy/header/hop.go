@@ -80,7 +80,7 @@ func StartsV2(b []byte) bool {
 }
 
 // AppendHop appends the header for h.
-func AppendHop(b, proof []byte, h Hop) ([]byte, error) {
+func AppendHop(b, proof []byte, h Hop) []byte {
 	start := len(b)
 	client, own := Unmapped(h.Client), Unmapped(h.Local)
 	family, size := byte(hopTCP4), 2*4+4
@@ -102,11 +102,9 @@ func AppendHop(b, proof []byte, h Hop) ([]byte, error) {
 	b = be.AppendUint64(b, h.Node)
 	b = be.AppendUint64(b, uint64(h.Sent.UnixMilli()))
 	var nonce [hopNonce]byte
-	if _, err := rand.Read(nonce[:]); err != nil {
-		return nil, fmt.Errorf("generate hop nonce: %w", err)
-	}
+	_, _ = rand.Read(nonce[:]) // it never fails
 	b = append(b, nonce[:]...)
-	return append(b, hopMAC(proof, b[start:])...), nil
+	return append(b, hopMAC(proof, b[start:])...)
 }
 
 // Unmapped converts an IPv4-mapped IPv6 address to IPv4, and an invalid address to 0.0.0.0:0.

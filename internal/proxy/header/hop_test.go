@@ -37,10 +37,7 @@ func keysOfNodes(keys ...[]byte) func(uint64) [][]byte {
 func TestHopHeaderRoundTrip(t *testing.T) {
 	for _, client := range []string{"192.0.2.7:40000", "[2001:db8::7]:40000"} {
 		h := testHop(client)
-		b, err := AppendHop([]byte("before"), hopSecret, h)
-		if err != nil {
-			t.Fatal(err)
-		}
+		b := AppendHop([]byte("before"), hopSecret, h)
 		b = append(b[len("before"):], "behind"...)
 		got, n, err := ParseHop(b, keysOfNodes(hopSecret))
 		if err != nil || string(b[n:]) != "behind" {
@@ -59,10 +56,7 @@ func TestHopHeaderRoundTrip(t *testing.T) {
 
 // Every byte of a header is authenticated.
 func TestParseHopRejectsTamperingAndWrongKeys(t *testing.T) {
-	b, err := AppendHop(nil, hopSecret, testHop("192.0.2.7:40000"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := AppendHop(nil, hopSecret, testHop("192.0.2.7:40000"))
 	for i := range b {
 		bad := bytes.Clone(b)
 		bad[i] ^= 1
@@ -87,10 +81,7 @@ func TestLoginPacketIsNotAHopHeader(t *testing.T) {
 
 // TestHopHeaderMatchesDocumentedFormat compares the encoding with bytes transcribed from docs/internals/proxy.md.
 func TestHopHeaderMatchesDocumentedFormat(t *testing.T) {
-	b, err := AppendHop(nil, hopSecret, testHop("192.0.2.7:40000"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := AppendHop(nil, hopSecret, testHop("192.0.2.7:40000"))
 	want, _ := hex.DecodeString("0d0a0d0a000d0a515549540a" + "2111" + "0050" +
 		"c0000207" + "0a000002" + "9c40" + "0cea" + "e50041" + "01" + "0000000000000002" + "000001a3185c5000")
 	if !bytes.HasPrefix(b, want) || len(b) != len(want)+16+32 {
@@ -99,10 +90,7 @@ func TestHopHeaderMatchesDocumentedFormat(t *testing.T) {
 }
 
 func FuzzHop(f *testing.F) {
-	b, err := AppendHop(nil, hopSecret, testHop("192.0.2.7:40000"))
-	if err != nil {
-		f.Fatal(err)
-	}
+	b := AppendHop(nil, hopSecret, testHop("192.0.2.7:40000"))
 	f.Add(b)
 	f.Add([]byte(hopSignature))
 	f.Fuzz(func(t *testing.T, b []byte) {

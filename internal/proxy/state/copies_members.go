@@ -34,13 +34,11 @@ func definesWideMember(column sqltext.Tokens, mode sqltext.Mode) bool {
 			return hasWideCharacter(string(n.Bytes()))
 		}
 		if mode.Encoding == sqltext.GBK {
-			text, _ = charset.ReadText([]byte(text), gb18030)
+			text, _ = charset.ReadText([]byte(text), charset.GB18030)
 		}
 		return hasWideCharacter(text)
 	})
 }
-
-const gb18030 = 248 // the ID of gb18030_chinese_ci
 
 // wideSource returns the name of an ENUM or SET column that the query may copy, and that has a
 // member with a 4-byte character. It returns "" if there is no such column.

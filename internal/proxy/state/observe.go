@@ -82,10 +82,13 @@ func (c *Command) Prepared(id uint32, parameters int, warnings uint16) uint32 {
 	return s.prepared.open(p)
 }
 
-const (
-	codeNeedsPrivilege = 1227 // ER_SPECIFIC_ACCESS_DENIED_ERROR
-	codeRoutineDenied  = 1370 // ER_PROCACCESS_DENIED_ERROR
-)
+const codeRoutineDenied = 1370 // ER_PROCACCESS_DENIED_ERROR
+
+// PrivilegeError returns MySQL's error for a statement that requires the given global privilege.
+func PrivilegeError(privilege string) *wire.Error {
+	return &wire.Error{Code: wire.CodePrivilegeNeeded, State: "42000",
+		Message: "Access denied; you need (at least one of) the " + privilege + " privilege(s) for this operation"}
+}
 
 // Failed implements protocol.Observer. It replaces two errors that the proxy's own changes have
 // caused. If a write fails because the proxy has made the transaction read-only, the client gets
@@ -98,8 +101,7 @@ func (c *Command) Failed(e *wire.Error) *wire.Error {
 		return errWrite
 	case e.Code == codeRoutineDenied && len(c.notices) > 0:
 		if privilege := rewrite.MissingPrivilege(e.Message); privilege != "" {
-			c.notices, c.replacement = nil, &wire.Error{Code: codeNeedsPrivilege, State: "42000",
-				Message: "Access denied; you need (at least one of) the " + privilege + " privilege(s) for this operation"}
+			c.notices, c.replacement = nil, PrivilegeError(privilege)
 			return c.replacement
 		}
 	}

@@ -57,9 +57,7 @@ func appendCallNames(names []Name, procedure bool, routine string) []Name {
 func writesOfProgram(text string, mode sqltext.Mode, head int) (Effects, []Name) {
 	w := writeScanner{program: true}
 	lexer := sqltext.NewLexer(text, mode)
-	for range head {
-		lexer.Next()
-	}
+	lexer.Take(head)
 	if w.scan(lexer); w.Certain || len(w.Tables) > 0 {
 		w.Effects |= MayWrite
 	}
