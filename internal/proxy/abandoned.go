@@ -28,7 +28,7 @@ func (a *Abandoned) Sweep(lost func(member uint64) bool) {
 	for _, s := range a.proxy.rw.all() {
 		s.mu.Lock()
 		member, activity := s.hop.Node, s.activity
-		open := s.hopped() && s.ending == nil && mayBeInTransaction(&s.conversation)
+		open := s.isForwarded() && s.ending == nil && mayBeInTransaction(&s.conversation)
 		lends := s.dispatcher.rules.permits.lent != nil && s.conversation.Idle()
 		s.mu.Unlock()
 		if lends && lost(member) { // a lost member cannot return the permits that it holds for concurrency limits

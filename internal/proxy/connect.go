@@ -127,7 +127,7 @@ func (s *session) awaitHeader(limit time.Duration) bool {
 func (s *session) forwarded() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.hopped()
+	return s.isForwarded()
 }
 
 var (
@@ -143,12 +143,12 @@ func (s *session) tryConnect(w resolvedRoute, limit time.Time) ([]byte, error) {
 	ctx, cancel := context.WithDeadline(context.Background(), limit)
 	defer cancel()
 	s.mu.Lock()
-	s.attempt, s.target, s.shownAddr = cancel, w.route, netip.AddrPort{}
+	s.attempt, s.target, s.serverSeenAddr = cancel, w.route, netip.AddrPort{}
 	if s.port.proxy.preservesClientAddrs() && w.route.Kind == RouteLocal {
-		s.shownAddr = s.address(s.socket)
+		s.serverSeenAddr = s.address(s.socket)
 	}
-	shown := s.shownAddr
-	over := s.ending != nil || s.hopped() && w.route.isRemote()
+	shown := s.serverSeenAddr
+	over := s.ending != nil || s.isForwarded() && w.route.isRemote()
 	s.mu.Unlock()
 	if over || s.port.currentVersion() != w.version {
 		return nil, errInterrupted
@@ -194,7 +194,7 @@ func (s *session) adopt(conn net.Conn, down *connReader, w resolvedRoute) error 
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ending != nil || s.hopped() && w.route.isRemote() || s.port.currentVersion() != w.version {
+	if s.ending != nil || s.isForwarded() && w.route.isRemote() || s.port.currentVersion() != w.version {
 		return errInterrupted
 	}
 	h, m := &s.handshake, &s.migration

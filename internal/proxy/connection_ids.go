@@ -31,9 +31,9 @@ const (
 	maxSessionIDs = 8
 	// The IDs of the last maxEndedIDs ended sessions stay reserved, because a late KILL may be
 	// meant for one of these sessions. If the client itself closed the session, the IDs are
-	// reserved only if the session lasted at least minNotedAge.
-	maxEndedIDs = 1024
-	minNotedAge = time.Second
+	// reserved only if the session lasted at least minReservedAge.
+	maxEndedIDs    = 1024
+	minReservedAge = time.Second
 	// heldIDsTimeout limits how long a new master waits for the other members to report the
 	// connection IDs that their clients know. Responses that arrive later are still used.
 	heldIDsTimeout = 250 * time.Millisecond
@@ -237,7 +237,7 @@ func (l *connectionIDs) forget(s *session) {
 	for _, id := range s.ids.known {
 		l.drop(s, id)
 	}
-	if s.port.rw && (failed || time.Since(s.accepted) >= minNotedAge) {
+	if s.port.rw && (failed || time.Since(s.accepted) >= minReservedAge) {
 		l.ended = append(l.ended, s.ids.known...)
 		l.ended = l.ended[max(0, len(l.ended)-maxEndedIDs):]
 	}

@@ -47,7 +47,7 @@ type loginState struct{ loggedIn, refused bool }
 
 // reportEvent counts a connection event and passes it to Options.OnConnection. The caller holds mu.
 func reportEvent(s *session, k ConnectionEventKind, f wire.Error) {
-	if s.hopped() {
+	if s.isForwarded() {
 		return // the member that forwards the session reports the event
 	}
 	switch k {

@@ -214,7 +214,7 @@ func (d *dispatcher) relay(payload []byte) error {
 	if bytes.Equal(payload, []byte{protocol.ComInspect}) {
 		return d.respond(wire.AppendPacket(nil, 1, d.s.port.proxy.inspections.encoded(d.s)))
 	}
-	if len(payload) > 1 && payload[0] == protocol.ComPermit && d.s.hopped() {
+	if len(payload) > 1 && payload[0] == protocol.ComPermit && d.s.isForwarded() {
 		return d.lendPermits(payload)
 	}
 	if x := d.exchange(payload); x != nil {

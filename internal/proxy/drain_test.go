@@ -299,7 +299,7 @@ func TestShutdownWaitsForForwardedAndReadOnlyTransactions(t *testing.T) {
 	if err := write.Commit(); err != nil {
 		t.Fatal(err)
 	}
-	testenv.Eventually(t, "the writer is let go", func() bool { return other.Stats().RW.Open == 0 })
+	testenv.Eventually(t, "the writer's session is closed", func() bool { return other.Stats().RW.Open == 0 })
 	if n := other.Stats().RO.Open; n != 1 {
 		t.Errorf("%d readers, want 1", n)
 	}

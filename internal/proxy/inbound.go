@@ -92,7 +92,7 @@ func (in *inbound) readHeader(src *connReader, buf []byte) ([]byte, error) {
 		src.release()
 		o, n, err := in.parseHeader(buf)
 		if err != nil {
-			s.port.proxy.log.Warn("hop refused", "port", s.port.name, "from", s.socket.RemoteAddr().String(), "err", err)
+			s.port.proxy.log.Warn("PROXY protocol header refused", "port", s.port.name, "from", s.socket.RemoteAddr().String(), "err", err)
 			s.finish(ending{kind: endRefused, failure: failure(codeBadHop, stateRefused, err.Error())})
 			return nil, err
 		}
@@ -130,7 +130,7 @@ func (in *inbound) identify(o origin) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.origin = o
-	if close(in.identified); !o.hopped() {
+	if close(in.identified); !o.isForwarded() {
 		return
 	}
 	s.port.stats.hops.Add(1)
@@ -223,7 +223,7 @@ func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	// If another member forwards the session, leave compression to the server. If this proxy
 	// compressed the stream, its out-of-band messages would be compressed too. A forwarding member
 	// that runs an earlier release would pass those messages on to its client.
-	h.PassCompression = s.hopped()
+	h.PassCompression = s.isForwarded()
 	h.Track = s.port.rw && s.port.proxy.opt.Inspector != nil && s.hop.Version < header.Notices
 	h.Split = s.split.enabled
 	step, err := h.FromClient(packet)
@@ -284,7 +284,7 @@ func (in *inbound) quiet() bool {
 // client finishes sending and can read the error. It returns the number of packets that followed
 // the first packet.
 func (in *inbound) skipLongCommand() (skipped byte) {
-	if len(in.unsent) <= wire.MaxPayload || wire.PayloadLen(in.unsent) != wire.MaxPayload || in.s.hopped() {
+	if len(in.unsent) <= wire.MaxPayload || wire.PayloadLen(in.unsent) != wire.MaxPayload || in.s.isForwarded() {
 		return 0
 	}
 	_ = in.s.client.SetReadDeadline(time.Now().Add(returnTimeout))

@@ -134,7 +134,7 @@ func (x *Exchange) Status() uint16 {
 func (x *Exchange) Port() uint16 {
 	x.s.mu.Lock()
 	defer x.s.mu.Unlock()
-	if x.s.origin.hopped() {
+	if x.s.origin.isForwarded() {
 		return x.s.origin.hop.Local.Port()
 	}
 	return addrPort(x.s.socket.LocalAddr()).Port()

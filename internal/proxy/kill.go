@@ -64,7 +64,7 @@ func (p *Proxy) expectKill(k Kill) (known []Client) {
 		return p.expectIndirectKill()
 	}
 	if k.Done {
-		p.killOutsideMaster(k.ID)
+		p.killQueryNotOnMaster(k.ID)
 		return nil
 	}
 	for _, pt := range []*port{p.rw, p.ro} {
@@ -73,7 +73,7 @@ func (p *Proxy) expectKill(k Kill) (known []Client) {
 			continue
 		}
 		s.mu.Lock()
-		if (!s.hopped() || s.servesForwardedReads()) && s.ending == nil {
+		if (!s.isForwarded() || s.servesForwardedReads()) && s.ending == nil {
 			s.kill.expect(k)
 			if current := s.handshake.Greeting.Connection; current != k.ID {
 				known = append(known, Client{

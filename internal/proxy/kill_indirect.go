@@ -51,7 +51,7 @@ func (p *Proxy) expectIndirectKill() (known []Client) {
 	for _, s := range p.rw.all() {
 		ids := p.rw.ids.of(s)
 		s.mu.Lock()
-		if !s.hopped() && s.ending == nil {
+		if !s.isForwarded() && s.ending == nil {
 			s.kill.suspected = true
 			for _, id := range ids {
 				if id != s.handshake.Greeting.Connection {

@@ -30,7 +30,7 @@ func (p *Proxy) Clients() []Client {
 			if s.server != nil && s.ending == nil && s.target.Kind == RouteLocal && s.handshake.Greeting.Connection != 0 {
 				c := Client{Connection: s.handshake.Greeting.Connection, Port: pt.name, Addr: from, Via: p.opt.Node, User: s.handshake.Login.User,
 					TLS: s.handshake.Secure, Since: s.connected, KnowsID: s.kill.knowsID}
-				if s.hopped() {
+				if s.isForwarded() {
 					c.Via = s.hop.Node
 				}
 				all = append(all, c)

@@ -72,7 +72,7 @@ func (m *migration) inProgress() bool {
 // applies reports whether this node is responsible for migrating the session. The caller holds mu.
 func (m *migration) applies() bool {
 	s := m.s
-	return s.port.rw && !s.hopped() && s.ending == nil && !s.inbound.eof && !s.conversation.Ending() &&
+	return s.port.rw && !s.isForwarded() && s.ending == nil && !s.inbound.eof && !s.conversation.Ending() &&
 		(s.handshake.Track && s.handshake.Phase == protocol.PhaseCommand || s.handshake.Resumable())
 }
 

@@ -15,13 +15,13 @@ type origin struct {
 	hop    header.Hop     // set if another member has forwarded the connection
 }
 
-func (o *origin) hopped() bool { return o.hop.Version != 0 }
+func (o *origin) isForwarded() bool { return o.hop.Version != 0 }
 
 // address returns the client's real address. The result is invalid if the connection does not use
 // TCP.
 func (o *origin) address(socket net.Conn) netip.AddrPort {
 	switch {
-	case o.hopped():
+	case o.isForwarded():
 		return o.hop.Client
 	case o.source.IsValid():
 		return o.source

@@ -62,7 +62,7 @@ func (s *session) greet(b []byte) (again bool) {
 func (s *session) markGreeting(b []byte) (again, ok bool) {
 	s.mu.Lock()
 	marks := s.hop.Version >= header.Markers
-	again = marks && s.shownAddr.IsValid() && s.shownAddr != s.hop.Client && s.ending == nil
+	again = marks && s.serverSeenAddr.IsValid() && s.serverSeenAddr != s.hop.Client && s.ending == nil
 	if s.greeted = !again; again {
 		_ = s.server.Close()
 		s.server, s.handshake = nil, protocol.Handshake{}

@@ -55,17 +55,17 @@ func (d *dispatcher) acquirePermits(matched []*limit.Active) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err == nil && s.unwanted(began) {
+	if err == nil && s.canceledSince(began) {
 		return &errKilled
 	}
 	return err
 }
 
-// unwanted reports whether a statement that has been waiting since the given time must be dropped,
+// canceledSince reports whether a statement that has been waiting since the given time must be dropped,
 // because its client has disconnected or has sent KILL QUERY. The proxy must check this itself: the
 // server has not received the statement yet, and ignores KILL QUERY for an idle session. The caller
 // holds mu.
-func (s *session) unwanted(began time.Time) bool {
+func (s *session) canceledSince(began time.Time) bool {
 	return s.kill.queries > 0 && s.kill.announced.After(began) || s.dispatcher.rules.killedAt.After(began) ||
 		time.Since(began) > RuleInterval && hungUp(s.socket)
 }
@@ -76,20 +76,20 @@ func (s *session) unwanted(began time.Time) bool {
 func (d *dispatcher) takePermits(into *[]*limit.Active, rules []*limit.Active, yields bool) (err error) {
 	s := d.s
 	var taken []*limit.Active
-	began, unwanted := time.Now(), false
+	began, canceled := time.Now(), false
 	for _, r := range rules { // all sessions take permits in the order of the rules' names
 		err = r.Acquire(func() bool {
 			socket.Leave(s.socket)
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			unwanted = s.unwanted(began)
-			return unwanted || !d.connected() || yields && s.drainer.active()
+			canceled = s.canceledSince(began)
+			return canceled || !d.connected() || yields && s.drainer.active()
 		})
 		if err == nil && r.Concurrency > 0 {
 			taken = append(taken, r)
 		}
 		switch now := s.port.proxy.rules.Load().Find(r.Name); {
-		case unwanted:
+		case canceled:
 			err = &errKilled
 		case err != nil:
 			err = permitError(r, err)

@@ -66,7 +66,7 @@ func New(opt Options) (*Proxy, error) {
 		l, err := socket.NewLoop()
 		if err != nil {
 			p.endLoops()
-			return nil, fmt.Errorf("make proxy: %w", err)
+			return nil, fmt.Errorf("create proxy: %w", err)
 		}
 		p.loops = append(p.loops, l)
 	}

@@ -17,9 +17,9 @@ import (
 // their time limits.
 const RuleInterval = 50 * time.Millisecond
 
-// interruptAgain is the time after which KILL QUERY is repeated. Repeating it is necessary because
+// killRetryInterval is the time after which KILL QUERY is repeated. Repeating it is necessary because
 // the server ignores a KILL QUERY that arrives before the statement has begun.
-const interruptAgain = 500 * time.Millisecond
+const killRetryInterval = 500 * time.Millisecond
 
 // maxAttempts is how often the proxy sends KILL QUERY for one command before it closes the session
 // instead. KILL QUERY can fail repeatedly, because it has no effect while the server is waiting for
@@ -105,7 +105,7 @@ func (w *sweep) running(s *session) {
 			c.interruption = ruleError(codeTimeout, stateGeneral, r, fmt.Sprintf("has ended the statement after %v", r.Timeout))
 		}
 	}
-	if c.interruption != nil && !s.dispatcher.interrupting && w.now.Sub(c.interruptedAt) >= interruptAgain {
+	if c.interruption != nil && !s.dispatcher.interrupting && w.now.Sub(c.interruptedAt) >= killRetryInterval {
 		c.interruptedAt = w.now
 		s.interruptCommand(c.interruption)
 	}
@@ -126,7 +126,7 @@ func (w *sweep) adopt(s *session) {
 			continue
 		}
 		r.Matched.Add(1)
-		if w.spared[r]++; w.spared[r] <= allowance(r) || r.CountOnly || c.interruption != nil || !d.command.OnlyReads(s.port.proxy.opt.Programs) {
+		if w.spared[r]++; w.spared[r] <= maxSurvivors(r) || r.CountOnly || c.interruption != nil || !d.command.OnlyReads(s.port.proxy.opt.Programs) {
 			continue
 		}
 		r.Ended.Add(1)
@@ -134,9 +134,9 @@ func (w *sweep) adopt(s *session) {
 	}
 }
 
-// allowance returns how many already running statements that match rule r may continue on this node
+// maxSurvivors returns how many already running statements that match rule r may continue on this node
 // when r is added.
-func allowance(r *limit.Active) int {
+func maxSurvivors(r *limit.Active) int {
 	n := math.MaxInt
 	if r.Refuse {
 		n = 0

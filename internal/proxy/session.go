@@ -39,15 +39,15 @@ type session struct {
 
 	mu sync.Mutex
 	// changed is signaled when a response, a dispatch, or a stage of migration ends.
-	changed   sync.Cond
-	client    net.Conn // the client's socket, wrapped in TLS and compression if they are in use
-	server    net.Conn // the server connection; nil while the session has no server
-	target    Route
-	viaMember bool               // the target is another member's proxy, which sends control messages
-	connected time.Time          // when the server connection was made
-	attempt   context.CancelFunc // interrupts the attempt to connect
-	shownAddr netip.AddrPort     // the client address that the local server sees
-	greeted   bool               // the greeting is being sent to the client
+	changed        sync.Cond
+	client         net.Conn // the client's socket, wrapped in TLS and compression if they are in use
+	server         net.Conn // the server connection; nil while the session has no server
+	target         Route
+	viaMember      bool               // the target is another member's proxy, which sends control messages
+	connected      time.Time          // when the server connection was made
+	attempt        context.CancelFunc // interrupts the attempt to connect
+	serverSeenAddr netip.AddrPort     // the client address that the local server sees
+	greeted        bool               // the greeting is being sent to the client
 	// position is the newest chosen log position at the time of the local server's last response.
 	position    uint64
 	activity    uint64 // number of reads in both directions

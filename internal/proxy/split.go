@@ -322,10 +322,10 @@ func (s *splitState) dropLink() {
 	}
 }
 
-// killOutsideMaster extends a KILL QUERY to a query that the master's server cannot see, because
+// killQueryNotOnMaster extends a KILL QUERY to a query that the master's server cannot see, because
 // the query is running on a follower or is waiting in the proxy for a rule's permit. It is called
 // after the master has executed the KILL QUERY for the given connection ID.
-func (p *Proxy) killOutsideMaster(id uint32) {
+func (p *Proxy) killQueryNotOnMaster(id uint32) {
 	s := p.rw.ids.find(id)
 	if s == nil {
 		return

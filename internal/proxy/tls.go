@@ -72,7 +72,7 @@ func (in *inbound) startTLS(early []byte) ([]byte, error) {
 		return packet, nil
 	}
 	if _, err := s.server.Write(s.handshake.TLSRequest(packet)); err != nil {
-		return nil, fmt.Errorf("ask for TLS: %w", err)
+		return nil, fmt.Errorf("send SSL request: %w", err)
 	}
 	server, err := tlsToServer(s.server, inner)
 	if err != nil {

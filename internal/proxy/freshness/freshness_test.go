@@ -84,16 +84,16 @@ func TestReadIndexIsSharedByConcurrentReaders(t *testing.T) {
 		}
 		expect("51 reads", 2, 1)
 		read(time.Second)
-		expect("an old answer will do", 2, 1)
+		expect("within the allowed lag", 2, 1)
 		time.Sleep(time.Second)
 		read(time.Second)
-		expect("it is too old", 3, 1)
+		expect("beyond the allowed lag", 3, 1)
 		w.change(func() { w.index = 6 })
 		read(0)
-		expect("the log goes on", 4, 2)
+		expect("after new log entries", 4, 2)
 		w.change(func() { w.pid = 2 })
 		read(time.Second)
-		expect("another process may have forgotten", 5, 3)
+		expect("after a server restart", 5, 3)
 	})
 }
 

@@ -70,7 +70,7 @@ type Hop struct {
 }
 
 // ErrRefused is wrapped by errors about a malformed or unauthenticated header.
-var ErrRefused = errors.New("hop refused")
+var ErrRefused = errors.New("PROXY protocol header refused")
 
 // StartsV2 reports whether b can be the beginning of a PROXY protocol version 2 header. A packet
 // from a MySQL client never begins like such a header.

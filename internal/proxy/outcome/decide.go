@@ -112,7 +112,7 @@ func (s Statement) rowsResult(t sqltext.Tokens, d Done) (r protocol.Result, ok b
 		rest = skipAlias(rest)
 		return r, len(rest) == 0 || rest.Is(0, "where", "order", "limit")
 	case t.Is(0, "update") && d.Updated == r.AffectedRows && skipAlias(rest).Is(0, "set"):
-		if d.Numbered && slices.Contains(equalityColumns(rest), strings.ToLower(d.Column)) {
+		if d.KeyedByAutoIncrement && slices.Contains(equalityColumns(rest), strings.ToLower(d.Column)) {
 			r.Info = []byte("Rows matched: 1  Changed: 1  Warnings: 0")
 		}
 		return r, r.Info != nil || !s.FoundRows

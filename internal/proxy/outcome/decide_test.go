@@ -9,7 +9,7 @@ import (
 
 func TestDecide(t *testing.T) {
 	rows := func(d Done) Done { d.Transactions, d.Rows, d.Schema, d.Table = 1, true, "s", "k"; return d }
-	one, row, keyed := Done{Transactions: 1}, rows(Done{Inserted: 1, Column: "id", First: 9}), rows(Done{Updated: 1, Column: "ID", Numbered: true})
+	one, row, keyed := Done{Transactions: 1}, rows(Done{Inserted: 1, Column: "id", First: 9}), rows(Done{Updated: 1, Column: "ID", KeyedByAutoIncrement: true})
 	open, found := Statement{InTransaction: true}, Statement{FoundRows: true}
 	const update = "UPDATE k SET a = 1 WHERE "
 	for _, c := range []struct {

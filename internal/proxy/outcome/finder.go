@@ -50,9 +50,9 @@ type Done struct {
 	// inserted row.
 	Column string
 	First  uint64
-	// Numbered is set if the only change is an update of one row, and the AUTO_INCREMENT column
+	// KeyedByAutoIncrement is set if the only change is an update of one row, and the AUTO_INCREMENT column
 	// alone identifies that row.
-	Numbered bool
+	KeyedByAutoIncrement bool
 }
 
 // Log is this node's view of the replicated log.
@@ -206,7 +206,7 @@ func (f *Finder) countRows(ctx context.Context, g gtid.GTID, d *Done) {
 	if d.Inserted > 0 {
 		d.First, err = generated(first.After, d.Column)
 	}
-	d.Numbered = d.Updated == 1 && d.Inserted+d.Deleted == 0 && identifiesRow(first, d.Column)
+	d.KeyedByAutoIncrement = d.Updated == 1 && d.Inserted+d.Deleted == 0 && identifiesRow(first, d.Column)
 	d.Rows = err == nil
 }
 

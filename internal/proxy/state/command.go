@@ -227,7 +227,7 @@ func (c *Command) Admit(conn Conn, programs Programs) error {
 			return err
 		}
 	}
-	if p := c.prepared; p != nil && p.missing && (p.doubtful || p.text == "" && c.Analysis.Kind() == statement.Execute) {
+	if p := c.prepared; p != nil && p.missing && (p.existenceUnknown || p.text == "" && c.Analysis.Kind() == statement.Execute) {
 		return errLostStatement
 	}
 	if err := c.protectSystemSchema(server, programs); err != nil {

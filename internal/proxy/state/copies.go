@@ -14,10 +14,10 @@ import (
 
 const createThenInsert = "use CREATE TABLE, then INSERT ... SELECT"
 
-// tableOfQuery refuses a CREATE TABLE ... SELECT that would not replicate exactly. Instead of the
+// checkCreateTableSelect refuses a CREATE TABLE ... SELECT that would not replicate exactly. Instead of the
 // original statement, the server logs the output of SHOW CREATE TABLE. That output describes some
 // columns inexactly, and omits the table options if sql_mode is ANSI.
-func (r *review) tableOfQuery(t sqltext.Tokens, d ddl.Statement) error {
+func (r *review) checkCreateTableSelect(t sqltext.Tokens, d ddl.Statement) error {
 	schema, at := d.Object().Schema, d.Next
 	options := t.From(t.SkipParentheses(at))
 	if t.Is(at, "(") && t.Is(at+1, "select", "table", "with", "(") {
@@ -138,11 +138,11 @@ func hasExpression(column sqltext.Tokens) bool {
 	return false
 }
 
-// tableLike refuses a CREATE TABLE ... LIKE that would not replicate exactly. This can happen if
+// checkCreateTableLike refuses a CREATE TABLE ... LIKE that would not replicate exactly. This can happen if
 // the source table is temporary. The server then logs the output of SHOW CREATE TABLE instead of
 // the statement. Followers parse that output with the client's sql_mode and character set, which
 // can change its meaning.
-func (r *review) tableLike(source sqltext.Tokens) error {
+func (r *review) checkCreateTableLike(source sqltext.Tokens) error {
 	values, err := r.values("@@sql_mode", "@@character_set_client")
 	if values == nil {
 		return err

@@ -12,7 +12,8 @@ import (
 // has one of the given kinds. Otherwise it returns "".
 func (c *Command) PreparedText(kinds ...statement.Kind) string {
 	p := c.prepared
-	if p == nil || p.doubtful || !slices.Contains(kinds, p.analysis.Kind()) || c.Code() != wire.ComStmtExecute && c.Analysis.Kind() != statement.Execute {
+	if p == nil || p.existenceUnknown || !slices.Contains(kinds, p.analysis.Kind()) ||
+		c.Code() != wire.ComStmtExecute && c.Analysis.Kind() != statement.Execute {
 		return ""
 	}
 	return p.text

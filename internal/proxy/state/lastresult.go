@@ -20,13 +20,13 @@ type lastResult struct {
 	// read. lost is the set of values that a migration has failed to carry over to the current
 	// server.
 	unknown, lost statement.Effects
-	// strayRows is set after a failed query. The server remembers how many rows that query had
+	// pendingFoundRows is set after a failed query. The server remembers how many rows that query had
 	// found. FOUND_ROWS() does not return this count yet, but may return it after a later
 	// statement.
-	strayRows bool
-	// elsewhere is set if the last statement ran on a follower, and the master's session does not
+	pendingFoundRows bool
+	// ranOnFollower is set if the last statement ran on a follower, and the master's session does not
 	// have that statement's FOUND_ROWS() and ROW_COUNT() yet; see Session.CatchUp.
-	elsewhere bool
+	ranOnFollower bool
 
 	// conditions holds the rows that the proxy adds to the result of SHOW WARNINGS. These rows are
 	// warnings from a former server, and notices about rewritten statements. The flag captured is
@@ -49,7 +49,8 @@ const maxFoundRows = 10_000
 
 // afterReset returns the values that survive COM_RESET_CONNECTION.
 func (l *lastResult) afterReset() lastResult {
-	return lastResult{foundRows: l.foundRows, strayRows: l.strayRows, unknown: l.unknown & statement.ReadsFoundRows, lost: l.lost & statement.ReadsFoundRows}
+	return lastResult{foundRows: l.foundRows, pendingFoundRows: l.pendingFoundRows,
+		unknown: l.unknown & statement.ReadsFoundRows, lost: l.lost & statement.ReadsFoundRows}
 }
 
 // overwritten records that the server has replaced the given values, so they no longer count as
@@ -101,7 +102,7 @@ func (l *lastResult) apply(s *statement.Statement, result outcome) {
 	case statement.Select:
 		if result == succeeded {
 			l.overwritten(statement.ReadsFoundRows)
-			l.strayRows = false
+			l.pendingFoundRows = false
 		}
 	}
 	if s.Effects&statement.SetsInsertID != 0 {
@@ -109,7 +110,7 @@ func (l *lastResult) apply(s *statement.Statement, result outcome) {
 	}
 	if s.Effects&statement.ReadsData != 0 || s.Kind == statement.Select || s.Kind == statement.Diagnostics { // SHOW COUNT(*) WARNINGS is a query
 		l.unknown |= statement.ReadsFoundRows
-		l.strayRows = l.strayRows || result != succeeded
+		l.pendingFoundRows = l.pendingFoundRows || result != succeeded
 	}
 }
 
@@ -146,7 +147,7 @@ func (l *lastResult) capture(server server) error {
 // abandon is called when the session has left its server. It marks as lost all values that the
 // proxy had not read from that server.
 func (l *lastResult) abandon() {
-	if l.elsewhere = false; l.strayRows {
+	if l.ranOnFollower = false; l.pendingFoundRows {
 		l.unknown |= statement.ReadsFoundRows
 	}
 	if l.lost, l.unknown = l.lost|l.unknown, 0; l.lost&statement.ReadsInsertID != 0 {

@@ -59,7 +59,7 @@ func (s *Session) Review(ctx context.Context, inventory *Inventory, programs Pro
 	case inventory == nil && s.user.overflow:
 		return s.user.check()
 	case inventory == nil:
-		if err := cmp.Or(s.unexplained(s.unknown, "a statement"), s.CheckPrograms(ctx, programs)); err != nil {
+		if err := cmp.Or(s.checkUnobserved(s.unknown, "a statement"), s.CheckPrograms(ctx, programs)); err != nil {
 			return err
 		}
 	case s.tx.savepoints.called:

@@ -357,8 +357,8 @@ func (c *Command) recordPrepare(st *statement.Statement, result outcome, in *set
 			s.trackers.unsettled, s.trackers.unsettledIn = p, s.settings
 		}
 	case result == uncertain:
-		s.prepared.define(st.Name, &prepared{doubtful: true})
+		s.prepared.define(st.Name, &prepared{existenceUnknown: true})
 	case s.prepared.byName[st.Name] != nil: // a failed PREPARE may have removed the earlier statement with this name
-		s.prepared.byName[st.Name].doubtful = true
+		s.prepared.byName[st.Name].existenceUnknown = true
 	}
 }

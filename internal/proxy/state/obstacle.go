@@ -83,7 +83,7 @@ func (s *Session) Check() error {
 	if s.settings == nil { // the session has not logged in yet
 		return nil
 	}
-	err := cmp.Or(s.Holds(), s.tx.check(), s.trackers.check(), s.user.check(), s.prepared.check(), s.unexplained(s.unknown, "a statement"))
+	err := cmp.Or(s.Holds(), s.tx.check(), s.trackers.check(), s.user.check(), s.prepared.check(), s.checkUnobserved(s.unknown, "a statement"))
 	switch {
 	case err != nil:
 		return err
@@ -104,7 +104,7 @@ func (s *Session) CheckPrograms(ctx context.Context, p Programs) error {
 		return &Obstacle{UnknownState, "it may have run stored programs: " + err.Error()}
 	}
 	s.tx.mayHaveSavepoint(effects)
-	return s.unexplained(effects, "a stored routine, trigger or view")
+	return s.checkUnobserved(effects, "a stored routine, trigger or view")
 }
 
 // catalogLimit bounds the wait for the catalog of stored programs.
@@ -119,10 +119,10 @@ func (s *Session) programEffects(ctx context.Context, p Programs) (statement.Eff
 	return p.EffectsSince(ctx, &s.used, s.since)
 }
 
-// unexplained returns an Obstacle if the effects include a change of session state that the proxy
+// checkUnobserved returns an Obstacle if the effects include a change of session state that the proxy
 // could not observe. The last argument says what had the effects, for example "a statement". It is
 // used in the Obstacle's message.
-func (s *Session) unexplained(effects statement.Effects, cause string) error {
+func (s *Session) checkUnobserved(effects statement.Effects, cause string) error {
 	if !s.trackers.pending {
 		effects &^= statement.SetsSystemVariables
 	}

@@ -177,7 +177,7 @@ func (s *Session) mayOffload(catalog Catalog) bool {
 		}
 		p.called, p.calledGeneration, p.calledNames = effects, p.generation, s.used.Size()
 	}
-	return s.unexplained((s.unknown|p.called)&^(statement.SetsUserVariables|statement.PreparesStatements), "") == nil
+	return s.checkUnobserved((s.unknown|p.called)&^(statement.SetsUserVariables|statement.PreparesStatements), "") == nil
 }
 
 // analyze reports whether the command is a portable query, and sets o.Read.
@@ -255,7 +255,7 @@ func (o *Offload) Join(conn Conn, floor uint64) (bool, error) {
 	}
 	floor = cmp.Or(o.Floor(), floor)
 	r, err := server.query(consistentRead + text + " LIMIT 1")
-	s.last.elsewhere, s.last.lost = false, s.last.lost|statement.ReadsFoundRows
+	s.last.ranOnFollower, s.last.lost = false, s.last.lost|statement.ReadsFoundRows
 	if refusal, ok := errors.AsType[*wire.Error](err); ok {
 		s.trackers.pending, s.split.snapshot = true, snapshot{uncertain: true}
 		s.tx.failed(c, refusal.Code)
@@ -294,7 +294,7 @@ func (o *Offload) Finish(r *protocol.Response, foundRows uint64) []byte {
 	l.setRowCount(-1)
 	l.setDiagnostics(0, nil)
 	l.overwritten(statement.ReadsFoundRows)
-	l.foundRows, l.strayRows, l.elsewhere, l.unknown = foundRows, false, true, l.unknown&^statement.ReadsFoundRows
+	l.foundRows, l.pendingFoundRows, l.ranOnFollower, l.unknown = foundRows, false, true, l.unknown&^statement.ReadsFoundRows
 	last := len(r.Payloads) - 1
 	ends := []int{last}
 	if s.caps&wire.CapDeprecateEOF == 0 { // another EOF packet precedes the rows
@@ -311,7 +311,7 @@ func (o *Offload) Finish(r *protocol.Response, foundRows uint64) []byte {
 // before the master is sent any command that has a response.
 func (s *Session) CatchUp(conn Conn) error {
 	l, server := &s.last, server{conn, s.caps}
-	if !l.elsewhere {
+	if !l.ranOnFollower {
 		return nil
 	}
 	var err error
@@ -324,7 +324,7 @@ func (s *Session) CatchUp(conn Conn) error {
 	if err == nil && l.lost&statement.ReadsFoundRows != 0 { // the server has refused the query
 		err = l.reinstate(server)
 	}
-	l.elsewhere = err != nil
+	l.ranOnFollower = err != nil
 	return restoreFailed(err)
 }
 

@@ -31,8 +31,8 @@ type prepared struct {
 	show string
 	// missing is set if the current server does not have the statement, because preparing it failed.
 	missing bool
-	// doubtful is set if it is unknown whether the server has a prepared statement with this name.
-	doubtful bool
+	// existenceUnknown is set if it is unknown whether the server has a prepared statement with this name.
+	existenceUnknown bool
 
 	id         uint32 // the statement's ID on the current server
 	parameters int
@@ -195,7 +195,7 @@ func (ps *preparedStatements) inspected(listed map[string]string) {
 		case p == nil, !sameText(p.text, text): // a stored program has prepared this statement
 			ps.define(name, &prepared{})
 		default:
-			p.doubtful = false
+			p.existenceUnknown = false
 		}
 	}
 }
@@ -214,7 +214,7 @@ func (ps *preparedStatements) restore(e *environment) error {
 	for _, p := range all {
 		p.missing = true
 	}
-	all = slices.DeleteFunc(all, func(p *prepared) bool { return p.text == "" || p.settings == nil || p.doubtful })
+	all = slices.DeleteFunc(all, func(p *prepared) bool { return p.text == "" || p.settings == nil || p.existenceUnknown })
 	slices.SortFunc(all, func(a, b *prepared) int { // statements without a schema come first, because a default schema cannot be unset
 		return cmp.Or(cmp.Compare(a.settings.schema, b.settings.schema), cmp.Compare(a.id, b.id))
 	})

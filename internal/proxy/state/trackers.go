@@ -335,7 +335,7 @@ func (s *Session) flush(server server) error {
 		return err
 	}
 	s.deferReports(r.Result)
-	if s.absorb(&r.Result, nil); !s.last.repeat && !s.last.elsewhere {
+	if s.absorb(&r.Result, nil); !s.last.repeat && !s.last.ranOnFollower {
 		s.last.warnings = r.Result.Warnings
 	}
 	return s.last.restoreRowCount(server)

@@ -140,9 +140,9 @@ func (r *review) statement(t sqltext.Tokens) error {
 		r.temporaries[d.Object().Name] = t.From(d.Next)
 	case d.Is(ddl.Create, ddl.Table):
 		if at := t.Skip(d.Next, "("); t.Is(at, "like") {
-			return r.tableLike(t.From(at + 1))
+			return r.checkCreateTableLike(t.From(at + 1))
 		}
-		return r.tableOfQuery(t, d)
+		return r.checkCreateTableSelect(t, d)
 	case d.Kind == ddl.Event:
 		return checkSchedule(t)
 	case d.Kind == ddl.Account:
