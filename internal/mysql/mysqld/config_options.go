@@ -107,6 +107,13 @@ func isOn(v string) bool {
 	return false
 }
 
+// enables reports whether an option turns its feature on. The prefixes skip_ and disable_ negate
+// the value.
+func enables(name, value string) bool {
+	plain := strings.ReplaceAll(strings.ToLower(name), "-", "_")
+	return isOn(value) != (strings.Contains(plain, "skip_") || strings.Contains(plain, "disable_"))
+}
+
 // secureTransport is the option that rejects clients without TLS. The proxy must enforce this
 // option, because mysqld treats every client as secure: all clients arrive through the agent on the
 // same machine.
@@ -121,9 +128,7 @@ func SplitSecureTransport(options map[string]string) (rest map[string]string, re
 			rest[name] = v
 			continue
 		}
-		plain := strings.ReplaceAll(strings.ToLower(name), "-", "_")
-		negated := strings.Contains(plain, "skip_") || strings.Contains(plain, "disable_")
-		required = required || isOn(v) != negated
+		required = required || enables(name, v)
 	}
 	return rest, required
 }

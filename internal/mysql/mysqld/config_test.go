@@ -14,6 +14,18 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
+func TestEventSchedulerIsDisabledInEverySpelling(t *testing.T) {
+	for option, want := range map[string]bool{
+		"event_scheduler=ON": true, "event_scheduler=": true, "enable-event-scheduler=": true, "skip_show_database=": true,
+		"event_scheduler=off": false, "event_scheduler=DISABLED": false, "skip_event_scheduler=": false, "loose-disable-event-scheduler=": false,
+	} {
+		name, value, _ := strings.Cut(option, "=")
+		if got := (Config{Options: map[string]string{name: value}}).schedulerWanted(); got != want {
+			t.Errorf("%s: got %v, want %v", option, got, want)
+		}
+	}
+}
+
 func TestReservedOptionsAreRejectedInEverySpelling(t *testing.T) {
 	for name, allowed := range map[string]bool{
 		"sql_mode": true, "innodb-io-capacity": true, "log_error_verbosity": true, "relay_log_space_limit": true,

@@ -282,19 +282,20 @@ func (c Config) discard(name string) error {
 
 // recoverCopy finishes a replacement of the data directory that a crash interrupted. If the data
 // directory is missing, recoverCopy installs a complete clone or, if there is no complete clone,
-// restores the old data. It removes any clone that it does not install.
+// restores the old data. It never restores data that is retained for inspection, because that data
+// has diverged. It removes any clone that it does not install.
 func (c Config) recoverCopy() error {
 	_, err := os.Stat(c.path(dataName))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("open data directory: %w", err)
 	}
-	_, oldErr := os.Stat(c.path(dataOldName))
+	_, diverged, hasOld := (&Data{c}).Replaced()
 	switch {
 	case err == nil:
 		return removeCopy(c)
 	case c.copyComplete():
 		err = os.Rename(c.path(dataCopyName), c.path(dataName))
-	case oldErr == nil:
+	case hasOld && !diverged:
 		err = errors.Join(os.Rename(c.path(dataOldName), c.path(dataName)), removeCopy(c))
 	default:
 		return removeCopy(c)

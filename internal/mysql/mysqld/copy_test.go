@@ -84,13 +84,15 @@ func TestInterruptedCloneLeavesOneValidDataDirectory(t *testing.T) {
 		have []string // existing directories; each gets a file with its original name
 		want string   // the directory that must become the data directory
 	}{
-		"unfinished":     {[]string{"data", "data.copy-"}, "data"},
-		"complete":       {[]string{"data", "data.copy"}, "data"},
-		"between":        {[]string{"data.old", "data.copy"}, "data.copy"},
-		"copy lost":      {[]string{"data.old", "data.copy-"}, "data.old"},
-		"copy gone":      {[]string{"data.old"}, "data.old"},
-		"adopted":        {[]string{"data", "data.old"}, "data"},
-		"nothing at all": {nil, ""},
+		"unfinished":        {[]string{"data", "data.copy-"}, "data"},
+		"complete":          {[]string{"data", "data.copy"}, "data"},
+		"between":           {[]string{"data.old", "data.copy"}, "data.copy"},
+		"copy lost":         {[]string{"data.old", "data.copy-"}, "data.old"},
+		"copy gone":         {[]string{"data.old"}, "data.old"},
+		"diverged":          {[]string{"data.old", "data.old/" + keepName}, ""},
+		"diverged, between": {[]string{"data.old", "data.old/" + keepName, "data.copy"}, "data.copy"},
+		"adopted":           {[]string{"data", "data.old"}, "data"},
+		"nothing at all":    {nil, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := Config{Dir: t.TempDir()}
@@ -119,6 +121,19 @@ func TestInterruptedCloneLeavesOneValidDataDirectory(t *testing.T) {
 				t.Error("a copy is left")
 			}
 		})
+	}
+}
+
+func TestDataSizeOmitsOnlyBinaryLogs(t *testing.T) {
+	c := Config{Dir: t.TempDir()}
+	for name, size := range map[string]int{"ibdata1": 1, "shop/binlog.ibd": 10, "binlog.000001": 100} {
+		path := filepath.Join(c.path(dataName), name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o750), os.WriteFile(path, make([]byte, size), 0o640)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if size, err := (&Data{c}).Size(); err != nil || size != 11 {
+		t.Errorf("got %d bytes, %v; want 11", size, err)
 	}
 }
 

@@ -75,7 +75,7 @@ func dirSize(dir string) (int64, error) {
 		if err != nil || !d.Type().IsRegular() {
 			return ignoreMissing(err)
 		}
-		if match, _ := filepath.Match(binlogName+".*", d.Name()); match {
+		if match, _ := filepath.Match(binlogName+".*", d.Name()); match && filepath.Dir(path) == dir {
 			return nil
 		}
 		fi, err := d.Info()

@@ -234,11 +234,7 @@ func (c Config) maxBinlogSize() int64 {
 // default the scheduler runs, as in MySQL.
 func (c Config) schedulerWanted() bool {
 	for name, v := range c.Options {
-		if canonical(name) != "event_scheduler" {
-			continue
-		}
-		switch strings.ToUpper(v) {
-		case "OFF", "0", "DISABLED", "FALSE":
+		if canonical(name) == "event_scheduler" && !enables(name, v) {
 			return false
 		}
 	}
