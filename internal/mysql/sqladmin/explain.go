@@ -54,8 +54,9 @@ func (s *Sessions) Explain(ctx context.Context, x Sample) (plan Plan, err error)
 	}
 	defer end()
 	var id, unfinished uint64
-	err = conn.QueryRowContext(ctx, "SELECT CONNECTION_ID(), COUNT(*) FROM information_schema.processlist "+
-		"WHERE command = 'Killed' AND user = SUBSTRING_INDEX(CURRENT_USER(), '@', 1) AND info LIKE 'EXPLAIN %'").Scan(&id, &unfinished)
+	err = table.Inspect(ctx, conn, "SELECT CONNECTION_ID(), COUNT(*) FROM information_schema.processlist "+
+		"WHERE command = 'Killed' AND user = SUBSTRING_INDEX(CURRENT_USER(), '@', 1) AND info LIKE 'EXPLAIN %'", nil,
+		func(row *sql.Rows) error { return row.Scan(&id, &unfinished) })
 	if err != nil {
 		return plan, fmt.Errorf("open session: %w", err)
 	}

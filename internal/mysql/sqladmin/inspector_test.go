@@ -1,6 +1,7 @@
 package sqladmin
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -30,6 +31,10 @@ func TestSessionsAreInspectedWhileStatementHasEmoji(t *testing.T) {
 	})
 	if _, statement, err := inspector.Activity(ctx, id); err != nil || !strings.HasSuffix(statement, long[len(long)-1002:]) {
 		t.Errorf("the statement is %q: %v", statement, err)
+	}
+	// The digest is wrong, which Explain notices only after it has read the process list.
+	if _, err := s.Sessions.Explain(ctx, Sample{Text: "SELECT 1", Normalized: "SELECT ?"}); !errors.Is(err, errMisread) {
+		t.Errorf("Explain: %v", err)
 	}
 	if err := inspector.Exec(ctx, "end it", fmt.Sprint("KILL ", id)); err != nil {
 		t.Fatal(err)

@@ -49,15 +49,24 @@ func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err e
 		return err
 	}
 	if readOnly {
-		if err := ExecOn(ctx, conn, "clear super_read_only", "SET GLOBAL super_read_only = OFF"); err != nil {
+		defer func() { err = errors.Join(err, w.restoreReadOnly(ctx, conn)) }()
+		if err := clearSuperReadOnly(ctx, conn); err != nil {
 			return err
 		}
-		defer func() { err = errors.Join(err, w.restoreReadOnly(ctx, conn)) }()
 	}
 	if err := f(conn); err != nil {
 		return err
 	}
 	return w.flush(ctx)
+}
+
+// clearSuperReadOnly clears super_read_only. It waits for the result even if ctx ends, because the
+// server could execute an abandoned statement after restoreReadOnly. Call restoreReadOnly even
+// after an error, because the statement may have taken effect.
+func clearSuperReadOnly(ctx context.Context, conn *sql.Conn) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	return ExecOn(ctx, conn, "clear super_read_only", "SET GLOBAL super_read_only = OFF")
 }
 
 // restoreReadOnly sets super_read_only again, even if ctx has ended. If that fails, it kills the

@@ -66,10 +66,10 @@ func (r *Repairs) Rows(ctx context.Context, f func(*sql.Conn, Promise) error) (e
 			return err
 		}
 	}
-	if err := ExecOn(ctx, guard, "clear super_read_only", "SET GLOBAL super_read_only = OFF"); err != nil {
+	defer func() { err = errors.Join(err, r.local.restoreReadOnly(ctx, guard)) }()
+	if err := clearSuperReadOnly(ctx, guard); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, r.local.restoreReadOnly(ctx, guard)) }()
 	if err = f(conn, r.savePending); err == nil {
 		return r.flush(ctx)
 	}

@@ -1,10 +1,12 @@
 package sqladmin
 
 import (
+	"context"
 	"database/sql"
 	"errors"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
@@ -50,6 +52,7 @@ func TestInterruptedRepairExecutesPendingStatements(t *testing.T) {
 	if !sqltest.Scan[bool](t, replica, "SELECT @@GLOBAL.super_read_only") || sqltest.Executed(t, replica) != before {
 		t.Error("the replica is writable, or has another GTID set")
 	}
+	checkCanceledWrites(t, replica.Repairs)
 	if err := replica.Repairs.savePending([]string{"REPLACE INTO d.t VALUES (5)"}); err != nil {
 		t.Fatal(err)
 	}
@@ -71,5 +74,43 @@ func TestInterruptedRepairExecutesPendingStatements(t *testing.T) {
 	}
 	if err := source.Repairs.Rows(sqltest.Context(t), func(*sql.Conn, Promise) error { return nil }); !errors.Is(err, ErrBusy) {
 		t.Errorf("a repair on a master: %v", err)
+	}
+}
+
+// countdownContext is canceled after a given number of calls of Done. The driver calls Done for
+// each statement, so a test can cancel an operation at each of its statements.
+type countdownContext struct {
+	context.Context
+	cancel context.CancelFunc
+	left   atomic.Int64
+}
+
+func (c *countdownContext) Done() <-chan struct{} {
+	if c.left.Add(-1) == 0 {
+		c.cancel()
+	}
+	return c.Context.Done()
+}
+
+// checkCanceledWrites checks that super_read_only is set again, wherever a local write is canceled.
+func checkCanceledWrites(t *testing.T, r *Repairs) {
+	t.Helper()
+	for name, write := range map[string]func(context.Context) error{
+		"local write": func(ctx context.Context) error { return r.local.write(ctx, func(*sql.Conn) error { return nil }) },
+		"repair":      func(ctx context.Context) error { return r.Rows(ctx, func(*sql.Conn, Promise) error { return nil }) },
+	} {
+		for calls, canceled := int64(1), true; canceled; calls++ {
+			parent, cancel := context.WithCancel(t.Context())
+			ctx := &countdownContext{Context: parent, cancel: cancel}
+			ctx.left.Store(calls)
+			err := write(ctx)
+			if canceled = ctx.Err() != nil; !canceled && err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+			cancel()
+			if on, err := r.ReadOnly(t.Context()); err != nil || !on {
+				t.Fatalf("%s, canceled at call %d: super_read_only is %v: %v", name, calls, on, err)
+			}
+		}
 	}
 }

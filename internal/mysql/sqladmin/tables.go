@@ -19,8 +19,9 @@ var ErrCascades = errors.New("the table has a self-referencing foreign key")
 func (t *Tables) Generated(ctx context.Context, schema, name string) (string, error) {
 	var cascades bool
 	if err := t.db.QueryRowContext(ctx,
-		"SELECT EXISTS(SELECT 1 FROM information_schema.referential_constraints WHERE constraint_schema = ? AND table_name = ? AND referenced_table_name = ?)",
-		schema, name, name).Scan(&cascades); err != nil {
+		"SELECT EXISTS(SELECT 1 FROM information_schema.referential_constraints WHERE constraint_schema = ? AND table_name = ?"+
+			" AND unique_constraint_schema = ? AND referenced_table_name = ?)",
+		schema, name, schema, name).Scan(&cascades); err != nil {
 		return "", fmt.Errorf("look for foreign keys of %s.%s: %w", schema, name, err)
 	}
 	if cascades {

@@ -2,6 +2,7 @@ package sqladmin
 
 import (
 	"database/sql"
+	"errors"
 	"slices"
 	"testing"
 
@@ -26,6 +27,8 @@ func TestKeylessTablesAreFoundWithoutOpeningThem(t *testing.T) {
 	} {
 		statements = append(statements, "CREATE TABLE "+name+definition, "INSERT INTO "+name+" VALUES (1), (2), (3), (4)", "ANALYZE TABLE "+name)
 	}
+	statements = append(statements, "CREATE DATABASE e", "CREATE TABLE e.tree (a INT PRIMARY KEY, b INT, FOREIGN KEY (b) REFERENCES e.tree (a))",
+		"CREATE TABLE tree (a INT AUTO_INCREMENT PRIMARY KEY, b INT, FOREIGN KEY (b) REFERENCES e.tree (a))")
 	statements = append(statements, "CREATE TABLE small (a INT)", "LOCK TABLES nullable WRITE, partitioned WRITE")
 	if err := table.Exec(t.Context(), client, statements...); err != nil {
 		t.Fatal(err)
@@ -36,6 +39,12 @@ func TestKeylessTablesAreFoundWithoutOpeningThem(t *testing.T) {
 	}
 	if got, err := s.Tables.Keyless(t.Context(), 3); err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+	if _, err := s.Tables.Generated(t.Context(), "e", "tree"); !errors.Is(err, ErrCascades) {
+		t.Errorf("self-referencing foreign key: %v", err)
+	}
+	if column, err := s.Tables.Generated(t.Context(), "d-é", "tree"); err != nil || column != "a" {
+		t.Errorf("foreign key to a table of the same name in another schema: %q, %v", column, err)
 	}
 	if list, err := s.Replica.Appliers(t.Context()); err != nil || len(list) > 0 {
 		t.Errorf("Appliers: %v, %v", list, err)
