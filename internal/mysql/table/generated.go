@@ -25,6 +25,8 @@ type Planner struct {
 	known  []environment
 	create string // the statement that creates the temporary scratch table
 	opened int    // index of the div_precision_increment value with which the scratch table was created; -1 if the table does not exist
+
+	lastZone int // index of the time_zone value that PlanZones found last, and tries first
 }
 
 // NewPlanner returns a planner for the rows of a table.

@@ -37,9 +37,9 @@ func (v Variables) With(ctx context.Context, s Session, f func() error) error {
 // order within one transaction.
 //
 // If the defaults do not reproduce a row, PlanEvents returns ErrInexact in three cases: no other
-// values reproduce the row either, the row needs a different sql_mode, or a generated column of the
-// table uses division. Division depends on div_precision_increment, and changing that variable
-// requires reopening the table, which is impossible within a transaction.
+// values reproduce the row either, the row needs a different sql_mode, or it needs a different
+// div_precision_increment. Changing that variable requires reopening the table, which is impossible
+// within a transaction.
 func (p *Planner) PlanEvents(ctx context.Context, s Session, rows []Row) ([]Variables, error) {
 	positions, rest, err := p.tryDefaults(ctx, s, rows)
 	list := make([]Variables, len(rows))
@@ -49,7 +49,7 @@ func (p *Planner) PlanEvents(ctx context.Context, s Session, rows []Row) ([]Vari
 	groups, err := p.Plan(ctx, s, rest)
 	for _, g := range groups {
 		for i, v := range variables {
-			if i == divPrecision && p.table.Divides() || v.name == "sql_mode" && g.environment[i] != 0 {
+			if (i == divPrecision || v.name == "sql_mode") && g.environment[i] != 0 {
 				return nil, fmt.Errorf("%w: a stored generated column depends on %s", ErrInexact, v.name)
 			}
 		}

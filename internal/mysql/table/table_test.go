@@ -2,6 +2,7 @@ package table_test
 
 import (
 	"database/sql"
+	"fmt"
 	"slices"
 	"testing"
 
@@ -76,6 +77,7 @@ func fingerprintOf(t *testing.T, conn *sql.Conn, d table.Definition) (f fingerpr
 // if and only if the row images change.
 func TestRandomTablesAreCopiedAndChecksummedExactly(t *testing.T) {
 	conn := session(t)
+	t.Run("time zones", func(t *testing.T) { checkPlannedZones(t, conn) })
 	tablegen.Run(t, 40, func(t *testing.T, g *tablegen.Table) {
 		g.Load(t, conn, "source")
 		defer g.Drop(t, conn, "source", "target")
@@ -95,4 +97,28 @@ func TestRandomTablesAreCopiedAndChecksummedExactly(t *testing.T) {
 			images, before = changed, after
 		}
 	})
+}
+
+// checkPlannedZones checks that each row gets its own time zone, even if the table uses division or
+// another row cannot be reproduced.
+func checkPlannedZones(t *testing.T, conn *sql.Conn) {
+	tablegen.Exec(t, conn, "SET GLOBAL time_zone = '+00:00'",
+		"CREATE TABLE source.zoned (id INT PRIMARY KEY, ts TIMESTAMP, d DATETIME AS (ts) STORED, q DECIMAL(9,4) AS (id / 3) STORED)")
+	defer tablegen.Exec(t, conn, "SET GLOBAL time_zone = DEFAULT", "DROP TABLE source.zoned")
+	for i, zone := range []string{"+09:00", "+00:00", "-03:30", "+00:07"} { // the planner does not try the last one
+		tablegen.Exec(t, conn, "SET time_zone = '"+zone+"'", fmt.Sprintf("INSERT INTO source.zoned (id, ts) VALUES (%d, '2020-01-01')", i))
+	}
+	tablegen.Exec(t, conn, table.Settings)
+	d, err := table.Describe(t.Context(), conn, table.Name{Schema: "source", Name: "zoned"})
+	check(t, err)
+	planner, rows := table.NewPlanner(d), readAll(t, conn, d)
+	if _, err := planner.PlanEvents(t.Context(), conn, rows[:3]); err != nil {
+		t.Errorf("PlanEvents: %v", err)
+	}
+	for range 2 { // the second call begins with another zone
+		zones, err := planner.PlanZones(t.Context(), conn, rows)
+		if want := []string{"+09:00", "", "-03:30", ""}; err != nil || !slices.Equal(zones, want) {
+			t.Errorf("got the zones %q, %v; want %q", zones, err, want)
+		}
+	}
 }

@@ -17,9 +17,12 @@ type variable struct {
 // this variable when it opens a table; it reads all the other variables for each row.
 const divPrecision = 0
 
+// timeZone is the index of time_zone in the variables array.
+const timeZone = 1
+
 var variables = [...]variable{
 	divPrecision: {"div_precision_increment", defaultOr(slices.Concat(numbers(4, 30), numbers(0, 3)))},
-	{"time_zone", timeZones()},
+	timeZone:     {"time_zone", timeZones()},
 	{"default_week_format", numbers(0, 7)},
 	{"sql_mode", []string{"'" + SQLMode + "'", "'" + SQLMode + ",TIME_TRUNCATE_FRACTIONAL'", "'" + SQLMode + ",PAD_CHAR_TO_FULL_LENGTH'"}},
 	{"lc_time_names", defaultOr(numbers(0, 110))},
