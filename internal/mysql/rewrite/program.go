@@ -78,7 +78,7 @@ func depthChange(s sqltext.Tokens, i int) (change int) {
 		case s.Is(i, "else"):
 			i++
 		case s.Is(i, "declare") && s.Match(i+2, "handler", "for"):
-			i = afterConditions(s, i+4)
+			i = AfterConditions(s, i+4)
 		case s.Is(i, "end", "until"):
 			return change - 1
 		default:
@@ -104,9 +104,9 @@ func afterKeyword(s sqltext.Tokens, from int, keyword string) int {
 	return len(s)
 }
 
-// afterConditions returns the index of the token after the condition list of a DECLARE ... HANDLER
-// statement.
-func afterConditions(s sqltext.Tokens, i int) int {
+// AfterConditions returns the index of the token after the condition list of a DECLARE ... HANDLER
+// statement. The list begins at index i.
+func AfterConditions(s sqltext.Tokens, i int) int {
 	for {
 		i = max(s.Skip(i, "not"), s.Skip(i, "sqlstate"), s.Skip(i, "sqlstate", "value")) + 1
 		if !s.Is(i, ",") {

@@ -73,9 +73,7 @@ func (n name) ofRoutine() name {
 // arguments returns the tokens of a statement after its verb, which is at index i. It skips
 // modifiers such as IGNORE.
 func arguments(s sqltext.Tokens, i int) sqltext.Tokens {
-	for i++; s.Is(i, "low_priority", "high_priority", "delayed", "quick", "ignore", "into"); {
-		i++
-	}
+	i = s.SkipAny(i+1, "low_priority", "high_priority", "delayed", "quick", "ignore", "into")
 	return before(s.From(i), ";")
 }
 

@@ -20,6 +20,9 @@ const TypeFunction = "json_type"
 // treat these rows as equal, and change whichever row it finds first.
 func (s Session) CheckChanges(text string) (reason string, err error) {
 	for _, statement := range sqltext.Tokenize(text, s.Mode).Split(";") {
+		if statement.Is(0, "use") {
+			s.Schema = statement.At(1).Value()
+		}
 		calls := typeCalls(statement)
 		if !statement.Is(0, "update", "delete", "with") || len(calls) == 0 {
 			continue
@@ -39,17 +42,9 @@ func (s Session) CheckChanges(text string) (reason string, err error) {
 // typeCalls returns the text of each call of TypeFunction.
 func typeCalls(s sqltext.Tokens) (calls []string) {
 	for i := range s {
-		if !s.Match(i, TypeFunction, "(") {
-			continue
+		if s.Match(i, TypeFunction, "(") {
+			calls = append(calls, s[i:s.SkipParentheses(i+1)].Join())
 		}
-		var call strings.Builder
-		for j, end := i, s.SkipParentheses(i+1); j < end; j++ {
-			if j > i && s[j].From > s[j-1].To() {
-				call.WriteByte(' ')
-			}
-			call.WriteString(s[j].Text)
-		}
-		calls = append(calls, call.String())
 	}
 	return calls
 }

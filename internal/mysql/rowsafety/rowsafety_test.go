@@ -1,6 +1,7 @@
 package rowsafety
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -29,4 +30,16 @@ func FuzzChecks(f *testing.F) {
 		_, _ = s.CheckChanges(text)
 		_, _ = s.CheckJoins(text)
 	})
+}
+
+func TestCheckChangesFollowsUse(t *testing.T) {
+	s := Session{Schema: "other", Query: func(text string) ([][]string, error) {
+		if strings.Contains(text, fmt.Sprintf("X'%x'", "other")) {
+			return nil, nil
+		}
+		return [][]string{{"j", "json", ""}}, nil
+	}}
+	if reason, err := s.CheckChanges("USE d; DELETE FROM t WHERE JSON_TYPE(j) = 'DOUBLE'"); err != nil || reason == "" {
+		t.Errorf("the statement is not rejected: %v", err)
+	}
 }

@@ -95,8 +95,12 @@ func (f *systemFinder) text(tokens sqltext.Tokens, schema string) {
 // body examines the body of a stored program.
 func (f *systemFinder) body(s sqltext.Tokens, schema string) {
 	f.rows(s, schema)
+	handler := 0 // the index of the statement of the last DECLARE ... HANDLER
 	for i := range s {
-		begins := i == 0 || s.Is(i-1, ";", "begin", "then", "else", "do", "loop", "repeat")
+		if s.Match(i, "handler", "for") {
+			handler = rewrite.AfterConditions(s, i+2)
+		}
+		begins := i == 0 || i == handler || s.Is(i-1, ";", "begin", "then", "else", "do", "loop", "repeat")
 		if begins && s.Is(i, "create", "alter", "drop", "rename", "truncate", "install", "uninstall", "prepare") && !s.Is(i+1, "(") {
 			f.statement(before(s.From(i), ";"), schema)
 		}
@@ -188,7 +192,8 @@ func (f *systemFinder) view(s sqltext.Tokens, schema string) {
 		return
 	}
 	for i := 0; i < from; i++ {
-		if s.Is(i, "(") && s.Is(i+1, "select") {
+		// Skip subqueries. Each has its own SELECT or ORDER BY, but need not begin with it.
+		if s.Is(i, "(") && s[:s.SkipParentheses(i)].Find(i+1, "select", "order") >= 0 {
 			i = max(s.SkipParentheses(i)-1, i)
 		} else if s.Is(i, aggregates...) && s.Is(i+1, "(") {
 			return

@@ -33,6 +33,10 @@ func TestChangesToTheSystemSchemaAreRecognized(t *testing.T) {
 			"ALTER EVENT e DO TRUNCATE mysql.general_log", "CREATE EVENT mysql.e ON SCHEDULE EVERY 1 DAY DO DELETE FROM user",
 			"CREATE VIEW v AS SELECT user, (SELECT COUNT(*) FROM t) FROM mysql.user", "ALTER VIEW v (a) AS (SELECT 1 FROM (t JOIN mysql.db))",
 			"CREATE VIEW v AS TABLE mysql.gtid_executed",
+			"CREATE VIEW v AS SELECT user, (WITH c AS (SELECT 1) SELECT COUNT(*) FROM c) n FROM mysql.user",
+			"CREATE VIEW v AS SELECT user, ((SELECT 1) INTERSECT SELECT COUNT(*) FROM t) n FROM mysql.user",
+			"CREATE PROCEDURE p() BEGIN DECLARE EXIT HANDLER FOR SQLEXCEPTION DROP TABLE mysql.time_zone; END",
+			"CREATE PROCEDURE p() BEGIN DECLARE EXIT HANDLER FOR NOT FOUND, SQLSTATE '45000' TRUNCATE mysql.db; END",
 		},
 		1044: {
 			"DROP DATABASE mysql", "USE mysql; ALTER DATABASE CHARACTER SET latin1", "CREATE PROCEDURE mysql.p() DO 1",
@@ -60,6 +64,7 @@ func TestChangesToTheSystemSchemaAreRecognized(t *testing.T) {
 			"USE mysql; SET @s = CONCAT('DROP TABLE ', @t); PREPARE s FROM @s", "USE mysql; CREATE PROCEDURE d.p() DELETE FROM t",
 			"CREATE ALGORITHM = TEMPTABLE VIEW v AS SELECT user FROM mysql.user", "CREATE VIEW v AS SELECT COUNT(*) FROM mysql.user",
 			"CREATE VIEW v AS SELECT DISTINCT user FROM mysql.user", "CREATE VIEW v AS SELECT a FROM t WHERE a IN (SELECT user FROM mysql.user)",
+			"CREATE VIEW v AS SELECT ((SELECT 1) + COUNT(*)) FROM mysql.user",
 			"CREATE VIEW v AS (", "PREPARE s FROM @", "CREATE TEMPORARY TABLE", "CREATE VIEW",
 		},
 	} {
