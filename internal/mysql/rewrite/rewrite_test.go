@@ -147,6 +147,7 @@ func TestDumpsFromOlderServersAreRewritten(t *testing.T) {
 			"CREATE TABLE `b` (`n` text COLLATE utf8mb4_0900_ai_ci) DEFAULT COLLATE=utf8mb4_0900_ai_ci"},
 		{"ALTER TABLE `b` `ENCRYPTED`=NO", "ALTER TABLE `b` ENCRYPTION='N'"},
 		{"/*M!100616 SET @X=1 */", "="},
+		{"/*!50003 SET collation_connection  = utf8mb3_uca1400_as_cs */", "/*!50003 SET collation_connection  = utf8mb3_bin */"},
 		{"/*!50003 SET collation_connection  = utf8mb4_uca1400_as_cs */", "/*!50003 SET collation_connection  = utf8mb4_0900_as_cs */"},
 		{"/*!100401 SET sql_log_bin=0 */", "="},
 	})

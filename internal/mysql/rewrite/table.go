@@ -118,13 +118,8 @@ func (r *rewriter) collations(s sqltext.Tokens) {
 // collation replaces a MariaDB Unicode 14 collation with the closest MySQL collation. It applies
 // only in a dump.
 func (r *rewriter) collation(name sqltext.Token) {
-	charset, variant, found := strings.Cut(name.Lower(), "_uca1400_")
-	variant = strings.TrimPrefix(variant, "nopad_")
-	switch {
-	case !found || !r.session.inDump():
-	case charset == "utf8mb3":
-		r.replace(sqltext.Tokens{name}, "utf8mb3_unicode_ci", ruleCollation)
-	case charset == "utf8mb4" && slices.Contains([]string{"ai_ci", "as_ci", "as_cs"}, variant):
-		r.replace(sqltext.Tokens{name}, "utf8mb4_0900_"+variant, ruleCollation)
+	if r.session.inDump() && strings.Contains(name.Lower(), "_uca1400_") {
+		closest, _ := mariadb.ClosestCollation(name.Lower())
+		r.replace(sqltext.Tokens{name}, closest, ruleCollation)
 	}
 }
