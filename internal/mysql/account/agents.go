@@ -56,7 +56,7 @@ func (a *Agents) WriteInitFile() error { return a.writeInitFile(a.Password()) }
 func (a *Agents) writeInitFile(secret string) error {
 	script := strings.Join(append(sqladmin.AcceptAnyPassword(), initScript(secret)), ";\n")
 	if err := writeSecret(a.files.InitFile, script); err != nil {
-		return fmt.Errorf("write the account file: %w", err)
+		return fmt.Errorf("write the init file: %w", err)
 	}
 	return nil
 }

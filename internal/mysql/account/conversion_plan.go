@@ -151,7 +151,7 @@ func (g *grantTables) completeRevokes() (statements []string) {
 func (g *grantTables) liftRestrictions(everywhere bool) (statements []string) {
 	for _, e := range g.grantees {
 		held := slices.DeleteFunc(e.global.names(), func(p string) bool { return !slices.Contains(rewrite.SystemWrites, p) })
-		own := slices.ContainsFunc(e.restrictions, func(r restriction) bool { return !r.ofCluster() })
+		own := slices.ContainsFunc(e.restrictions, func(r restriction) bool { return !r.createdByPhxSQL() })
 		if len(held) > 0 && !own && (everywhere || len(e.restrictions) > 0) {
 			statements = append(statements, "GRANT "+strings.Join(held, ", ")+" ON *.* TO "+e.name)
 		}
@@ -163,7 +163,7 @@ func (g *grantTables) liftRestrictions(everywhere bool) (statements []string) {
 func (g *grantTables) obstacles() (found []string) {
 	for _, e := range g.grantees {
 		for _, r := range e.restrictions {
-			if !r.ofCluster() {
+			if !r.createdByPhxSQL() {
 				found = append(found, fmt.Sprintf("%s has a partial revoke on %s", e.name, sqltext.Name(r.Database)))
 			}
 		}

@@ -69,9 +69,9 @@ type restriction struct {
 	Privileges []string
 }
 
-// ofCluster reports whether an earlier PhxSQL release may have created this partial revoke. Those
+// createdByPhxSQL reports whether an earlier PhxSQL release may have created this partial revoke. Those
 // releases protect the mysql schema by revoking the write privileges on it.
-func (r restriction) ofCluster() bool {
+func (r restriction) createdByPhxSQL() bool {
 	return r.Database == "mysql" && !slices.ContainsFunc(r.Privileges, func(p string) bool { return !slices.Contains(rewrite.SystemWrites, p) })
 }
 

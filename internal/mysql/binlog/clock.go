@@ -64,12 +64,12 @@ func (c *Clock) NextAlone(events []byte) (gtid, rest []byte) { return c.next(eve
 // incomplete, the whole input is returned as the remaining events.
 func (c *Clock) Next(events []byte) (gtid, rest []byte) { return c.next(events, false) }
 
-func (c *Clock) next(events []byte, alone bool) (gtid, rest []byte) {
+func (c *Clock) next(events []byte, serial bool) (gtid, rest []byte) {
 	event, rest, err := Cut(events)
 	if err != nil {
 		return nil, events
 	}
-	return c.Write(event, alone, c.Read(event)), rest
+	return c.Write(event, serial, c.Read(event)), rest
 }
 
 // Read takes the GTID event of the next transaction, and returns the transaction's sequence number
@@ -94,9 +94,9 @@ func (c *Clock) Read(event []byte) Order {
 // The parameter contained holds the results of Read: one for a single transaction, or one for each
 // of the consecutive transactions that are merged into a batch. A batch has only one sequence
 // number, which would leave a gap in the numbers. At a gap, a replica waits for all its workers, so
-// Write renumbers later transactions to close the gap. If the parameter alone is true, the replica
+// Write renumbers later transactions to close the gap. If the parameter serial is true, the replica
 // applies the transaction serially.
-func (c *Clock) Write(event []byte, alone bool, contained ...Order) []byte {
+func (c *Clock) Write(event []byte, serial bool, contained ...Order) []byte {
 	c.event = append(c.event[:0], event...)
 	first, last := contained[0].Sequence, contained[len(contained)-1].Sequence
 	if first == 0 {
@@ -111,7 +111,7 @@ func (c *Clock) Write(event []byte, alone bool, contained ...Order) []byte {
 	if c.Workers > 0 {
 		after = max(after, number-c.Workers)
 	}
-	if alone || HasStatements(event) {
+	if serial || HasStatements(event) {
 		after, c.barrier = number-1, number
 	}
 	c.recent[c.written%len(c.recent)] = written{first, number}

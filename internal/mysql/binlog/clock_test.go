@@ -44,13 +44,13 @@ func TestSequenceNumbersIncreaseAcrossLogs(t *testing.T) {
 		},
 		// An earlier master becomes the master again. Its sequence numbers increase, but do not account for the
 		// other master's transactions.
-		"a master of before comes back": {
+		"an earlier master returns": {
 			{1, numbers{12, 14}, numbers{12, 14}},
 			{2, numbers{0, 1}, numbers{14, 15}},
 			{1, numbers{3, 20}, numbers{15, 16}},
 			{1, numbers{20, 21}, numbers{16, 17}},
 		},
-		"some have none": {
+		"transaction without a logical clock": {
 			{1, numbers{12, 14}, numbers{12, 14}},
 			{3, numbers{0, 0}, numbers{0, 0}},
 			{1, numbers{13, 15}, numbers{13, 15}},

@@ -44,8 +44,8 @@ func ParseGTID(event Event) (Transaction, error) {
 	if err != nil {
 		return Transaction{}, fmt.Errorf("parse %v event: %w", event.Type(), err)
 	}
-	if t.GTID.GNO < 1 || t.GTID.GNO > gtid.MaxGNO {
-		return Transaction{}, fmt.Errorf("parse %v event: number %d: %w", event.Type(), t.GTID.GNO, ErrMalformed)
+	if t, err = t.checkGTID(event); err != nil {
+		return Transaction{}, err
 	}
 	if t.Length < uint64(len(event)) {
 		return Transaction{}, fmt.Errorf("parse %v event: transaction of %d bytes, the event alone has %d: %w",
@@ -82,23 +82,29 @@ func lengthAt(b []byte) int {
 }
 
 func parseClassic(b []byte) (Transaction, error) {
-	le := binary.LittleEndian
 	if len(b) < classicMinSize {
 		return Transaction{}, fmt.Errorf("body of %d bytes: %w", len(b), ErrMalformed)
 	}
 	if b[25] != clockType {
 		return Transaction{}, fmt.Errorf("logical clock of type %d: %w", b[25], ErrMalformed)
 	}
-	var t Transaction
-	copy(t.GTID.UUID[:], b[1:])
-	t.GTID.GNO = int64(le.Uint64(b[17:]))
-	t.LastCommitted = int64(le.Uint64(b[26:]))
-	t.SequenceNumber = int64(le.Uint64(b[34:]))
+	t := parseFixed(b)
 	c := wire.Cursor{Rest: b[lengthAt(b):]}
 	if t.Length = c.Lenenc(); c.Bad {
 		return Transaction{}, fmt.Errorf("no transaction length: %w", ErrMalformed)
 	}
 	return t, nil
+}
+
+// parseFixed reads the GTID and the logical clock from the body of a classic GTID event.
+func parseFixed(b []byte) Transaction {
+	le := binary.LittleEndian
+	var t Transaction
+	copy(t.GTID.UUID[:], b[1:])
+	t.GTID.GNO = int64(le.Uint64(b[17:]))
+	t.LastCommitted = int64(le.Uint64(b[26:]))
+	t.SequenceNumber = int64(le.Uint64(b[34:]))
+	return t
 }
 
 // The body of a tagged GTID event is a message in the format of the mysql::serialization library.
@@ -113,7 +119,6 @@ const (
 	fieldLastCommitted  = 4
 	fieldSequenceNumber = 5
 	fieldCommitTime     = 6
-	fieldOriginalTime   = 7
 	fieldLength         = 8
 )
 

@@ -1,7 +1,6 @@
 package binlog
 
 import (
-	"encoding/binary"
 	"fmt"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
@@ -25,11 +24,7 @@ func ParseOldGTID(event []byte) (Transaction, error) {
 		}
 		return t.checkGTID(event)
 	}
-	le := binary.LittleEndian
-	t := Transaction{LastCommitted: int64(le.Uint64(b[26:])), SequenceNumber: int64(le.Uint64(b[34:]))}
-	copy(t.GTID.UUID[:], b[1:])
-	t.GTID.GNO = int64(le.Uint64(b[17:]))
-	return t.checkGTID(event)
+	return parseFixed(b).checkGTID(event)
 }
 
 // checkGTID validates the transaction's GTID. If the event is an anonymous GTID event, it sets the
@@ -40,7 +35,7 @@ func (t Transaction) checkGTID(event []byte) (Transaction, error) {
 		return t, nil
 	}
 	if t.GTID.GNO < 1 || t.GTID.GNO > gtid.MaxGNO {
-		return Transaction{}, fmt.Errorf("parse gtid event: number %d: %w", t.GTID.GNO, ErrMalformed)
+		return Transaction{}, fmt.Errorf("parse %v event: number %d: %w", Type(event[4]), t.GTID.GNO, ErrMalformed)
 	}
 	return t, nil
 }

@@ -94,12 +94,12 @@ func TestPackRejectsUnsupportedOrIncompleteTransactions(t *testing.T) {
 	binary.LittleEndian.PutUint32(cut[9:], uint32(len(cut)+1))
 	for name, c := range map[string]struct{ event, others []byte }{
 		"a statement":                   {gtidOf(500), eventsOf(10, Query)},
-		"a table made from rows":        {gtidOf(500), eventsOf(10, Query, Query, TableMap, WriteRows, XID)},
+		"CREATE TABLE ... SELECT":       {gtidOf(500), eventsOf(10, Query, Query, TableMap, WriteRows, XID)},
 		"prepared by XA":                {gtidOf(500), eventsOf(10, Query, TableMap, WriteRows, Query, XAPrepare)},
 		"packed already":                {gtidOf(500), eventsOf(10, TransactionPayload)},
-		"its end is still to come":      {gtidOf(500), eventsOf(10, Query, TableMap, WriteRows)},
+		"no commit event":               {gtidOf(500), eventsOf(10, Query, TableMap, WriteRows)},
 		"an event is cut":               {gtidOf(500), cut},
-		"two of them":                   {gtidOf(500), append(slices.Clone(rows), rows...)},
+		"two transactions":              {gtidOf(500), append(slices.Clone(rows), rows...)},
 		"a GTID with a tag":             {tagged, rows},
 		"a GTID event without a length": {gtidOf(500)[:HeaderSize+classicFixed+7+ChecksumSize], rows},
 		"nothing":                       {gtidOf(500), nil},

@@ -42,7 +42,7 @@ func (c *Conn) Handshake(cfg Config) error {
 			return fmt.Errorf("begin TLS: %w", err)
 		}
 	} else if cfg.RequireTLS {
-		return errors.New("the server has no TLS")
+		return errors.New("the server does not support TLS")
 	}
 	if c.o.LegacyAuth {
 		login.Plugin = g.Plugin

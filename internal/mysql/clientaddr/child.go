@@ -53,7 +53,7 @@ func Launch() {
 // wrap makes cmd start through the launcher.
 func wrap(cmd *exec.Cmd, end *os.File) error {
 	if !canLaunch.Load() {
-		return errors.New("this program cannot start itself")
+		return errors.New("clientaddr.Launch was not called")
 	}
 	if len(cmd.ExtraFiles) > 0 || len(cmd.Args) == 0 {
 		return errors.New("the command has extra files or no arguments")
@@ -100,7 +100,7 @@ func installFilter() (int, error) {
 
 func reason(errno syscall.Errno) string {
 	if errno == unix.EBUSY {
-		return " (the container's own filter has the only listener)"
+		return " (another seccomp filter already has a listener)"
 	}
 	return ""
 }

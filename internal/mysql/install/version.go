@@ -49,7 +49,7 @@ func (v Version) AtLeast(major, minor int) bool {
 
 func (v Version) check() error {
 	if v.Flavor == "MariaDB" {
-		return fmt.Errorf("%s is not supported: it releases unconfirmed commits "+
+		return fmt.Errorf("%s is not supported: it reports success for unacknowledged commits "+
 			"(hint: install MySQL or Percona Server >= %d.%d, or specify an installation with %s)",
 			v, minMajor, minMinor, EnvBasedir)
 	}

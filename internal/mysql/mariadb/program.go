@@ -38,7 +38,7 @@ func (p Program) Translate() (Program, []Change) {
 		// Make MySQL refuse the program, by adding an SQL mode that it has never had. The modes
 		// ORACLE and MSSQL are not enough for that: MySQL 5.7 had them too, so a later step could
 		// remove them as obsolete.
-		p.SQLMode += "," + ownModes[0]
+		p.SQLMode += "," + mariaDBOnlyModes[0]
 		c.add(Feature, "sql_mode "+strings.Join(missing, ","))
 	}
 	s := sqltext.Tokenize(p.Text, p.Mode)
@@ -58,13 +58,13 @@ func (p Program) Translate() (Program, []Change) {
 }
 
 var (
-	// ownModes are the SQL modes that MySQL has never had, and that change the meaning of statements.
-	ownModes = []string{"SIMULTANEOUS_ASSIGNMENT", "EMPTY_STRING_IS_NULL"}
+	// mariaDBOnlyModes are the SQL modes that MySQL has never had, and that change the meaning of statements.
+	mariaDBOnlyModes = []string{"SIMULTANEOUS_ASSIGNMENT", "EMPTY_STRING_IS_NULL"}
 	// dialectModes change the syntax that MariaDB accepts.
 	dialectModes = []string{"ORACLE", "MSSQL"}
-	// idleModes are MariaDB's SQL modes that have no effect on any statement that is valid in
+	// ignoredModes are MariaDB's SQL modes that have no effect on any statement that is valid in
 	// MySQL.
-	idleModes = strings.Fields(`
+	ignoredModes = strings.Fields(`
 		DB2 IGNORE_BAD_TABLE_OPTIONS MAXDB MYSQL323 MYSQL40 NO_AUTO_CREATE_USER NO_FIELD_OPTIONS NO_KEY_OPTIONS
 		NO_TABLE_OPTIONS POSTGRESQL`)
 )
@@ -77,11 +77,11 @@ func SQLMode(value string) (translated string, missing []string) {
 	fraction := []string{"TIME_TRUNCATE_FRACTIONAL"}
 	for mode := range strings.SplitSeq(value, ",") {
 		switch {
-		case mode == "", slices.Contains(idleModes, mode):
+		case mode == "", slices.Contains(ignoredModes, mode):
 		case mode == "TIME_ROUND_FRACTIONAL":
 			fraction = nil
 		case mode == "ANSI", mode == "TRADITIONAL": // skip these combination modes: their components are also listed, and MySQL's ANSI implies further modes
-		case slices.Contains(ownModes, mode), slices.Contains(dialectModes, mode):
+		case slices.Contains(mariaDBOnlyModes, mode), slices.Contains(dialectModes, mode):
 			missing = append(missing, mode)
 		default:
 			modes = append(modes, mode)

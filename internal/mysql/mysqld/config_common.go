@@ -92,8 +92,8 @@ type runtimeOptions struct {
 func newRuntimeOptions(options map[string]string, zone string) runtimeOptions {
 	l := runtimeOptions{options: map[string]string{}, zone: zone}
 	for name, v := range options {
-		usual, _ := CommonOption(name)
-		l.options[usual] = v
+		normalized, _ := CommonOption(name)
+		l.options[normalized] = v
 	}
 	return l
 }
@@ -180,8 +180,8 @@ func (o *Options) wanted() map[string]string {
 	}
 	all = maps.Clone(all)
 	maps.DeleteFunc(all, func(name, _ string) bool {
-		usual, _ := CommonOption(name)
-		_, set := o.forAll[usual]
+		normalized, _ := CommonOption(name)
+		_, set := o.forAll[normalized]
 		return set
 	})
 	if all == nil {
@@ -242,8 +242,9 @@ func setAfterStart(options map[string]string) []string {
 // file, because a server with empty time zone tables refuses to start with a named zone.
 func namedZone(options map[string]string) string {
 	for name, v := range options {
-		if usual, _ := CommonOption(name); usual == "default_time_zone" && v != "" && !strings.EqualFold(v, "SYSTEM") && !strings.ContainsAny(v[:1], "+-") {
-			return usual
+		normalized, _ := CommonOption(name)
+		if normalized == "default_time_zone" && v != "" && !strings.EqualFold(v, "SYSTEM") && !strings.ContainsAny(v[:1], "+-") {
+			return normalized
 		}
 	}
 	return ""
@@ -294,24 +295,24 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 	o.applying.Lock()
 	defer o.applying.Unlock()
 	o.mu.Lock()
-	told, want, proc := o.applied, newRuntimeOptions(o.wanted(), o.zone), o.life.current()
+	applied, want, proc := o.applied, newRuntimeOptions(o.wanted(), o.zone), o.life.current()
 	want.connections, want.persisted = o.wantedConnections(), o.persisted
 	o.mu.Unlock()
 	if proc == nil {
 		return nil, false, nil
 	}
-	if told.zone != want.zone {
+	if applied.zone != want.zone {
 		left = append(left, "time_zone")
 	}
-	now := maps.Clone(told.options)
-	for _, name := range assignmentOrder(told.options, want.options) {
+	now := maps.Clone(applied.options)
+	for _, name := range assignmentOrder(applied.options, want.options) {
 		value, set := want.options[name]
 		assignment, args := o.assignment(name, value, set)
 		err := o.Exec(ctx, "change option "+name, "SET "+assignment, args...)
 		var refused *mysql.MySQLError
 		switch {
 		case errors.As(err, &refused):
-			static := refused.Number == errReadOnlyVariable || refused.Number == errUnknownVariable
+			static := refused.Number == errReadOnlyVariable || refused.Number == wire.CodeUnknownVariable
 			left, restart = append(left, name), restart || static && !slices.Contains(TokenOptions(), name)
 			continue
 		case err != nil:
@@ -328,10 +329,10 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 	} else if err != nil {
 		return left, restart, err
 	}
-	if err := o.applyPersisted(ctx, told.persisted, want.persisted); err != nil {
+	if err := o.applyPersisted(ctx, applied.persisted, want.persisted); err != nil {
 		return left, restart, err
 	}
-	connections, err := o.applyConnections(ctx, told.connections, want.connections)
+	connections, err := o.applyConnections(ctx, applied.connections, want.connections)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.life.current() == proc {
@@ -358,11 +359,8 @@ func assignmentOrder(from, to map[string]string) []string {
 	return names
 }
 
-// Error codes for setting an option that the server reads only at startup.
-const (
-	errReadOnlyVariable = 1238
-	errUnknownVariable  = 1193 // the option has no system variable
-)
+// errReadOnlyVariable is the error code for setting an option that the server reads only at startup.
+const errReadOnlyVariable = 1238
 
 // ErrEmptyValue means that an option cannot be set to the empty string, because an option without a
 // value means ON.
@@ -424,7 +422,7 @@ func (o *Options) assignment(name, value string, set bool) (text string, args []
 // leaves the option at MySQL's default.
 func (c Config) preference(name string) (value string, ok bool) {
 	var f optionFile
-	c.preferences(&f)
+	c.writeDefaults(&f)
 	for line := range strings.Lines(f.b.String()) {
 		if value, ok := strings.CutPrefix(strings.TrimSpace(line), name+"="); ok {
 			return value, true

@@ -94,11 +94,11 @@ func (f *optionFile) common() {
 // and last the options that safety depends on, so that they take precedence.
 func (c Config) runOptionFile() string {
 	var f optionFile
-	c.preferences(&f)
+	c.writeDefaults(&f)
 	f.comment("the user's options")
 	later := setAfterStart(c.Options)
 	for _, name := range slices.Sorted(maps.Keys(c.Options)) {
-		if usual, _ := CommonOption(name); slices.Contains(later, usual) {
+		if normalized, _ := CommonOption(name); slices.Contains(later, normalized) {
 			continue
 		}
 		if v := c.Options[name]; v == "" && !textOptions[canonical(name)] {
@@ -112,7 +112,7 @@ func (c Config) runOptionFile() string {
 	return f.String()
 }
 
-func (c Config) preferences(f *optionFile) {
+func (c Config) writeDefaults(f *optionFile) {
 	f.comment("defaults")
 	f.set("binlog_row_image", "FULL")              // binary log consumers need full rows
 	f.set("binlog_row_metadata", "FULL")           // binary log consumers also need the column names

@@ -32,9 +32,9 @@ func (o *Options) applyPersisted(ctx context.Context, from, to map[string]string
 	for _, name := range sqladmin.ChangedOptions(from, to) {
 		var err error
 		if value, wanted := to[name]; wanted {
-			err = o.Exec(ctx, "list "+name, "SET PERSIST_ONLY "+name+" = ?", sqladmin.GlobalValue(value))
+			err = o.Exec(ctx, "persist "+name, "SET PERSIST_ONLY "+name+" = ?", sqladmin.GlobalValue(value))
 		} else {
-			err = o.Exec(ctx, "unlist "+name, "RESET PERSIST IF EXISTS "+name)
+			err = o.Exec(ctx, "reset persisted "+name, "RESET PERSIST IF EXISTS "+name)
 		}
 		if err != nil && !wire.IsServerError(err) {
 			return err

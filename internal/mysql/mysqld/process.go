@@ -59,10 +59,8 @@ func spawn(cmd *exec.Cmd) (*process, error) {
 
 // signal sends sig unless the process has been reaped.
 func (p *process) signal(sig syscall.Signal) error {
-	select {
-	case <-p.exited:
+	if !p.running() {
 		return nil
-	default:
 	}
 	err := syscall.Kill(p.pid, sig)
 	if err == nil || errors.Is(err, syscall.ESRCH) {

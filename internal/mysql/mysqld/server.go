@@ -354,10 +354,10 @@ var errWrongServer = errors.New("the server is misconfigured")
 func (s *Server) verify(ctx context.Context) error {
 	var id uint64
 	var readOnly, semiSync, wait, replicaUpdates int
-	err := s.QueryRow(ctx, "ask mysqld", `SELECT @@GLOBAL.server_id, @@GLOBAL.super_read_only,
+	err := s.QueryRow(ctx, "verify the configuration of mysqld", `SELECT @@GLOBAL.server_id, @@GLOBAL.super_read_only,
 		@@GLOBAL.rpl_semi_sync_source_enabled, @@GLOBAL.rpl_semi_sync_source_wait_no_replica,
 		@@GLOBAL.log_replica_updates`, &id, &readOnly, &semiSync, &wait, &replicaUpdates)
-	if wire.HasCode(err, wire.CodeAccessDenied, errUnknownVariable) {
+	if wire.HasCode(err, wire.CodeAccessDenied, wire.CodeUnknownVariable) {
 		return fmt.Errorf("%w: %w", errWrongServer, err) // the account or a variable is missing
 	}
 	if err != nil {

@@ -135,11 +135,7 @@ func (s *supervisor) recordExit(p *process, offset int64) {
 }
 
 // Running reports whether the server process is running and has responded at least once.
-func (s *supervisor) Running() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.proc != nil && s.ready && s.proc.running()
-}
+func (s *supervisor) Running() bool { return s.current() != nil }
 
 // PID returns the process ID of the running server, or 0.
 func (s *supervisor) PID() int {

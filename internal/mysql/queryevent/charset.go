@@ -84,8 +84,8 @@ func (st queryStatus) escapeLetters(part string) string {
 // after each shortened string.
 //
 // Unescaping a string twice would corrupt it. If the text might have been unescaped before, set the
-// parameter again to true. A string that is followed by a space is then left unchanged.
-func unescapeHead(text []byte, mode sqltext.Mode, again bool) {
+// parameter mayBeUnescaped to true. A string that is followed by a space is then left unchanged.
+func unescapeHead(text []byte, mode sqltext.Mode, mayBeUnescaped bool) {
 	head := sqltext.Head(string(text), mode, headTokens)
 	open := head.Find(0, "(")
 	if kind := ddl.Parse(head).Kind; kind != ddl.Procedure && kind != ddl.Function || open < 0 {
@@ -96,7 +96,7 @@ func unescapeHead(text []byte, mode sqltext.Mode, again bool) {
 	escaped.NoBackslashEscapes = false
 	for _, p := range parts {
 		for _, t := range sqltext.Tokenize(string(text[p.from:p.to]), escaped) {
-			if end := p.from + t.To(); again && end < len(text) && text[end] == ' ' {
+			if end := p.from + t.To(); mayBeUnescaped && end < len(text) && text[end] == ' ' {
 				continue
 			}
 			if plain := "'" + strings.ReplaceAll(t.Value(), "'", "''") + "'"; t.Kind == sqltext.String && len(plain) <= len(t.Text) {

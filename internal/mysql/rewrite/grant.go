@@ -17,9 +17,8 @@ var equivalents = map[string][]string{
 	// instead.
 	"BACKUP_ADMIN": nil,
 	// REPLICATION SLAVE is replaced, because it would let a client acknowledge commits as a
-	// semi-sync replica. GROUP_REPLICATION_STREAM serves only as a marker that the account may
-	// replicate.
-	"REPLICATION SLAVE": {"GROUP_REPLICATION_STREAM"},
+	// semi-sync replica.
+	"REPLICATION SLAVE": {ReadPrivilege},
 	"ALL":               allClientPrivileges,
 	"ALL PRIVILEGES":    allClientPrivileges,
 }

@@ -91,7 +91,7 @@ func TestRewriteCascadesCorrectsEventsThatStopReplicas(t *testing.T) {
 		if !bytes.Equal(before, logged) {
 			t.Error("the input was modified")
 		}
-		if fmt.Fprintln(out, map[bool]string{true: "mended", false: "as logged"}[ok]); !ok {
+		if fmt.Fprintln(out, map[bool]string{true: "corrected", false: "as logged"}[ok]); !ok {
 			rewritten = logged
 		}
 		out.events(t, rewritten)

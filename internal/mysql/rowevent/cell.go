@@ -64,13 +64,13 @@ func appendBigEndian(b []byte, v uint64, size int) []byte {
 	return append(b, binary.BigEndian.AppendUint64(nil, v)[8-size:]...)
 }
 
-// moment is a parsed date, time, or both. It need not be a valid date.
-type moment struct {
+// dateTime is a parsed date, time, or both. It need not be a valid date.
+type dateTime struct {
 	negative                                       bool
 	year, month, day, hour, minute, second, micros uint64
 }
 
-func parseMoment(text string) (m moment, err error) {
+func parseDateTime(text string) (m dateTime, err error) {
 	rest, negative := strings.CutPrefix(text, "-")
 	rest, digits, _ := strings.Cut(rest, ".")
 	fields := []*uint64{&m.micros, &m.year, &m.month, &m.day, &m.hour, &m.minute, &m.second}
@@ -91,12 +91,12 @@ func parseMoment(text string) (m moment, err error) {
 
 // packed returns the date and time in MySQL's packed DATETIME format, without fractional seconds.
 // It is the inverse of formatPacked.
-func (m moment) packed() uint64 {
+func (m dateTime) packed() uint64 {
 	return (m.year*13+m.month)<<22 | m.day<<17 | m.hour<<12 | m.minute<<6 | m.second
 }
 
 // signed negates v, in two's complement, if m is a negative time.
-func (m moment) signed(v uint64) uint64 {
+func (m dateTime) signed(v uint64) uint64 {
 	if m.negative {
 		return -v
 	}
@@ -106,7 +106,7 @@ func (m moment) signed(v uint64) uint64 {
 // encodeTemporal converts the text of a date or time to the binary log's encoding. It is the
 // inverse of Column.temporal.
 func (col *Column) encodeTemporal(text string) ([]byte, error) {
-	m, err := parseMoment(text)
+	m, err := parseDateTime(text)
 	size := int(col.meta+1) / 2
 	part := m.micros / uint64(math.Pow10(6-2*size))
 	switch col.kind {

@@ -52,7 +52,7 @@ func encodeNode(n table.JSONNode) (jsonPart, error) {
 	}
 	for _, kind := range []byte{typeDate, typeTime, typeDateTime, typeTimestamp} {
 		if n.Code == opaqueCodes[kind] {
-			m, err := parseMoment(text)
+			m, err := parseDateTime(text)
 			return opaquePart(kind, binary.LittleEndian.AppendUint64(nil, m.signed(m.packed()<<24|m.micros))), err
 		}
 	}

@@ -43,7 +43,7 @@ type netChange struct {
 // number is negative for deletions.
 type netRow struct {
 	image imageRef
-	gain  int32
+	delta int32
 }
 
 func (n *netChange) each(kind binlog.Type, body []byte, f func(*RawChange) error) error {
@@ -55,13 +55,13 @@ func (n *netChange) each(kind binlog.Type, body []byte, f func(*RawChange) error
 func (n *netChange) add(kind binlog.Type, body []byte) bool {
 	var scratch []byte
 	old := len(n.rows)
-	count := func(m Image, gain int32) bool {
+	count := func(m Image, delta int32) bool {
 		if slices.ContainsFunc(m, func(c Cell) bool { return c.State == Absent || c.State == Diff }) {
 			return false
 		}
 		if m != nil { // re-encode the image, which clears the unused bits of its NULL bitmap
 			scratch = n.table.appendImage(scratch[:0], m)
-			n.rows = append(n.rows, netRow{n.store.add(scratch), gain})
+			n.rows = append(n.rows, netRow{n.store.add(scratch), delta})
 		}
 		return true
 	}
@@ -94,8 +94,8 @@ func (n *netChange) combine() {
 			slots[at] = int32(i + 1)
 			continue
 		}
-		n.rows[slots[at]-1].gain += r.gain
-		r.gain = 0
+		n.rows[slots[at]-1].delta += r.delta
+		r.delta = 0
 	}
 }
 
@@ -143,11 +143,11 @@ func (n *netChange) flush(out func([]byte) error, end bool) error {
 // identical rows, the total cost is therefore lowest with 4√d rows per event.
 func (n *netChange) deletions() (events []netEvent) {
 	for _, r := range n.rows {
-		if r.gain >= 0 {
+		if r.delta >= 0 {
 			continue
 		}
-		perEvent := max(minIdentical, int(4*math.Sqrt(float64(-r.gain))))
-		for i := range int(-r.gain) {
+		perEvent := max(minIdentical, int(4*math.Sqrt(float64(-r.delta))))
+		for i := range int(-r.delta) {
 			if i/perEvent == len(events) {
 				events = append(events, netEvent{kind: binlog.DeleteRows})
 			}
@@ -161,7 +161,7 @@ func (n *netChange) deletions() (events []netEvent) {
 func (n *netChange) insertions() (events []netEvent) {
 	size := insertEventSize
 	for _, r := range n.rows {
-		for range r.gain {
+		for range r.delta {
 			if size >= insertEventSize {
 				events, size = append(events, netEvent{kind: binlog.WriteRows}), 0
 			}

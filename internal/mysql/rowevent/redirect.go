@@ -109,7 +109,7 @@ func (r *Reinsertion) body(b []byte) error {
 func (r *Reinsertion) rename() error {
 	m, ok := ReadMapHead(r.tableMap)
 	if !ok || !binlog.Verify(r.tableMap) {
-		return fmt.Errorf("rewrite reinsertion: damaged table map: %w", binlog.ErrMalformed)
+		return fmt.Errorf("rewrite reinsertion: corrupt table map: %w", binlog.ErrMalformed)
 	}
 	body := append([]byte(nil), r.tableMap[binlog.HeaderSize:rowsHeadEnd]...)
 	for _, name := range []string{r.schema, r.name} {

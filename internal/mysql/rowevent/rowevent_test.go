@@ -28,9 +28,7 @@ func (l *lines) WantsRows() bool { return true }
 func (l *lines) Row(raw *RawChange) error {
 	c := raw.Format()
 	fmt.Fprintf(l, "  %s.%s key=%v whole=%v named=%v\n", c.Schema, c.Table, c.Key, c.Whole, c.Named)
-	for name, row := range map[string]Row{"before": c.Before, "after": nil} {
-		l.row(name, row)
-	}
+	l.row("before", c.Before)
 	l.row("after", c.After)
 	return nil
 }

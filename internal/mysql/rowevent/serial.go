@@ -36,12 +36,8 @@ func (d *SerialDetector) MustRunAlone(events []byte) bool {
 				keyless = append(keyless, m.ID)
 			}
 		}
-		if r, ok := readRowsHead(event); ok && event.Type() != binlog.WriteRows {
-			for _, id := range keyless {
-				if id == r.table {
-					return true
-				}
-			}
+		if r, ok := readRowsHead(event); ok && event.Type() != binlog.WriteRows && slices.Contains(keyless, r.table) {
+			return true
 		}
 	}
 	return last != binlog.XID && last != binlog.Query && last != binlog.XAPrepare

@@ -24,9 +24,6 @@ const (
 	HeaderSize = 2
 
 	flagNeedAck = 1
-
-	// MaxFileName is the longest name of a binlog file in an acknowledgement.
-	MaxFileName = 511
 )
 
 // ErrMalformed is wrapped by every error about an invalid semi-sync packet.

@@ -150,7 +150,8 @@ func FuzzParse(f *testing.F) {
 
 // ParseAck reads the payload of an acknowledgement.
 func ParseAck(b []byte) (Position, error) {
-	if len(b) < 1+8+1 || len(b) > 1+8+MaxFileName || b[0] != Magic {
+	const maxFileName = 511
+	if len(b) < 1+8+1 || len(b) > 1+8+maxFileName || b[0] != Magic {
 		return Position{}, fmt.Errorf("parse semi-sync acknowledgement of %d bytes: %w", len(b), ErrMalformed)
 	}
 	return Position{File: string(b[9:]), Pos: binary.LittleEndian.Uint64(b[1:])}, nil

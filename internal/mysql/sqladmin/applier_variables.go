@@ -13,7 +13,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
@@ -187,11 +186,11 @@ func (v *ApplierVariables) endClientsAfter(ctx context.Context, newest uint64) e
 // session variables. An open table keeps some variables, such as div_precision_increment, from the
 // session that opened it. All sessions then use those values for as long as the table is cached.
 func (v *ApplierVariables) closeTables(ctx context.Context) error {
-	conn, err := v.replica.db.Conn(ctx)
+	conn, end, err := v.replica.Session(ctx)
 	if err != nil {
 		return fmt.Errorf("close open tables: %w", err)
 	}
-	defer reconnect.Discard(conn)
+	defer end()
 	// Tables that are in use at the timeout are closed when their statements end.
 	if err := table.Exec(ctx, conn, ShortLockWait, "FLUSH LOCAL TABLES"); err != nil && !wire.HasCode(err, wire.CodeLockWaitTimeout) {
 		return fmt.Errorf("close open tables: %w", err)

@@ -136,7 +136,7 @@ func (b *Batches) step(ctx context.Context) error {
 // batches than between single transactions.
 func (b *Batches) noteDeadlocks(ctx context.Context) error {
 	before := b.retries
-	err := b.replica.QueryRow(ctx, "count repeated transactions",
+	err := b.replica.QueryRow(ctx, "count retried transactions",
 		"SELECT COALESCE(MAX(COUNT_TRANSACTIONS_RETRIES), 0) FROM performance_schema.replication_applier_status WHERE CHANNEL_NAME = ''", &b.retries)
 	if err == nil && b.retries != 0 && b.retries != before {
 		b.Ledger().Serialize(serialFor)

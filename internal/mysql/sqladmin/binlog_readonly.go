@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -137,11 +136,11 @@ func (b *Binlog) ExecuteEmpty(ctx context.Context, set *gtid.Set) error {
 	if readOnly {
 		return fmt.Errorf("execute empty transactions: %w", ErrReadOnly)
 	}
-	conn, err := b.db.Conn(ctx)
+	conn, end, err := b.Session(ctx)
 	if err != nil {
 		return fmt.Errorf("execute empty transactions: %w", err)
 	}
-	defer reconnect.Discard(conn)
+	defer end()
 	for g := range set.All() {
 		if err := table.Exec(ctx, conn, "SET gtid_next = '"+g.String()+"'", "BEGIN", "COMMIT"); err != nil {
 			return fmt.Errorf("execute empty transaction %v: %w", g, err)

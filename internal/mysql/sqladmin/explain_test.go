@@ -225,7 +225,7 @@ func TestExplainExecutesNoPartOfStatement(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := e.client(t, "SET lock_wait_timeout = 1").ExecContext(t.Context(), "RENAME TABLE t TO old, calling TO t")
-		if !wire.HasCode(err, errLockWait) {
+		if !wire.HasCode(err, wire.CodeLockWaitTimeout) {
 			t.Errorf("RENAME TABLE: %v", err)
 		}
 	})

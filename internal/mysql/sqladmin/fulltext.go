@@ -193,7 +193,7 @@ func (f *FullTextIndexes) locate(ctx context.Context, t *fullTextTable) (err err
 		t.name.Schema, t.name.Name).Scan(&t.id, &t.size)
 }
 
-var errRebuildUnsafe = errors.New("a rebuild on one member could make it differ")
+var errRebuildUnsafe = errors.New("rebuilding the table on one member could make it diverge")
 
 // introducer matches the character set prefix of a string literal, such as _utf8mb4, in an
 // expression as information_schema shows it.

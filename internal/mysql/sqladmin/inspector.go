@@ -195,7 +195,7 @@ func (i *Inspector) Written(ctx context.Context, connection uint32) ([]table.Nam
 
 // Interrupt ends the current statement of a connection.
 func (i *Inspector) Interrupt(ctx context.Context, connection uint32) error {
-	return ignoreCode(i.Exec(ctx, "kill statement", "KILL QUERY ?", connection), errNoSuchThread)
+	return (&Sessions{i.Client}).Interrupt(ctx, connection)
 }
 
 // Disconnect kills a connection. If the connection is in a commit that waits for a semi-sync

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 )
@@ -23,18 +22,16 @@ func (i *Inspector) LockConflicts(ctx context.Context) (count uint64, err error)
 	return count, err
 }
 
-var undoEntries = regexp.MustCompile(`undo log entries (\d+)\nMySQL thread id (\d+),`)
-
 // UndoRecords returns the number of undo log records of a connection that is waiting in its commit.
 // It reads SHOW ENGINE INNODB STATUS, because the number in INNODB_TRX can be arbitrarily stale.
 func (i *Inspector) UndoRecords(ctx context.Context, connection uint32) (int, error) {
-	var ignored, status string
-	if err := i.QueryRow(ctx, "read the InnoDB status", "SHOW ENGINE INNODB STATUS", &ignored, &ignored, &status); err != nil {
+	status, err := i.innodbStatus(ctx)
+	if err != nil {
 		return 0, err
 	}
-	_, list, complete := strings.Cut(status, "\nLIST OF TRANSACTIONS FOR EACH SESSION:\n")
-	for _, match := range undoEntries.FindAllStringSubmatch(list, -1) {
-		if match[2] == strconv.FormatUint(uint64(connection), 10) {
+	_, list, complete := strings.Cut(status, transactionsHeading)
+	for _, match := range listedTransaction.FindAllStringSubmatch(list, -1) {
+		if match[1] != "" && match[2] == strconv.FormatUint(uint64(connection), 10) {
 			return strconv.Atoi(match[1])
 		}
 	}
@@ -44,8 +41,8 @@ func (i *Inspector) UndoRecords(ctx context.Context, connection uint32) (int, er
 	// The InnoDB status lists no undo log records for the session, so the session has either made
 	// no changes or ended. Zero is the correct result only if it is still committing.
 	var commits bool
-	err := i.QueryRow(ctx, "read the process list", fmt.Sprintf(`SELECT COUNT(*) > 0 FROM information_schema.processlist
-		WHERE id = %d AND state RLIKE 'semi-sync|handler commit'`, connection), &commits)
+	err = i.QueryRow(ctx, "read the process list", fmt.Sprintf(`SELECT COUNT(*) > 0 FROM information_schema.processlist
+		WHERE id = %d AND state RLIKE '%s'`, connection, committingState), &commits)
 	if err == nil && !commits {
 		err = fmt.Errorf("read the InnoDB status: connection %d is not committing", connection)
 	}

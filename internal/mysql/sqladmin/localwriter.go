@@ -96,13 +96,9 @@ func ExecOn(ctx context.Context, conn *sql.Conn, what, query string, args ...any
 
 // IsLockTimeout reports whether err is a lock wait timeout.
 func IsLockTimeout(err error) bool {
-	return wire.HasCode(err, errLockWait)
+	return wire.HasCode(err, wire.CodeLockWaitTimeout)
 }
 
-const (
-	// errLockWait is the error code of a lock wait timeout.
-	errLockWait = 1205
-	// ShortLockWait limits a session's lock waits to one second. This bounds the duration of an
-	// account change, during which super_read_only is off.
-	ShortLockWait = "SET SESSION lock_wait_timeout = 1"
-)
+// ShortLockWait limits a session's lock waits to one second. This bounds the duration of an
+// account change, during which super_read_only is off.
+const ShortLockWait = "SET SESSION lock_wait_timeout = 1"

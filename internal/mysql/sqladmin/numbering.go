@@ -131,15 +131,6 @@ func (h *TableHold) Granted() bool { return h.ended() && h.err == nil }
 // meanwhile.
 func (h *TableHold) Failed() bool { return h.ended() && h.err != nil }
 
-func (h *TableHold) ended() bool {
-	select {
-	case <-h.granted:
-		return true
-	default:
-		return false
-	}
-}
-
 // Close releases the lock, and aborts any statement that the session is still executing.
 func (h *TableHold) Close() {
 	_ = (&Sessions{h.client}).end(context.Background(), []uint64{h.connection}) // if KILL fails, closing the socket ends the session

@@ -27,8 +27,6 @@ type PasswordPolicy map[string]string
 const (
 	passwordComponent = "'file://component_validate_password'"
 	passwordPrefix    = "validate_password."
-	// errUnknownVariable is the error code for a variable of a component that is not installed.
-	errUnknownVariable = 1193
 	// promotionPolicyTimeout limits how long the password policy can delay a promotion.
 	promotionPolicyTimeout = time.Second
 )
@@ -155,7 +153,7 @@ func (c *Client) relaxPasswordPolicy(ctx context.Context) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	err := c.Exec(ctx, "suspend the password policy", anyPassword.statement())
-	absent := wire.HasCode(err, errUnknownVariable) || !v.enforced && wire.IsServerError(err) // the component is not installed
+	absent := wire.HasCode(err, wire.CodeUnknownVariable) || !v.enforced && wire.IsServerError(err) // the component is not installed
 	if err != nil && !absent {
 		return err
 	}

@@ -16,12 +16,20 @@ var (
 	committingState   = regexp.MustCompile(`semi-sync|handler commit`)
 )
 
+// transactionsHeading precedes the list of transactions in the InnoDB status.
+const transactionsHeading = "\nLIST OF TRANSACTIONS FOR EACH SESSION:\n"
+
+func (c *Client) innodbStatus(ctx context.Context) (status string, err error) {
+	err = c.QueryRow(ctx, "read the InnoDB status", "SHOW ENGINE INNODB STATUS", new(string), new(string), &status)
+	return status, err
+}
+
 // Oversized returns the connections of the clients and scheduled events whose transactions have changed more
 // than the given number of rows. It omits those that are committing, and DDL that changes only the data
 // dictionary. It reads SHOW ENGINE INNODB STATUS, because INNODB_TRX can be stale or unreadable.
 func (s *Sessions) Oversized(ctx context.Context, rows int) ([]uint32, error) {
-	var ignored, status string
-	if err := s.QueryRow(ctx, "read the InnoDB status", "SHOW ENGINE INNODB STATUS", &ignored, &ignored, &status); err != nil {
+	status, err := s.innodbStatus(ctx)
+	if err != nil {
 		return nil, err
 	}
 	large := transactionsAbove(status, rows)
@@ -30,7 +38,7 @@ func (s *Sessions) Oversized(ctx context.Context, rows int) ([]uint32, error) {
 	}
 	var ids []uint32
 	quoted := false
-	err := s.inspect(ctx, "list sessions", "SELECT id, "+isClientSession+", COALESCE(state, ''), COALESCE(LEFT(info, 4000), '') "+
+	err = s.inspect(ctx, "list sessions", "SELECT id, "+isClientSession+", COALESCE(state, ''), COALESCE(LEFT(info, 4000), '') "+
 		"FROM information_schema.processlist", nil, func(row *sql.Rows) error {
 		var id uint32
 		var client bool
@@ -60,7 +68,7 @@ func (s *Sessions) Oversized(ctx context.Context, rows int) ([]uint32, error) {
 // text can imitate the entry of a connection. If a connection appears several times, the lowest
 // number therefore counts.
 func transactionsAbove(status string, records int) map[uint32]bool {
-	_, list, complete := strings.Cut(status, "\nLIST OF TRANSACTIONS FOR EACH SESSION:\n")
+	_, list, complete := strings.Cut(status, transactionsHeading)
 	if !complete { // the server omits the beginning of a list that is too long
 		_, list, _ = strings.Cut(status, "\n... truncated...\n")
 	}

@@ -27,6 +27,16 @@ type holder struct {
 	err                error
 }
 
+// ended reports whether the lock request has succeeded or failed.
+func (h *holder) ended() bool {
+	select {
+	case <-h.granted:
+		return true
+	default:
+		return false
+	}
+}
+
 func (h *holder) close() {
 	h.abort()
 	<-h.granted
@@ -68,12 +78,7 @@ func (h *tableLocker) lock(ctx context.Context, status string) (*holder, error) 
 
 func (h *tableLocker) awaitLock(ctx context.Context, s *holder, status string) error {
 	for {
-		ended := false
-		select {
-		case <-s.granted:
-			ended = true
-		default:
-		}
+		ended := s.ended()
 		found, err := h.lockStatus(ctx, s)
 		switch {
 		case err != nil:

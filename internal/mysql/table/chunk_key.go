@@ -57,7 +57,7 @@ func (d Definition) chunkKeyOf(key Key) chunkKey {
 		if i := slices.IndexFunc(stored, func(c Column) bool { return c.Name == p.Column }); i >= 0 {
 			part.Column = stored[i]
 		}
-		suitable := keyIntegers[part.DataType] || keyTexts[part.DataType] && part.sortsAlike() || keyBinaries[part.DataType]
+		suitable := keyIntegers[part.DataType] || keyTexts[part.DataType] && part.sortsSameInMySQL() || keyBinaries[part.DataType]
 		if k.partial = !suitable || p.Nullable || len(k.parts) == MaxKeyColumns; k.partial {
 			break
 		}

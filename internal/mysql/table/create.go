@@ -81,9 +81,8 @@ func (d Definition) withExactMembers(ctx context.Context, s Session, create stri
 	if !c.HasAmbiguousMembers() {
 		return create, nil
 	}
-	const errAccessDenied = 1044
 	members, err := d.members(ctx, s, c)
-	if wire.HasCode(err, errAccessDenied) {
+	if wire.HasCode(err, wire.CodeDatabaseAccessDenied) {
 		err = fmt.Errorf("%w without the CREATE TEMPORARY TABLES privilege", ErrInexact)
 	}
 	if err != nil {

@@ -24,9 +24,9 @@ func (c Column) exactFloat(value string) string {
 // copiedAsText reports whether the column has a type that MySQL lacks. Its values are copied as text.
 func (c Column) copiedAsText() bool { return mariadb.TextType(c.DataType) != "" }
 
-// sortsAlike reports whether the column's values sort in the same order after they are copied from
+// sortsSameInMySQL reports whether the column's values sort in the same order after they are copied from
 // MariaDB to MySQL. Only then does a key range select the same rows on both servers.
-func (c Column) sortsAlike() bool {
+func (c Column) sortsSameInMySQL() bool {
 	_, same := mariadb.ClosestCollation(c.Collation)
 	return same || !c.mariaDB
 }

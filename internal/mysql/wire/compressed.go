@@ -101,7 +101,7 @@ func (c *Compressed) Read(b []byte) (int, error) {
 			err = nil
 		}
 		if err != nil {
-			return 0, fmt.Errorf("unpack: %w: %w", errCompressed, err)
+			return 0, fmt.Errorf("decompress: %w: %w", errCompressed, err)
 		}
 		if n > 0 {
 			return n, nil
@@ -134,7 +134,7 @@ func (c *Compressed) begin() error {
 		r, c.release, err = unpackZlib(data)
 	}
 	if err != nil {
-		return fmt.Errorf("unpack: %w: %w", errCompressed, err)
+		return fmt.Errorf("decompress: %w: %w", errCompressed, err)
 	}
 	c.chunk = &chunkReader{r, unpacked, data}
 	return nil
@@ -212,7 +212,7 @@ func (c *Compressed) appendChunk(chunk []byte) error {
 	unpacked := len(chunk)
 	if unpacked >= minCompressSize {
 		if err := c.compress(chunk); err != nil {
-			return fmt.Errorf("pack: %w", err)
+			return fmt.Errorf("compress: %w", err)
 		}
 	}
 	if size := c.out.Len() - at - compressedHeader; size == 0 || size >= unpacked {

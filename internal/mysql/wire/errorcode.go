@@ -14,6 +14,7 @@ const (
 	CodeSyntax               = 1064
 	CodeTableAccessDenied    = 1142
 	CodeNoSuchTable          = 1146
+	CodeUnknownVariable      = 1193
 	CodeLockWaitTimeout      = 1205
 	CodePrivilegeNeeded      = 1227
 	CodeQueryTimeout         = 3024 // max_execution_time was exceeded
