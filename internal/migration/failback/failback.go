@@ -26,11 +26,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// The accounts that a migration creates in the cluster.
-const (
-	User       = "cluster-failback" // the replication account of the former source
-	ImportUser = "cluster-import"   // a temporary administrator account that exists only while a command needs it
-)
+// User is the replication account that the former source uses in the cluster.
+const User = "cluster-failback"
 
 // pollInterval is how often the replica's status is read.
 const pollInterval = 50 * time.Millisecond

@@ -75,15 +75,15 @@ type Imported struct {
 // ReadImported reads the record of the initial copy from a member's server.
 func ReadImported(ctx context.Context, server acl.Queryer) (Imported, error) {
 	im := Imported{Accounts: map[acl.Name]bool{}, Events: map[[2]string]bool{}}
-	state, err := table.Strings(ctx, server, "SELECT v FROM "+recordSchema+".state")
-	if wire.HasCode(err, errUnknownTable, errUnknownSchema) || err == nil && len(state) == 0 {
+	state, err := table.Strings(ctx, server, "SELECT v FROM "+RecordSchema+".state")
+	if wire.HasCode(err, wire.CodeNoSuchTable, errUnknownSchema) || err == nil && len(state) == 0 {
 		return im, nil
 	}
 	var r Record
 	if err == nil {
 		err = json.Unmarshal([]byte(state[0][0]), &r)
 	}
-	objects, listed := table.Strings(ctx, server, "SELECT kind, sch, name FROM "+recordSchema+".objects WHERE kind IN (?, ?)",
+	objects, listed := table.Strings(ctx, server, "SELECT kind, sch, name FROM "+RecordSchema+".objects WHERE kind IN (?, ?)",
 		string(kindAccount), string(catalog.Event))
 	if err := errors.Join(err, listed); err != nil {
 		return im, fmt.Errorf("read the record of the import: %w", err)

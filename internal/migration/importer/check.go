@@ -268,11 +268,7 @@ func (c *checker) binlog(ctx context.Context) error {
 // filters adds a finding if the source server has binary log filters, which keep some changes out
 // of the binary log.
 func (c *checker) filters(ctx context.Context) error {
-	query := "SHOW MASTER STATUS"
-	if !c.source.Version.Before(8, 2, 0) {
-		query = "SHOW BINARY LOG STATUS"
-	}
-	row, err := table.FirstRecord(ctx, c.conn, query)
+	row, err := c.source.binlogStatus(ctx, c.conn)
 	if err != nil {
 		return err
 	}

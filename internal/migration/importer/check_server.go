@@ -59,7 +59,7 @@ func (c *checker) options(context.Context) error {
 	}
 	slices.Sort(tokens)
 	c.report.addFor(tokens, Finding{Name: "fulltext_options", Severity: Warning,
-		What: "options that decide which words a FULLTEXT index holds; a member that builds the index with other values finds other rows",
+		What: "options that decide which words a FULLTEXT index holds; a member that builds the index with different values finds different rows",
 		Do:   "they take effect only when a server restarts: set them, and before the copy follow 'phxsql status' until it no longer reports options_differ"})
 	c.maxAllowedPacket()
 	c.generatedKeys()

@@ -33,8 +33,9 @@ func (c *checker) sessions(ctx context.Context) error {
 			differ = append(differ, fmt.Sprintf("SET SESSION %s = %s", name, theirs))
 		}
 	}
-	c.report.addFor(differ, Finding{Name: "session_defaults", Severity: Warning, What: "sessions begin with other values on the source server",
-		Do: "if applications depend on them, let them run these statements, or put them into mysqld.init_connect with 'phxsql config set'"})
+	c.report.addFor(differ, Finding{Name: "session_defaults", Severity: Warning,
+		What: "sessions begin with different values on the source server",
+		Do:   "if applications depend on them, let them run these statements, or put them into mysqld.init_connect with 'phxsql config set'"})
 	charset, err := endpoint.LoginCharset(ctx, c.source.config)
 	if err == nil && charset != endpoint.Charset {
 		c.report.add(Finding{Name: "forced_character_set", Severity: Warning,

@@ -21,7 +21,6 @@ const (
 	sampleRows = 100
 	// scanMilliseconds limits the duration of the search for invalid values in one column.
 	scanMilliseconds = "10000"
-	errTimedOut      = 3024
 )
 
 // asciiColumns reports bytes above 127 in ascii columns, which only MySQL 5.7 accepts.
@@ -40,7 +39,7 @@ func (c *checker) asciiColumns(ctx context.Context) error {
 		found, err := c.list(ctx, "SELECT /*+ MAX_EXECUTION_TIME("+scanMilliseconds+") */ 1 FROM "+table.Name{Schema: r[0], Name: r[1]}.Quoted()+
 			" WHERE "+nonASCII(sqltext.Name(r[2]))+" LIMIT 1")
 		switch name := strings.Join(r, "."); {
-		case wire.HasCode(err, errTimedOut):
+		case wire.HasCode(err, wire.CodeQueryTimeout):
 			unknown = append(unknown, name)
 		case err != nil && !catalog.IsDropped(err):
 			return err

@@ -287,7 +287,7 @@ func (t task) missingOnReplica(ctx context.Context, replica *sql.Conn) (string, 
 		}
 	}
 	if other := otherWeekModes(t.definition, copied.definition); len(other) > 0 {
-		return "column " + other[0].Name + " has another mode of WEEK() in the cluster", nil
+		return "column " + other[0].Name + " uses a different WEEK() mode in the cluster", nil
 	}
 	return "", nil
 }

@@ -135,7 +135,7 @@ func (c *copier) begin(ctx context.Context) (*Record, error) {
 
 // runRound runs one round of the copy, which uses a single snapshot of the source server.
 func (c *copier) runRound(ctx context.Context) error {
-	before, err := c.readUnversioned(ctx)
+	before, err := c.readNontransactional(ctx)
 	if err != nil {
 		return lostIfTransient(err)
 	}
@@ -164,7 +164,7 @@ func (c *copier) runRound(ctx context.Context) error {
 	err = c.copyRows(ctx, s)
 	s.close() // close early, so that the source server can purge old row versions again
 	if err == nil {
-		err = c.verifyUnversioned(ctx, before)
+		err = c.verifyNontransactional(ctx, before)
 	}
 	if err != nil {
 		return c.lostIfAltered(ctx, tables, err)

@@ -127,7 +127,11 @@ func (m *objectCreator) remove(ctx context.Context, p catalog.ID) error {
 // createObjects creates objects of one kind, and adds those that are rejected to m.failed.
 func (m *objectCreator) createObjects(ctx context.Context, objects []Object) error {
 	failed, err := createAll(ctx, objects, m.create)
-	m.failed = append(m.failed, failed...)
+	for _, rejection := range failed {
+		if !slices.Contains(m.failed, rejection) { // triggers are created twice; see tryTriggers
+			m.failed = append(m.failed, rejection)
+		}
+	}
 	return err
 }
 
@@ -182,9 +186,13 @@ func (m *objectCreator) handleRejection(ctx context.Context, conn *sql.Conn, p c
 }
 
 // createSchema creates a schema. A schema that existed before the import is not entered in the
-// import's Record, so that removing the import never drops it.
+// import's Record, so that removing the import never drops it. A schema that an earlier attempt
+// created gets the source's current default character set and collation.
 func (m *objectCreator) createSchema(ctx context.Context, conn *sql.Conn, o Object, sum string) error {
-	if _, known := m.record.created[o.ID]; !known {
+	statements := []string{o.Text}
+	if _, known := m.record.created[o.ID]; known {
+		statements = append(statements, "ALTER DATABASE "+strings.TrimPrefix(o.Text, createSchemaPrefix))
+	} else {
 		collation, err := catalog.SchemaCollation(ctx, conn, o.Name)
 		if err != nil || collation != "" {
 			return err
@@ -193,7 +201,7 @@ func (m *objectCreator) createSchema(ctx context.Context, conn *sql.Conn, o Obje
 	if err := m.record.put(ctx, conn, o.ID, ""); err != nil {
 		return err
 	}
-	if _, err := conn.ExecContext(ctx, o.Text); err != nil {
+	if err := table.Exec(ctx, conn, statements...); err != nil {
 		return err
 	}
 	return m.record.put(ctx, conn, o.ID, sum)

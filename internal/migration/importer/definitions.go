@@ -104,11 +104,14 @@ func (o *Source) schemas(ctx context.Context, conn *sql.Conn) ([]Object, error) 
 	for _, s := range schemas {
 		if o.selects(s.Name, "") {
 			all = append(all, Object{ID: schemaID(s.Name),
-				Text: "CREATE DATABASE IF NOT EXISTS " + sqltext.Name(s.Name) + " CHARACTER SET " + s.Charset + " COLLATE " + s.Collation})
+				Text: createSchemaPrefix + sqltext.Name(s.Name) + " CHARACTER SET " + s.Charset + " COLLATE " + s.Collation})
 		}
 	}
 	return all, nil
 }
+
+// createSchemaPrefix begins the definition of every schema.
+const createSchemaPrefix = "CREATE DATABASE IF NOT EXISTS "
 
 func schemaID(name string) catalog.ID { return catalog.ID{Kind: catalog.Schema, Name: name} }
 

@@ -48,9 +48,10 @@ func TestDefinitionsAreCopiedFromOlderMySQLVersions(t *testing.T) {
 			from, to := openBoth(t, old, config)
 			t.Run("exact", func(t *testing.T) { checkExact(t, old, from, to) })
 			t.Run("filter", func(t *testing.T) { checkFilter(t, from, to) })
-			t.Run("nontransactional", func(t *testing.T) { checkUnversioned(t, old, from, to) })
+			t.Run("nontransactional", func(t *testing.T) { checkNontransactional(t, old, from, to) })
 			t.Run("replicated DDL", func(t *testing.T) { checkAdopt(t, old, from, to) })
 			t.Run("values", func(t *testing.T) { checkValues(t, old, from, to) })
+			t.Run("left out", func(t *testing.T) { checkLeftOut(t, old, from, to) })
 			t.Run("prediction", func(t *testing.T) { checkPrediction(t, old, from, to) })
 			if _, err := Remove(testContext(t), to); err != nil {
 				t.Fatal(err)
@@ -131,13 +132,13 @@ func checkFilter(t *testing.T, from *Source, to *Cluster) {
 	}
 }
 
-// checkUnversioned verifies that the copy detects a change to a MEMORY table, which snapshots do
+// checkNontransactional verifies that the copy detects a change to a MEMORY table, which snapshots do
 // not cover.
-func checkUnversioned(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
+func checkNontransactional(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	ctx := testContext(t)
 	c := &copier{o: testOptions(t), source: from, to: to, main: to.session("test"), unstable: maxUnstableRounds}
 	defer c.main.Close()
-	before, err := c.readUnversioned(ctx)
+	before, err := c.readNontransactional(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +147,7 @@ func checkUnversioned(t *testing.T, old *sourceServer, from *Source, to *Cluster
 	if c.tables, err = from.sizes(ctx, from.db); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.verifyUnversioned(ctx, before); err == nil || isSnapshotLost(err) || !strings.Contains(err.Error(), "app.heap") {
+	if err := c.verifyNontransactional(ctx, before); err == nil || isSnapshotLost(err) || !strings.Contains(err.Error(), "app.heap") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -161,8 +162,12 @@ func checkAdopt(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	if err := Adopt(testContext(t), to); err != nil {
 		t.Fatal(err)
 	}
-	run(t, old.db, "CREATE TABLE app.heap (id INT PRIMARY KEY, c CHAR(4), f FLOAT) ENGINE = MEMORY", "INSERT INTO later.t VALUES (1)")
+	run(t, old.db, "CREATE TABLE app.heap (id INT PRIMARY KEY, c CHAR(4), f FLOAT) ENGINE = MEMORY", "INSERT INTO later.t VALUES (1)",
+		"ALTER DATABASE later COLLATE latin1_german2_ci")
 	mustCopy(t, from, to)
+	if got := scanText(t, to.db, "SELECT default_collation_name FROM information_schema.schemata WHERE schema_name = 'later'"); got != "latin1_german2_ci" {
+		t.Errorf("the altered database has the collation %s", got)
+	}
 	checkEqualRows(t, old.db, to.db)
 	run(t, to.db, "DROP TABLE app.own")
 }
@@ -186,6 +191,18 @@ func checkValues(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 		if got := strings.Join(findings[name].Objects, " "); got != objects {
 			t.Errorf("%s names %q, want %q", name, got, objects)
 		}
+	}
+}
+
+// checkLeftOut verifies that a trigger that the cluster rejects is reported once, although the copy
+// tries to create it twice.
+func checkLeftOut(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
+	run(t, old.db, "CREATE TRIGGER later.outdated BEFORE INSERT ON later.t FOR EACH ROW SET NEW.id = 1", "ALTER TABLE later.t CHANGE id renamed INT")
+	defer run(t, old.db, "DROP TRIGGER later.outdated")
+	o := testOptions(t)
+	o.LeaveOut = true
+	if res, err := Copy(testContext(t), from, to, o); err != nil || len(res.LeftOut) != 1 {
+		t.Errorf("left out: %q (%v)", res.LeftOut, err)
 	}
 }
 

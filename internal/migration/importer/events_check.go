@@ -28,7 +28,8 @@ func (c *checker) events(ctx context.Context) error {
 		}
 	}
 	const enable = "to run them in the cluster: ALTER EVENT ... ENABLE"
-	f := Finding{Name: AcceptEvents, Severity: Note, What: "enabled events: they run on the source until the cut-over, and then in the cluster", Do: "nothing"}
+	f := Finding{Name: AcceptEvents, Severity: Note, What: "enabled events: they run on the source until the cut-over, and then in the cluster",
+		Do: "no action is needed"}
 	switch running := c.source.on("event_scheduler"); {
 	case !running && c.facts.CopyOnly:
 		f = Finding{

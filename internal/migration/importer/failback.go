@@ -8,9 +8,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// RecordSchema is the name of the schema in the cluster that holds the record of an import.
-const RecordSchema = recordSchema
-
 // CreateReplicaAccount creates an account that may only read the cluster's binary log. If the
 // account exists, its password is changed. It returns the end position of the binary log after the
 // change.

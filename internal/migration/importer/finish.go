@@ -43,10 +43,10 @@ func removeRecord(ctx context.Context, s *reconnect.Session) error {
 		}
 		// Drop the schema only if it exists. MySQL logs DROP DATABASE IF EXISTS even if it has no
 		// effect, and replicas of the cluster would receive the statement.
-		if collation, err := catalog.SchemaCollation(ctx, conn, recordSchema); err != nil {
+		if collation, err := catalog.SchemaCollation(ctx, conn, RecordSchema); err != nil {
 			return err
 		} else if collation != "" {
-			statements = append(statements, schemaID(recordSchema).Drop())
+			statements = append(statements, schemaID(RecordSchema).Drop())
 		}
 		return table.Exec(ctx, conn, statements...)
 	})

@@ -21,8 +21,8 @@ const (
 	// withoutIndexes marks a table in the import's Record as lacking its secondary indexes, which
 	// are created only after its rows have been copied.
 	withoutIndexes = "rows:"
-	// errDuplicateKey is the MySQL error for creating an index that already exists.
-	errDuplicateKey = 1061
+	// errDuplicateKeyName is the MySQL error for creating an index that already exists.
+	errDuplicateKeyName = 1061
 )
 
 // splitIndexes splits the output of SHOW CREATE TABLE into two parts. The second result holds the
@@ -70,7 +70,7 @@ func (c *copier) indexes(ctx context.Context, tables []Object) error {
 			defer s.Close()
 			return s.Retry(working, "create the indexes of "+t.String(), func(conn *sql.Conn) error {
 				_, err := conn.ExecContext(working, "ALTER TABLE "+t.Qualified().Quoted()+" ADD "+strings.Join(list, ", ADD "))
-				if wire.HasCode(err, errDuplicateKey) {
+				if wire.HasCode(err, errDuplicateKeyName) {
 					return nil // an earlier attempt succeeded, but its response was lost
 				}
 				return err

@@ -150,8 +150,9 @@ var structureQueries = []string{
 		FROM information_schema.key_column_usage WHERE table_schema = ? AND table_name = ? AND referenced_table_name IS NOT NULL`,
 }
 
-// unprinted matches the parts of a column type that only MariaDB prints: display widths and comments.
-var unprinted = regexp.MustCompile(`(int|year)\(\d+\)| ?/\*.*\*/`)
+// mariaDBOnlyTypeParts matches the parts of a column type that only MariaDB prints: display widths
+// and comments.
+var mariaDBOnlyTypeParts = regexp.MustCompile(`(int|year)\(\d+\)| ?/\*.*\*/`)
 
 // structure returns the parts of a table in a form that is the same for a table in MariaDB and for
 // its translation in MySQL.
@@ -192,7 +193,7 @@ func comparableType(dataType, columnType, collation string) (string, string) {
 		collation = ""
 	}
 	collation, _ = mariadb.ClosestCollation(strings.Replace(collation, "utf8_", "utf8mb3_", 1))
-	return unprinted.ReplaceAllString(columnType, "$1"), collation
+	return mariaDBOnlyTypeParts.ReplaceAllString(columnType, "$1"), collation
 }
 
 // compareStructures checks that the cluster has created the tables of a MariaDB server as they are

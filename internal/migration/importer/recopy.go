@@ -140,7 +140,7 @@ func (c *tableRecopy) prepare(ctx context.Context) (err error) {
 	if !slices.EqualFunc(c.source.definition.Columns, c.copied.Columns, func(a, b table.Column) bool {
 		return strings.EqualFold(a.Name, b.Name) && a.Generated == b.Generated && a.Virtual == b.Virtual && a.Key == b.Key
 	}) {
-		return fmt.Errorf("%v has other columns on the source server", name)
+		return fmt.Errorf("%v has different columns on the source server", name)
 	}
 	status, err := catalog.StatusOf(ctx, c.From, name)
 	if err != nil {

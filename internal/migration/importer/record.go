@@ -14,13 +14,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// recordSchema is the schema in the cluster that holds the Record until the import ends.
-const recordSchema = "phxsql_import"
+// RecordSchema is the schema in the cluster that holds the Record until the import ends.
+const RecordSchema = "phxsql_import"
 
-const (
-	errUnknownTable  = 1146
-	errUnknownSchema = 1049
-)
+const errUnknownSchema = 1049
 
 // Record is the state of an import, stored in the cluster.
 type Record struct {
@@ -48,34 +45,40 @@ type Record struct {
 // ReadRecord returns the record of an import, nil if there is none.
 func (c *Cluster) ReadRecord(ctx context.Context) (*Record, error) {
 	var text string
-	err := c.db.QueryRowContext(ctx, "SELECT v FROM "+recordSchema+".state").Scan(&text)
-	if wire.HasCode(err, errUnknownTable, errUnknownSchema) || errors.Is(err, sql.ErrNoRows) {
+	err := c.db.QueryRowContext(ctx, "SELECT v FROM "+RecordSchema+".state").Scan(&text)
+	if wire.HasCode(err, wire.CodeNoSuchTable, errUnknownSchema) || errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
-	r := &Record{created: map[catalog.ID]string{}}
+	r := &Record{}
 	if err == nil {
 		err = json.Unmarshal([]byte(text), r)
 	}
+	if err == nil {
+		r.created, err = readCreated(ctx, c.db)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read the record of the import: %w", err)
-	}
-	rows, err := table.Strings(ctx, c.db, "SELECT kind, sch, name, sum FROM "+recordSchema+".objects")
-	if err != nil {
-		return nil, fmt.Errorf("read the record of the import: %w", err)
-	}
-	for _, o := range rows {
-		r.created[catalog.ID{Kind: catalog.Kind(o[0]), Schema: o[1], Name: o[2]}] = o[3]
 	}
 	return r, nil
+}
+
+// readCreated reads the stored value of Record.created.
+func readCreated(ctx context.Context, server table.Queryer) (map[catalog.ID]string, error) {
+	rows, err := table.Strings(ctx, server, "SELECT kind, sch, name, sum FROM "+RecordSchema+".objects")
+	created := map[catalog.ID]string{}
+	for _, o := range rows {
+		created[catalog.ID{Kind: catalog.Kind(o[0]), Schema: o[1], Name: o[2]}] = o[3]
+	}
+	return created, err
 }
 
 // recordTables are the statements that create the schema and tables for the record. Object names in
 // these tables are case-sensitive.
 var recordTables = []string{
-	"CREATE DATABASE IF NOT EXISTS " + recordSchema,
-	"CREATE TABLE IF NOT EXISTS " + recordSchema +
+	"CREATE DATABASE IF NOT EXISTS " + RecordSchema,
+	"CREATE TABLE IF NOT EXISTS " + RecordSchema +
 		".objects (kind VARCHAR(16), sch VARCHAR(255), name VARCHAR(255), sum VARCHAR(64) NOT NULL, PRIMARY KEY (kind, sch, name)) COLLATE utf8mb4_bin",
-	"CREATE TABLE IF NOT EXISTS " + recordSchema + ".state (id INT PRIMARY KEY, v LONGTEXT NOT NULL) COLLATE utf8mb4_bin",
+	"CREATE TABLE IF NOT EXISTS " + RecordSchema + ".state (id INT PRIMARY KEY, v LONGTEXT NOT NULL) COLLATE utf8mb4_bin",
 }
 
 // write stores the record in the cluster, except for the field r.created.
@@ -88,14 +91,14 @@ func (r *Record) write(ctx context.Context, s *reconnect.Session) error {
 		if err := table.Exec(ctx, conn, recordTables...); err != nil {
 			return err
 		}
-		_, err := conn.ExecContext(ctx, "REPLACE INTO "+recordSchema+".state VALUES (1, ?)", string(text))
+		_, err := conn.ExecContext(ctx, "REPLACE INTO "+RecordSchema+".state VALUES (1, ?)", string(text))
 		return err
 	})
 }
 
 // put stores the checksum of an object.
 func (r *Record) put(ctx context.Context, conn *sql.Conn, p catalog.ID, sum string) error {
-	_, err := conn.ExecContext(ctx, "REPLACE INTO "+recordSchema+".objects VALUES (?, ?, ?, ?)", string(p.Kind), p.Schema, p.Name, sum)
+	_, err := conn.ExecContext(ctx, "REPLACE INTO "+RecordSchema+".objects VALUES (?, ?, ?, ?)", string(p.Kind), p.Schema, p.Name, sum)
 	if err == nil {
 		r.created[p] = sum
 	}
@@ -104,7 +107,7 @@ func (r *Record) put(ctx context.Context, conn *sql.Conn, p catalog.ID, sum stri
 
 // forget removes an object from the record.
 func (r *Record) forget(ctx context.Context, conn *sql.Conn, p catalog.ID) error {
-	_, err := conn.ExecContext(ctx, "DELETE FROM "+recordSchema+".objects WHERE kind = ? AND sch = ? AND name = ?", string(p.Kind), p.Schema, p.Name)
+	_, err := conn.ExecContext(ctx, "DELETE FROM "+RecordSchema+".objects WHERE kind = ? AND sch = ? AND name = ?", string(p.Kind), p.Schema, p.Name)
 	if err == nil {
 		delete(r.created, p)
 	}
@@ -142,21 +145,17 @@ func (r *Record) foreign(ctx context.Context, cluster table.Queryer, source []Ob
 // NotImported lists the objects on a member's server that the initial copy did not create, by
 // schema. The result is empty if there is no record of a copy.
 func NotImported(ctx context.Context, server table.Queryer) (map[string][]string, error) {
-	rows, err := table.Strings(ctx, server, "SELECT kind, sch, name FROM "+recordSchema+".objects")
-	if wire.HasCode(err, errUnknownTable, errUnknownSchema) {
+	created, err := readCreated(ctx, server)
+	if wire.HasCode(err, wire.CodeNoSuchTable, errUnknownSchema) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the record of the import: %w", err)
 	}
-	made := map[catalog.ID]bool{}
-	for _, r := range rows {
-		made[catalog.ID{Kind: catalog.Kind(r[0]), Schema: r[1], Name: r[2]}] = true
-	}
 	places, err := listObjects(ctx, server, func(schema, _ string) bool { return !isScratch(schema) })
 	others := map[string][]string{}
 	for _, p := range places {
-		if !made[p] {
+		if _, imported := created[p]; !imported {
 			others[p.Schema] = append(others[p.Schema], p.Name)
 		}
 	}

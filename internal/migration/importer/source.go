@@ -24,7 +24,7 @@ import (
 // migrated is the scope of a migration: all schemas except the system schemas and the import's
 // record. systemSchemas lists the excluded schemas for use in a query.
 var (
-	migrated      = catalog.Scope{Except: append([]string{"ndbinfo", recordSchema}, catalog.SystemSchemas...)}
+	migrated      = catalog.Scope{Except: append([]string{"ndbinfo", RecordSchema}, catalog.SystemSchemas...)}
 	systemSchemas = sqltext.TextList(migrated.Except)
 )
 
@@ -149,16 +149,17 @@ type Position struct {
 	Offset uint64 `json:"offset,omitempty"`
 }
 
-// position reads the current binary log position.
+// binlogStatus returns the result of SHOW BINARY LOG STATUS, or of its equivalent in older versions.
+func (o *Source) binlogStatus(ctx context.Context, conn *sql.Conn) (map[string]string, error) {
+	if o.Version.Before(8, 2, 0) {
+		return table.FirstRecord(ctx, conn, "SHOW MASTER STATUS")
+	}
+	return table.FirstRecord(ctx, conn, "SHOW BINARY LOG STATUS")
+}
+
+// position reads the current binary log position. The server must have one; see hasPositions.
 func (o *Source) position(ctx context.Context, conn *sql.Conn) (Position, error) {
-	if !o.on("log_bin") {
-		return Position{}, nil
-	}
-	query := "SHOW MASTER STATUS"
-	if !o.Version.Before(8, 2, 0) {
-		query = "SHOW BINARY LOG STATUS"
-	}
-	row, err := table.FirstRecord(ctx, conn, query)
+	row, err := o.binlogStatus(ctx, conn)
 	if err != nil || row == nil {
 		return Position{}, fmt.Errorf("read the position of the source server's binary log: %w", errors.Join(err, errNoRow(row)))
 	}

@@ -75,9 +75,9 @@ func comparesRows(accept []string) bool { return !slices.Contains(accept, api.No
 //   - tables that may have changed without binary logging.
 //
 // Tables whose differences the operator has accepted are left out.
-func (c *cutover) remainingTables(st State, unlogged suspicion) func(table.Name) bool {
+func (c *cutover) remainingTables(st State, unlogged suspectTables) func(table.Name) bool {
 	altered, skipped := c.altered.since(c.comparison.coveredFrom(st)), map[table.Name]bool{}
-	for _, name := range slices.Concat(unlogged.required, unlogged.spare) {
+	for _, name := range slices.Concat(unlogged.required, unlogged.precautionary) {
 		skipped[name] = !slices.Contains(st.Accept, name.String())
 	}
 	for _, s := range c.comparison.skippedTables() {

@@ -74,6 +74,11 @@ func newUUID() (u gtid.UUID) {
 
 // onStart validates the source server, and records it in the log as the replication source.
 func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.FollowStart) (paxos.Instance, error) {
+	// Check this before probing the source, because the probe would end a running replication stream.
+	current, _ := f.o.Journal.Settings()
+	if err := checkNotReplicating(current); err != nil {
+		return 0, err
+	}
 	sealed, err := f.o.Secret.Seal(passwordLabel, []byte(req.Password))
 	if err != nil {
 		return 0, err
@@ -105,9 +110,8 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 		return 0, err
 	}
 	return f.change(ctx, func(now *journal.Settings) (entry.Change, error) {
-		if before, ok := Followed(now); ok {
-			return entry.Change{}, api.Refused("follows_already", "the cluster already replicates from "+before.Addr(),
-				"stop that first with 'phxsql import abort'")
+		if err := checkNotReplicating(now); err != nil {
+			return entry.Change{}, err
 		}
 		if err := f.o.Able(!st.Filter.Empty()); err != nil {
 			return entry.Change{}, err
@@ -119,6 +123,14 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 		}
 		return c, err
 	})
+}
+
+// checkNotReplicating returns an error if the cluster already has a replication source.
+func checkNotReplicating(s *journal.Settings) error {
+	if st, ok := Followed(s); ok {
+		return api.Refused("follows_already", "the cluster already replicates from "+st.Addr(), "stop that first with 'phxsql import abort'")
+	}
+	return nil
 }
 
 // probeSource verifies that the source's binary log can be read from the required position, and
@@ -153,7 +165,7 @@ func (f *Replicator) probeSource(ctx context.Context, st *State, req *api.Follow
 	}
 	trial := *st
 	trial.UUID, trial.Numbers = a.uuid, newUUID().String()
-	r, err := f.dump(ctx, trial, creds, src)
+	r, err := f.dump(ctx, trial, creds, a)
 	if err == nil {
 		defer r.conn.Close() //nolint:errcheck // the connection was only used as a probe
 		_ = r.conn.SetDeadline(time.Now().Add(dialTimeout))

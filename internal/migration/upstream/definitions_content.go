@@ -102,7 +102,7 @@ func differingContents(source, cluster map[definition]content) (differ []mismatc
 		ours := cluster[d]
 		for name, want := range theirs.attributes {
 			if got, known := ours.attributes[name]; known && got != want && (name != "body" || ours.modified <= theirs.modified) {
-				differ = append(differ, mismatch{d.object(), d.String() + " has another " + name})
+				differ = append(differ, mismatch{d.object(), d.String() + " has a different " + name})
 			}
 		}
 	}

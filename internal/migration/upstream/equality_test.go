@@ -24,7 +24,7 @@ func TestSkippedTablesBlockCutOverUntilAcceptedOrCompared(t *testing.T) {
 	if notices, err := c.checkRows(t.Context(), st, st.Accept); err != nil || len(notices) != 1 {
 		t.Error(notices, err)
 	}
-	if remains := c.remainingTables(st, suspicion{}); remains == nil || !remains(small) || remains(keyless) {
+	if remains := c.remainingTables(st, suspectTables{}); remains == nil || !remains(small) || remains(keyless) {
 		t.Error("the final comparison does not cover exactly the small table")
 	}
 }

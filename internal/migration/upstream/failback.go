@@ -6,6 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/cluster/settings"
+	"github.com/phxsql/phxsql/internal/migration/acl"
 	"github.com/phxsql/phxsql/internal/migration/failback"
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
@@ -23,14 +24,14 @@ const callFormer = "follow_former"
 
 type formerSource struct {
 	api.FormerSource
-	User string    `json:"user,omitempty"` // the account with which the import logged in
-	Left remainder `json:"left,omitzero"`
+	User string          `json:"user,omitempty"` // the account with which the import logged in
+	Left sourceAtCutover `json:"left,omitzero"`
 }
 
 // recordCutover extends the settings change that ends replication. It adds the information about
 // the source that a later failback needs. It also turns off the cluster's read-only mode, because a
 // former primary cluster stays in that mode until it is promoted again.
-func recordCutover(f *cutover, st State, left remainder, now *journal.Settings, c *entry.Change) error {
+func recordCutover(f *cutover, st State, left sourceAtCutover, now *journal.Settings, c *entry.Change) error {
 	settings.ReadOnlyKey.Unset(c, now)
 	former := formerSource{FormerSource: api.FormerSource{GTIDs: !st.byPosition()}, User: st.User, Left: left}
 	for _, s := range append(f.announcements(), f.status()) {
@@ -82,7 +83,7 @@ func (b *Failback) FormerSource() *binlogserver.FormerSource {
 	}
 	f := &binlogserver.FormerSource{
 		File: e.File, Position: e.Position, Executed: e.GTIDs,
-		InternalUsers: []string{failback.ImportUser, failback.User}, InternalSchemas: []string{importer.RecordSchema},
+		InternalUsers: []string{acl.ImportUser, failback.User}, InternalSchemas: []string{importer.RecordSchema},
 	}
 	if !former.Left.Migrated.Empty() {
 		f.Migrated = former.Left.Migrated

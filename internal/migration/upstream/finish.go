@@ -91,7 +91,7 @@ func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source
 		if stopped && r.readsCluster() {
 			h.notices = append(h.notices, src.supersede(ctx)...)
 		}
-		err = c.conclude(ctx, st, stopped, h, src.remainder(ctx, st.Filter))
+		err = c.conclude(ctx, st, stopped, h, src.sourceAtCutover(ctx, st.Filter))
 	}
 	switch {
 	case err == nil:
@@ -231,7 +231,7 @@ func truncateSet(set string) string {
 
 // conclude completes the cut-over by recording the end of the import in the log. The parameter
 // complete is true if the cluster has every transaction of the source.
-func (c *cutover) conclude(ctx context.Context, st State, complete bool, h handover, left remainder) error {
+func (c *cutover) conclude(ctx context.Context, st State, complete bool, h handover, left sourceAtCutover) error {
 	if err := c.canServe(); err != nil {
 		return err
 	}
@@ -333,7 +333,7 @@ func (c *cutover) finishWithoutSource(ctx context.Context, st State, epoch uint6
 		err = c.applyNow(ctx, cutoverTimeout, voidedAt)
 	}
 	if err == nil {
-		err = c.conclude(ctx, st, false, c.mirror.withoutSource(ctx), remainder{Migrated: st.Filter})
+		err = c.conclude(ctx, st, false, c.mirror.withoutSource(ctx), sourceAtCutover{Migrated: st.Filter})
 	}
 	if err != nil && !errors.Is(err, errStateChanged) && ctx.Err() == nil {
 		c.fail(ctx, err)

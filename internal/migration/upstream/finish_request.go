@@ -86,7 +86,7 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 	} else {
 		notices, _ = rowsDiffer.judge(staleRows(st), namesOf(st.Stale)) // cannot fail, because all stale tables are passed as accepted
 	}
-	readOnly, hadReadOnly, err := c.fencing(ctx, st, req.Force)
+	readOnly, hadReadOnly, err := c.checkFencing(ctx, st, req.Force)
 	if err != nil && !req.Force {
 		return 0, api.Refused("not_taken_over", err.Error(), hint.Of(err))
 	}
@@ -106,11 +106,11 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 	})
 }
 
-// fencing determines whether the cut-over has to stop the writes on the source, and checks that it
+// checkFencing determines whether the cut-over has to stop the writes on the source, and checks that it
 // can. The first result is true if the operator has already stopped them. This means that
 // super_read_only is on, or that read_only is on and no account has the privilege to bypass it, as
 // on a hosted service. The second result is the source's current value of read_only.
-func (c *cutover) fencing(ctx context.Context, st State, force bool) (readOnly, hadReadOnly bool, err error) {
+func (c *cutover) checkFencing(ctx context.Context, st State, force bool) (readOnly, hadReadOnly bool, err error) {
 	err = c.account.withSource(st, func(src *source) error {
 		if replica, err := src.replicates(ctx); err != nil && !force {
 			return err

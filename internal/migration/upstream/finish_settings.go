@@ -47,7 +47,7 @@ func (c *cutover) checkSettings(ctx context.Context, st State, accept []string) 
 		return nil, err
 	case slices.Contains(changed, zone) && !slices.Contains(accept, zone):
 		return nil, api.Refused(zone,
-			"the source's time zone has changed during the import, so NOW() and TIMESTAMP columns would show other times in the cluster",
+			"the source's time zone has changed during the import, so NOW() and TIMESTAMP columns would show different times in the cluster",
 			"phxsql config set mysqld.default_time_zone=ZONE; or cut over anyway: 'phxsql import finish --accept "+zone+"'")
 	}
 	return []api.Problem{notice("settings_changed", "settings that have changed on the source during the import, and differ in the cluster", changed,

@@ -14,13 +14,13 @@ import (
 
 // This file implements what a cut-over records and reports about the former source server.
 
-// maxNarrowed limits the encoded size of the filter in remainder.Migrated, because the filter must
-// fit into a change of the replicated settings.
+// maxNarrowed limits the encoded size of the filter in sourceAtCutover.Migrated, because the filter
+// must fit into a change of the replicated settings.
 const maxNarrowed = 6 << 10
 
-// remainder describes the source server at the end of a cut-over. A later failback needs this
+// sourceAtCutover describes the source server at the end of a cut-over. A later failback needs this
 // information.
-type remainder struct {
+type sourceAtCutover struct {
 	// File and Position are the end of the source's binary log. File is empty if that is unknown.
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
@@ -31,10 +31,10 @@ type remainder struct {
 	Migrated filter.Filter `json:"migrated,omitzero"`
 }
 
-// remainder reads from the source what a later failback needs to know. It ignores errors: if a
+// sourceAtCutover reads from the source what a later failback needs to know. It ignores errors: if a
 // query fails, the position stays empty, or the filter stays the given one.
-func (s *source) remainder(ctx context.Context, f filter.Filter) remainder {
-	r := remainder{Migrated: f}
+func (s *source) sourceAtCutover(ctx context.Context, f filter.Filter) sourceAtCutover {
+	r := sourceAtCutover{Migrated: f}
 	if end, err := s.end(ctx); err == nil {
 		r.File, r.Position = end.file, end.position
 	}

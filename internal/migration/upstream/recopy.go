@@ -295,7 +295,7 @@ func (c *cutover) judgeRows(found []mismatch, accept []string) (notices []api.Pr
 	if slices.ContainsFunc(found, func(m mismatch) bool {
 		return !slices.Contains(accept, m.object) && slices.ContainsFunc(tablesNamed(m.object), c.gaveUp)
 	}) {
-		kind.before = "the cluster computes other values: " + importer.ComputedColumnHint + ", and repeat the command"
+		kind.before = "the cluster computes different values: " + importer.ComputedColumnHint + ", and repeat the command"
 	}
 	return kind.judge(found, accept)
 }

@@ -74,7 +74,8 @@ func (r *eventReader) rows(h binlog.Header, head []byte) error {
 	if m.excluded[rowevent.TableID(prefix)] {
 		return r.copyEvent(io.Discard, h, append(head, prefix...), 0)
 	}
-	if t.changes = true; !m.written {
+	t.addChange()
+	if !m.written {
 		if _, err := t.body.Write(m.events); err != nil {
 			return err
 		}

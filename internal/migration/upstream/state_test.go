@@ -1,8 +1,11 @@
 package upstream
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
@@ -32,6 +35,16 @@ func TestUnreadableStateCountsAsActiveImport(t *testing.T) {
 	}
 	if _, ok := Followed(&journal.Settings{}); ok {
 		t.Error("an import is reported without the setting")
+	}
+}
+
+// A second import is refused before the source is contacted, because a probe would end the running
+// replication stream. The Replicator in this test has nothing but a journal.
+func TestSecondImportIsRefusedBeforeProbingSource(t *testing.T) {
+	s := &journal.Settings{Values: map[string]journal.Setting{string(stateKey): {Value: `{"host":"old","port":3306}`}}}
+	f := &Replicator{node: &node{Options{Journal: journal.New(nil, journal.Base{Settings: s}, slog.New(slog.DiscardHandler))}}}
+	if _, err := f.onStart(t.Context(), 1, api.FollowStart{}); err == nil || !strings.Contains(err.Error(), "already replicates from old:3306") {
+		t.Errorf("got %v", err)
 	}
 }
 

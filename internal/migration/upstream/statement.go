@@ -17,7 +17,11 @@ import (
 // object names occur within this limit.
 const maxTokens = 1 << 17
 
-const statementFormat = "the source logged the statement instead of the rows that it changes; set binlog_format to ROW in all sessions"
+// These are reasons for refusing a transaction.
+const (
+	statementFormat   = "the source logged the statement instead of the rows that it changes; set binlog_format to ROW in all sessions"
+	insideTransaction = "the statement cannot be applied inside a transaction"
+)
 
 // query is a query event of the source.
 type query struct {
@@ -52,7 +56,9 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 	t := r.txn
 	switch s := q.s; {
 	case !t.open && (s.Is(0, "begin") || s.Is(0, "xa") && s.Is(1, "start", "begin")):
-		t.open, t.changes = true, s.Is(0, "xa") // keep even an empty XA transaction, because XA COMMIT needs its XA PREPARE
+		if t.open = true; s.Is(0, "xa") {
+			t.addChange() // keep even an empty XA transaction, because XA COMMIT needs its XA PREPARE
+		}
 	case t.open && s.Is(0, "commit", "rollback", "savepoint", "release", "xa"):
 		t.ended = s.Is(0, "commit", "rollback") && !s.Is(s.Skip(1, "work"), "to")
 	default:
@@ -63,7 +69,8 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 		if event = r.translate(q); event == nil {
 			return nil
 		}
-		if t.changes, t.tx.Statements = true, true; q.storesRows() {
+		t.addChange()
+		if t.tx.Statements = true; q.storesRows() {
 			d := q.ddl
 			t.tableDDL = &d
 		}
@@ -96,9 +103,9 @@ func (r *eventReader) translate(q query) []byte {
 		t.refuse(q, "the statement depends on user variables or other session state")
 	case !t.open, q.ddl.Is(ddl.Create, ddl.Table) && !q.ddl.Temporary: // CREATE TABLE ... SELECT is logged with its rows
 	case q.ddl.Verb == ddl.Truncate:
-		t.soleEvent = event
+		t.replaceBody(q, event, insideTransaction)
 	default:
-		t.refuse(q, "the statement cannot be applied inside a transaction")
+		t.refuse(q, insideTransaction)
 	}
 	return event
 }
@@ -128,9 +135,10 @@ func (r *eventReader) dataStatement(q query) {
 	if r.selection(q).changesOnlyExcluded() { // omit a statement that changes only an excluded table, such as a hosted service's heartbeat table
 		return
 	}
-	if m := emptiesMemoryTable.FindStringSubmatch(q.Text); m != nil && !r.txn.changes {
+	if m := emptiesMemoryTable.FindStringSubmatch(q.Text); m != nil {
 		r.txn.tx.Statements = true
-		r.txn.soleEvent = queryevent.WithUTF8Text(q.event, "TRUNCATE TABLE "+m[1])
+		r.txn.replaceBody(q, queryevent.WithUTF8Text(q.event, "TRUNCATE TABLE "+m[1]), statementFormat)
+		r.txn.addChange()
 		return
 	}
 	r.txn.refuse(q, statementFormat)

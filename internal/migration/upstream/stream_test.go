@@ -84,9 +84,13 @@ func (o *fakeBinlog) query(text string) {
 
 func (o *fakeBinlog) rows(schema string, size int) {
 	o.query("BEGIN")
+	o.insert(schema, size)
+	o.event(binlog.XID, make([]byte, 8))
+}
+
+func (o *fakeBinlog) insert(schema string, size int) {
 	o.event(binlog.TableMap, append([]byte{1, 0, 0, 0, 0, 0, 0, 0, byte(len(schema))}, schema+"\x00\x01t\x00"...))
 	o.event(binlog.WriteRows, append([]byte{1, 0, 0, 0, 0, 0, endsRowsFlag, 0}, bytes.Repeat([]byte{1}, size)...))
-	o.event(binlog.XID, make([]byte, 8))
 }
 
 // fakeLog accepts proposals in place of the replicated log.
@@ -287,6 +291,35 @@ func TestImportPausesOnDMLInStatementFormat(t *testing.T) {
 	l, refused := &fakeLog{}, &pauseError{}
 	if err := read(t, o.out.Bytes(), l, &stream{}); !errors.As(err, &refused) || refused.Statement != "UPDATE t SET a = RAND()" || len(l.values) != 0 {
 		t.Errorf("%d values, %v", len(l.values), err)
+	}
+}
+
+// A statement that empties a MEMORY table replaces its whole transaction. The import must pause if
+// that would discard another change.
+func TestImportPausesIfEmptyingTableIsNotTheOnlyChange(t *testing.T) {
+	const deleteAll, truncate, rows = "DELETE FROM `shop`.`m`", "TRUNCATE TABLE `shop`.`m`", "rows"
+	for _, changes := range [][]string{
+		{deleteAll}, {deleteAll, rows}, {rows, deleteAll}, {deleteAll, "DELETE FROM `shop`.`n`"},
+		{truncate}, {truncate, rows}, {rows, truncate}, {truncate, deleteAll},
+	} {
+		o := newFakeBinlog(true)
+		o.gtid(binlog.GTID, 1)
+		o.query("BEGIN")
+		for _, change := range changes {
+			if change == rows {
+				o.insert("shop", 10)
+			} else {
+				o.query(change)
+			}
+		}
+		o.query("COMMIT")
+		l := &fakeLog{}
+		err := read(t, o.out.Bytes(), l, &stream{})
+		paused := errors.As(err, new(*pauseError)) && len(l.values) == 0
+		truncated := len(l.values) == 1 && bytes.Contains(l.values[0].Events, []byte(truncate))
+		if paused != (len(changes) > 1) || truncated == paused {
+			t.Errorf("%q: %d values, %v", changes, len(l.values), err)
+		}
 	}
 }
 

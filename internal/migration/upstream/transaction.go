@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -44,18 +45,21 @@ type transaction struct {
 	skip        bool      // true if the operator chose to skip the transaction
 	replacement string    // the statement that the operator supplied as a replacement, in UTF-8
 
-	open      bool // true if the transaction started with BEGIN or an XA statement
-	ended     bool
-	complete  bool           // true once all events have been read
-	changes   bool           // true if the transaction changes a replicated object
-	tableDDL  *ddl.Statement // the statement, if rows must be compared again after it
-	written   []ddl.Name     // the tables that the transaction's row events refer to
-	named     []ddl.Name     // the objects that the transaction's statements refer to
-	context   bool           // true if an event that sets session state for the next statement was omitted
-	maps      tableMaps
-	soleEvent []byte           // a query event that replaces the whole body
-	omitted   [2]string        // a statement that was omitted, and why
-	refused   *api.FollowPause // why members cannot apply the transaction; nil if they can
+	open     bool // true if the transaction started with BEGIN or an XA statement
+	ended    bool
+	complete bool           // true once all events have been read
+	changes  int            // number of statements and row events that change replicated objects
+	tableDDL *ddl.Statement // the statement, if rows must be compared again after it
+	written  []ddl.Name     // the tables that the transaction's row events refer to
+	named    []ddl.Name     // the objects that the transaction's statements refer to
+	context  bool           // true if an event that sets session state for the next statement was omitted
+	maps     tableMaps
+	omitted  [2]string        // a statement that was omitted, and why
+	refused  *api.FollowPause // why members cannot apply the transaction; nil if they can
+
+	// The field soleEvent is a query event that replaces the whole body; see replaceBody.
+	soleEvent []byte
+	ifNotSole *api.FollowPause // the refusal that applies if the transaction has any other change
 
 	// The field lastInsertID is true if the source has logged a value of LAST_INSERT_ID() for the
 	// next statement. That event is not replicated. It is tracked apart from other session state,
@@ -72,6 +76,20 @@ type transaction struct {
 func (t *transaction) refuse(q query, reason string) {
 	if t.refused == nil {
 		t.refused = pauseAt(q, reason)
+	}
+}
+
+// replaceBody makes members apply only the given event, which stands for the statement q. This is
+// correct only if q is the transaction's only change. Otherwise, addChange refuses the transaction
+// with the given reason.
+func (t *transaction) replaceBody(q query, event []byte, reason string) {
+	t.soleEvent, t.ifNotSole = event, cmp.Or(t.ifNotSole, pauseAt(q, reason))
+}
+
+// addChange counts a statement or row event that members must apply.
+func (t *transaction) addChange() {
+	if t.changes++; t.changes > 1 {
+		t.refused = cmp.Or(t.refused, t.ifNotSole)
 	}
 }
 
@@ -150,7 +168,7 @@ func (r *eventReader) examine(h binlog.Header, head []byte) error {
 // becomes an empty transaction with the same GTID. If the argument is true, members must not apply
 // it in parallel with earlier transactions.
 func (t *transaction) finish(isolated bool) ([]byte, error) {
-	empty := t.skip || !t.changes && t.soleEvent == nil
+	empty := t.skip || t.changes == 0
 	if empty || t.soleEvent != nil {
 		t.body.reset()
 	}

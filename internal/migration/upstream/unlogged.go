@@ -26,7 +26,7 @@ const (
 	// As a precaution, the cut-over compares some tables again even if nothing suggests that they
 	// were changed without binary logging. It chooses among the tables that have logged changes,
 	// smallest first. These constants limit the total number of tables, rows and bytes.
-	spareTables, spareRows, spareBytes = 20, 10_000, 8 << 20
+	precautionaryTables, precautionaryRows, precautionaryBytes = 20, 10_000, 8 << 20
 	// clockSlack covers the resolution of the source's timestamps, and the time to read them.
 	clockSlack = 2 * time.Second
 )
@@ -38,19 +38,19 @@ type baseline struct {
 	at time.Time
 }
 
-// suspicion lists the tables that may have unlogged changes.
-type suspicion struct {
-	cause     string       // why the tables in the next field may have unlogged changes
-	required  []table.Name // tables that must be compared again
-	rows      int64        // estimated number of rows in the required tables
-	spare     []table.Name // small tables that are compared again as a precaution
-	unchecked []table.Name // tables that are not compared again, although their logged changes could hide unlogged changes
+// suspectTables lists the tables that may have unlogged changes.
+type suspectTables struct {
+	cause         string       // why the tables in the next field may have unlogged changes
+	required      []table.Name // tables that must be compared again
+	rows          int64        // estimated number of rows in the required tables
+	precautionary []table.Name // small tables that are compared again as a precaution
+	unchecked     []table.Name // tables that are not compared again, although their logged changes could hide unlogged changes
 }
 
 // suspect finds the tables that may have unlogged changes, by comparing the source's activity at
 // two points in time. The callback reports whether the binary log contains changes to a table
 // between those points.
-func suspect(before, now importer.Activity, logged func(table.Name) bool) (s suspicion) {
+func suspect(before, now importer.Activity, logged func(table.Name) bool) (s suspectTables) {
 	tables := now.Tables
 	if tables == nil {
 		tables = before.Tables
@@ -76,8 +76,8 @@ func suspect(before, now importer.Activity, logged func(table.Name) bool) (s sus
 		case all, changed && !logged(name):
 			s.required, s.rows = append(s.required, name), s.rows+t.Rows
 		case !changed:
-		case len(s.spare) < spareTables && spent.Rows+t.Rows <= spareRows && spent.Bytes+t.Bytes <= spareBytes:
-			s.spare, spent.Rows, spent.Bytes = append(s.spare, name), spent.Rows+t.Rows, spent.Bytes+t.Bytes
+		case len(s.precautionary) < precautionaryTables && spent.Rows+t.Rows <= precautionaryRows && spent.Bytes+t.Bytes <= precautionaryBytes:
+			s.precautionary, spent.Rows, spent.Bytes = append(s.precautionary, name), spent.Rows+t.Rows, spent.Bytes+t.Bytes
 		case !now.Observes(before):
 			s.unchecked = append(s.unchecked, name)
 		}
@@ -89,7 +89,7 @@ func suspect(before, now importer.Activity, logged func(table.Name) bool) (s sus
 // cluster's log must have the source's recent transactions. If the suspected tables are too large
 // to compare while writes are stopped, suspectUnlogged refuses the cut-over and requires a new
 // comparison.
-func (c *cutover) suspectUnlogged(ctx context.Context, st State, accept []string) (s suspicion, err error) {
+func (c *cutover) suspectUnlogged(ctx context.Context, st State, accept []string) (s suspectTables, err error) {
 	base := c.comparison.coveredBaseline(st)
 	if base == nil || slices.Contains(accept, unloggedWrites) {
 		return s, nil

@@ -24,7 +24,7 @@ func TestTablesThatMayHaveUnloggedChangesAreFound(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(before, now *importer.Activity)
 		logged bool
-		want   string // the required, spare and unchecked tables
+		want   string // the required, precautionary and unchecked tables
 	}{
 		"idle":            {func(_, _ *importer.Activity) {}, false, "[] [] []"},
 		"logged writes":   {func(_, now *importer.Activity) { write(now) }, true, "[] [d.small] []"},
@@ -39,7 +39,7 @@ func TestTablesThatMayHaveUnloggedChangesAreFound(t *testing.T) {
 		before, now := reading(100), reading(200)
 		c.change(&before, &now)
 		s := suspect(before, now, func(table.Name) bool { return c.logged })
-		if got := fmt.Sprint(s.required, s.spare, s.unchecked); got != c.want {
+		if got := fmt.Sprint(s.required, s.precautionary, s.unchecked); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
 	}

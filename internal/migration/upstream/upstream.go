@@ -270,8 +270,13 @@ func (f *Replicator) open(ctx context.Context, st State, creds login, epoch uint
 	if err = f.verifyAnchor(ctx, st, src); err == nil {
 		err = f.checkContinuity(ctx, st, creds, src)
 	}
+	var info sourceInfo
 	if err == nil {
-		r, err = f.dump(ctx, st, creds, src)
+		info, err = src.info(ctx)
+	}
+	if err == nil {
+		f.setSourceInfo(info)
+		r, err = f.dump(ctx, st, creds, info)
 	}
 	if err != nil {
 		src.close()
@@ -286,18 +291,14 @@ func (f *Replicator) open(ctx context.Context, st State, creds login, epoch uint
 }
 
 // dump requests the source's binary log, starting after the last transaction in the cluster's log.
-func (f *Replicator) dump(ctx context.Context, st State, creds login, src *source) (*stream, error) {
-	a, err := src.info(ctx)
-	if err != nil {
-		return nil, err
-	}
-	f.setSourceInfo(a)
+func (f *Replicator) dump(ctx context.Context, st State, creds login, a sourceInfo) (*stream, error) {
 	if st.byPosition() && a.uuid != st.UUID {
 		return nil, fmt.Errorf("%w: another server (%s) with other binary log files is now at %s", ErrUnusableBinlog, a.uuid, st.Addr())
 	}
 	now, _ := f.o.Journal.Settings()
 	r, at := &stream{server: a.uuid, fresh: true, history: historyOf(f.o.Journal), voidedAt: journal.VoidKey.ChangedAt(now)}, dumpStart{}
 	r.decision = decisionKey.Get(now)
+	var err error
 	if st.byPosition() {
 		m := st.mark(now)
 		if r.assignedUUID, err = gtid.ParseUUID(st.Numbers); err != nil {

@@ -41,14 +41,13 @@ func (w *writer) exclusively(generation uint64, f func() error) error {
 }
 
 func (w *writer) propose(data []byte, done func(paxos.Instance, error)) error {
-	var once sync.Once // decrements inFlight exactly once: in the callback, or below if the proposal is rejected
 	w.inFlight.Add(1)
 	err := w.to.Propose(data, func(i paxos.Instance, err error) {
 		done(i, err)
-		once.Do(w.inFlight.Done)
+		w.inFlight.Done()
 	})
 	if err != nil {
-		once.Do(w.inFlight.Done)
+		w.inFlight.Done()
 	}
 	return err
 }

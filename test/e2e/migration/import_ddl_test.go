@@ -77,7 +77,7 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	// all objects unchanged.
 	source.exec("UPDATE shop.u SET c = 4", "UPDATE shop.u SET c = 3", "CREATE PROCEDURE shop.p() DO 1",
 		"SET sql_log_bin = 0", "ALTER TABLE shop.u ALTER c SET DEFAULT 9", "DROP PROCEDURE shop.p", "CREATE PROCEDURE shop.p() DO 2", "SET sql_log_bin = 1")
-	m.refused("column shop.u.c has another default, procedure shop.p has another body", "import", "finish")
+	m.refused("column shop.u.c has a different default, procedure shop.p has a different body", "import", "finish")
 
 	source.exec("CREATE TABLE shop.s (id INT PRIMARY KEY, v INT, at DATETIME, KEY k (v))",
 		"CREATE TRIGGER shop.g BEFORE INSERT ON shop.s FOR EACH ROW DO 1", "CREATE EVENT shop.e ON SCHEDULE EVERY 1 DAY DO DO 1",
@@ -87,9 +87,9 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 		"ALTER TABLE shop.parts ADD PARTITION PARTITIONS 1", "ALTER DATABASE shop COLLATE latin1_bin", "SET sql_log_bin = 1")
 	m.has("SELECT COUNT(*) FROM shop.parts", "0")
 	m.refused("--accept shop,shop.e,shop.parts,shop.s'", "import", "finish", "--accept", "not_compared,shop.p,shop.u")
-	m.refused("column shop.s.at has another ON UPDATE clause, column shop.s.id has another AUTO_INCREMENT attribute, "+
-		"index shop.s.k has another list of columns, table shop.s has another set of foreign keys, "+
-		"table shop.s has another set of referential actions, trigger shop.s.g has another trigger event",
+	m.refused("column shop.s.at has a different ON UPDATE clause, column shop.s.id has a different AUTO_INCREMENT attribute, "+
+		"index shop.s.k has a different list of columns, table shop.s has a different set of foreign keys, "+
+		"table shop.s has a different set of referential actions, trigger shop.s.g has a different trigger event",
 		"import", "finish", "--accept", "not_compared,shop,shop.e,shop.p,shop.parts,shop.u")
 	source.exec("SET GLOBAL time_zone = '+08:17'")
 	m.refused("time zone has changed", "import", "finish", "--accept", "not_compared,shop,shop.e,shop.p,shop.parts,shop.s,shop.u")

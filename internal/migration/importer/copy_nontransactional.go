@@ -21,14 +21,14 @@ import (
 // was being copied. At the limit, the copy fails.
 const maxUnstableRounds = 5
 
-// unversioned is a non-InnoDB table, which snapshots do not cover, together with the sum of its row
-// digests.
-type unversioned struct {
+// nontransactional is a non-InnoDB table, which snapshots do not cover, together with the sum of
+// its row digests.
+type nontransactional struct {
 	*sourceTable
 	digest table.Digest
 }
 
-func (c *copier) readUnversioned(ctx context.Context) ([]unversioned, error) {
+func (c *copier) readNontransactional(ctx context.Context) ([]nontransactional, error) {
 	tables, err := c.source.sizes(ctx, c.source.db)
 	if tables = slices.DeleteFunc(tables, catalog.TableStatus.IsInnoDB); err != nil || len(tables) == 0 {
 		return nil, err
@@ -41,7 +41,7 @@ func (c *copier) readUnversioned(ctx context.Context) ([]unversioned, error) {
 		return nil, err
 	}
 	defer s.close()
-	from, all := s.readers[0], make([]unversioned, len(tables))
+	from, all := s.readers[0], make([]nontransactional, len(tables))
 	for i, t := range tables {
 		u := &all[i]
 		if u.sourceTable, err = describe(ctx, from, t.Table); err != nil {
@@ -62,15 +62,15 @@ func (c *copier) readUnversioned(ctx context.Context) ([]unversioned, error) {
 	return all, nil
 }
 
-// verifyUnversioned checks that the cluster's copies of the non-InnoDB tables have the rows that
+// verifyNontransactional checks that the cluster's copies of the non-InnoDB tables have the rows that
 // were read before the snapshot started.
-func (c *copier) verifyUnversioned(ctx context.Context, before []unversioned) error {
+func (c *copier) verifyNontransactional(ctx context.Context, before []nontransactional) error {
 	var changed []string
 	for _, t := range c.tables {
 		if t.IsInnoDB() {
 			continue
 		}
-		i := slices.IndexFunc(before, func(u unversioned) bool { return u.Table == t.Table })
+		i := slices.IndexFunc(before, func(u nontransactional) bool { return u.Table == t.Table })
 		var copied table.Digest
 		if i >= 0 {
 			err := c.main.Retry(ctx, "verify "+t.Table.String(), func(conn *sql.Conn) (err error) {
