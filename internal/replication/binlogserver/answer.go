@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // statement handles a SQL statement about the binary log.
@@ -50,9 +51,9 @@ func (s *Server) statement(ctx context.Context, x Session, text string) error {
 			return err
 		}
 		for _, f := range filesThrough(s.o.Journal.Binlog().Files, r.at) {
-			logs = append(logs, []string{fileName(f.Number), strconv.FormatUint(f.Size, 10), "No"})
+			logs = append(logs, []string{journal.FileName(f.Number), strconv.FormatUint(f.Size, 10), "No"})
 		}
-		status = [][]string{{fileName(r.at.File), strconv.FormatUint(r.at.Pos, 10), "", "", r.executed.String()}}
+		status = [][]string{{journal.FileName(r.at.File), strconv.FormatUint(r.at.Pos, 10), "", "", r.executed.String()}}
 	}
 	if st.kind == statementLogs {
 		return writeResultSet(x, []column{{"Log_name", false}, {"File_size", true}, {"Encrypted", false}}, logs)

@@ -41,7 +41,7 @@ func (d *dump) awaitApplied(ctx context.Context, g gtid.GTID) error {
 		switch {
 		case d.applied.Contains(g):
 			return nil
-		case d.r.ends() && time.Since(began) > d.s.o.CatchUpTimeout:
+		case d.r.nonBlocking() && time.Since(began) > d.s.o.CatchUpTimeout:
 			return refusal(codeRetry, stateGeneral, "phxsql: this member has not applied transaction %v yet; try again, or use the read-write port", g)
 		}
 		if err := d.heartbeatIfDue(); err != nil {

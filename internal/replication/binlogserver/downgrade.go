@@ -22,7 +22,9 @@ const (
 
 const (
 	// maxEdited limits how many bytes of a query event or table map event are buffered for
-	// conversion. The text of a longer statement is passed on unchanged.
+	// conversion. The text of a longer statement is passed on unchanged. The limit does not apply
+	// to statements after an import with a filter, because each of them must be checked for excluded
+	// objects. Only max_allowed_packet limits those.
 	maxEdited = 1 << 20
 	// rowsHead is the size of the table ID (u48) and the flags (u16) at the start of table map and
 	// row events.
@@ -86,7 +88,7 @@ func (d *downgrader) begin(h binlog.Header, head []byte) error {
 	if h.Type == binlog.Query || h.Type == binlog.TableMap || h.Type == binlog.GTID {
 		d.want = maxEdited
 	}
-	if int(h.Size) <= d.want+binlog.ChecksumSize {
+	if int(h.Size) <= d.want+binlog.ChecksumSize || h.Type == binlog.Query && d.to.Migrated != nil {
 		d.want = int(h.Size)
 	}
 	return nil

@@ -41,7 +41,7 @@ func (f *FormerSource) isHousekeeping(q queryevent.Query) bool {
 		return strings.HasPrefix(s[account+4].Value(), `{"phxsql_`) || slices.Contains(f.InternalUsers, s[account].Value())
 	}
 	user, host := s.At(account).Value(), s.At(account+2).Value()
-	return slices.Contains(f.InternalUsers, user) || user == "root" && host == "%" && makesDefiner(s) || liftsRestrictions(s, account)
+	return slices.Contains(f.InternalUsers, user) || user == "root" && host == "%" && setsUpDefinerAccount(s) || liftsRestrictions(s, account)
 }
 
 // changesExcluded reports whether a statement may change or drop an object that was excluded from
@@ -73,10 +73,10 @@ func liftsRestrictions(s sqltext.Tokens, account int) bool {
 		!slices.ContainsFunc(privileges(s[1:max(s.Find(1, "on"), 1)]), func(p string) bool { return !slices.Contains(rewrite.SystemWrites, p) })
 }
 
-// makesDefiner reports whether a statement is part of the agent's setup of the locked account
+// setsUpDefinerAccount reports whether a statement is part of the agent's setup of the locked account
 // root@'%'. The agent repeats that setup whenever it creates an administrator. The former source
 // must not apply these statements, because they would change its own root account.
-func makesDefiner(s sqltext.Tokens) bool {
+func setsUpDefinerAccount(s sqltext.Tokens) bool {
 	switch {
 	case s.Match(0, "create", "user", "if"):
 		return s.Match(len(s)-2, "account", "lock")

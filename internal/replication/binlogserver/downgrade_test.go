@@ -125,6 +125,10 @@ func TestDDLOnExcludedObjectsStopsFailback(t *testing.T) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
+	long := "CREATE OR REPLACE VIEW shop.log AS SELECT '" + strings.Repeat("x", maxEdited) + "'"
+	if got := downgradeStatement(t, to, long); !strings.HasPrefix(got, stopStatement) {
+		t.Errorf("a long statement becomes %.100s", got)
+	}
 }
 
 // The conversion must not depend on where the stream is split. An event must have an invalid

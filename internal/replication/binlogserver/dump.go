@@ -118,7 +118,7 @@ func (s *Server) dump(ctx context.Context, x Session, r request) error {
 	if err != nil {
 		return err
 	}
-	if !r.ends() {
+	if !r.nonBlocking() {
 		x.Stream()
 		// The session's connection to mysqld stays idle during the dump, and must not time out.
 		if _, _, err := x.Query("SET SESSION wait_timeout = 31536000"); err != nil {
@@ -136,7 +136,7 @@ func (s *Server) dump(ctx context.Context, x Session, r request) error {
 		return err
 	}
 	f := from.Files()
-	client.Ends = r.ends()
+	client.Ends = r.nonBlocking()
 	d := &dump{ctx: ctx, s: s, r: r, reader: client, out: newEventWriter(x, 1), file: f, from: from, applied: &gtid.Set{}}
 	if client.replica {
 		d.out.replicaID, d.out.sourceID = r.serverID, s.o.ServerID
@@ -161,7 +161,7 @@ func (s *Server) dump(ctx context.Context, x Session, r request) error {
 		return nil
 	}
 	if errors.Is(err, errMidEvent) {
-		err = fatal("bogus data in log event: %v: %s:%d", errMidEvent, fileName(r.from.File), r.from.Pos)
+		err = fatal("bogus data in log event: %v: %s:%d", errMidEvent, journal.FileName(r.from.File), r.from.Pos)
 	}
 	return &midResponseError{d.out.packets.Seq, errors.Join(s.purged(&r, err), d.out.packets.W.Flush())}
 }
@@ -191,7 +191,7 @@ func (s *Server) find(ctx context.Context, r *request) (*journal.Reader, error) 
 	}
 	if err := s.await(ctx, func() bool { return s.reaches(r.from) }); err != nil {
 		return nil, s.aheadError(err,
-			fmt.Sprintf("Client requested source to start replication from position > file size (%s:%d)", fileName(r.from.File), r.from.Pos))
+			fmt.Sprintf("Client requested source to start replication from position > file size (%s:%d)", journal.FileName(r.from.File), r.from.Pos))
 	}
 	from, err := s.o.Journal.ReadAt(r.from)
 	return from, s.purged(r, err)
@@ -211,7 +211,7 @@ func (s *Server) purged(r *request, err error) error {
 	case !errors.As(err, &trimmed):
 		return err
 	case r.executed == nil:
-		return fatal("%s: this member's log begins after %s:%d", noFile, fileName(r.from.File), r.from.Pos)
+		return fatal("%s: this member's log begins after %s:%d", noFile, journal.FileName(r.from.File), r.from.Pos)
 	}
 	return fatal("Cannot replicate because the source purged required binary logs: the reader lacks %s", trimmed.Missing.Abbreviated())
 }
@@ -281,13 +281,13 @@ func (d *dump) run(ctx context.Context) error {
 		d.last.setThrough(d.from.Next() - 1)
 		if !d.begun {
 			if d.last.get() != d.r.from {
-				return fatal("%s: no event starts at %s:%d", noFile, fileName(d.r.from.File), d.r.from.Pos)
+				return fatal("%s: no event starts at %s:%d", noFile, journal.FileName(d.r.from.File), d.r.from.Pos)
 			}
 			if err := d.begin(d.r.from.Pos); err != nil {
 				return err
 			}
 		}
-		if d.r.ends() {
+		if d.r.nonBlocking() {
 			return d.end()
 		}
 		if err := d.out.packets.W.Flush(); err != nil {
@@ -305,19 +305,20 @@ func (d *dump) end() error {
 	return d.out.packets.W.Flush()
 }
 
-// wait waits for new entries, and sends heartbeats in the meantime.
+// wait waits for new entries, and sends heartbeats in the meantime. The heartbeat period counts
+// from the last event sent, because many entries contain nothing to send.
 func (d *dump) wait(ctx context.Context) error {
 	for {
+		if err := d.heartbeatIfDue(); err != nil {
+			return err
+		}
 		limited, cancel := ctx, context.CancelFunc(func() {})
 		if d.reader.heartbeat > 0 {
-			limited, cancel = context.WithTimeout(ctx, d.reader.heartbeat)
+			limited, cancel = context.WithDeadline(ctx, d.lastSent.Add(d.reader.heartbeat))
 		}
 		err := d.from.Wait(limited)
 		cancel()
 		if err == nil || ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded) {
-			return err
-		}
-		if err := d.heartbeat(); err != nil {
 			return err
 		}
 	}
@@ -325,7 +326,7 @@ func (d *dump) wait(ctx context.Context) error {
 
 func (d *dump) heartbeat() error {
 	at, id := d.last.get(), d.s.o.ServerID
-	name, pos := fileName(at.File), at.Pos
+	name, pos := journal.FileName(at.File), at.Pos
 	b := binlog.AppendHeartbeatV2(nil, name, pos, id)
 	if d.r.flags&flagHeartbeatV2 == 0 {
 		b = binlog.AppendHeartbeat(nil, name, uint32(pos), id)
@@ -339,7 +340,7 @@ func (d *dump) heartbeat() error {
 
 // heartbeatIfDue sends a heartbeat if nothing has been sent for a whole heartbeat period.
 func (d *dump) heartbeatIfDue() error {
-	if d.begun && d.reader.heartbeat > 0 && time.Since(d.lastSent) > d.reader.heartbeat {
+	if d.begun && d.reader.heartbeat > 0 && time.Since(d.lastSent) >= d.reader.heartbeat {
 		return d.heartbeat()
 	}
 	return nil
@@ -358,7 +359,7 @@ func (d *dump) begin(pos uint64) error {
 func (d *dump) open(f journal.Files, pos uint64) error {
 	o := &d.s.o
 	first := d.lastSent.IsZero()
-	b := binlog.AppendRotate(nil, fileName(f.Number), pos, o.ServerID)
+	b := binlog.AppendRotate(nil, journal.FileName(f.Number), pos, o.ServerID)
 	if first && !d.reader.checksum {
 		b = withoutChecksum(b)
 	}
@@ -444,7 +445,7 @@ func (d *dump) File(f journal.Files) error {
 	case d.begun, f.Number == want.File && want.Pos < f.Start():
 		return d.begin(uint64(binlog.MagicSize))
 	case f.Number > want.File:
-		return fatal("%s: there is no %s", noFile, fileName(want.File))
+		return fatal("%s: there is no %s", noFile, journal.FileName(want.File))
 	}
 	return nil
 }

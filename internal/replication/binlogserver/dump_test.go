@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -24,6 +25,7 @@ type session struct {
 	grants, checksum    string
 	executed, forwarded string
 	caps                uint32
+	heartbeat           []byte // the heartbeat period in nanoseconds; nil for none
 }
 
 func (s *session) Capabilities() uint32 { return s.caps }
@@ -43,7 +45,7 @@ func (s *session) Query(sql string) ([]string, [][][]byte, error) {
 	case strings.Contains(strings.ToLower(sql), "grants"):
 		return []string{"Grants"}, [][][]byte{{[]byte(s.grants)}}, nil
 	case strings.HasPrefix(sql, "SELECT IFNULL("):
-		return nil, [][][]byte{{[]byte(s.checksum), nil, nil, nil, []byte("7"), []byte("cdc@%"), nil}}, nil
+		return nil, [][][]byte{{[]byte(s.checksum), s.heartbeat, nil, nil, []byte("7"), []byte("cdc@%"), nil}}, nil
 	case sql == "SELECT @@GLOBAL.gtid_executed":
 		return nil, [][][]byte{{[]byte(s.executed)}}, nil
 	case sql == "SHOW BINARY LOG STATUS", strings.HasPrefix(sql, "SET SESSION wait_timeout"):
@@ -277,6 +279,33 @@ func TestDumpIsNotAheadOfLocalServer(t *testing.T) {
 			if r := s.Readers()[0]; logs[len(logs)-1] != fmt.Sprintf("%s|%d|No", r.File, r.Position) {
 				t.Fatalf("after %v, the reader is at %s:%d, and the files are %q", g, r.File, r.Position, logs)
 			}
+		}
+	})
+}
+
+// Entries without transactions send nothing to a reader, so they must not postpone its heartbeats.
+func TestHeartbeatsContinueWhileEntriesHaveNoTransactions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, x := busyLog(), &session{grants: reads, checksum: "CRC32", heartbeat: []byte("1000000000")}
+		s := newTestServer(t, l)
+		ctx, leave := context.WithCancel(t.Context())
+		go func() {
+			defer leave()
+			for range 6 {
+				<-time.After(900 * time.Millisecond)
+				l.add((&entry.Value{Kind: entry.Audit, Node: 1, Events: []byte("{}")}).Encode())
+			}
+		}()
+		command := dumpCommand("", 4, 0, 77)
+		_ = s.Answer(ctx, x, command[0], command[1:])
+		heartbeats := 0
+		for _, p := range packets(t, x.Bytes()) {
+			if h, err := binlog.ParseHeader(p[1:]); err == nil && p[0] == wire.MarkOK && h.Type == binlog.Heartbeat {
+				heartbeats++
+			}
+		}
+		if heartbeats != 5 {
+			t.Errorf("%d heartbeats in 5.4 periods", heartbeats)
 		}
 	})
 }

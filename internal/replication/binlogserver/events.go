@@ -160,7 +160,7 @@ func (l *listing) more(b []byte) error {
 		l.body = l.body[:end]
 	}
 	l.t.row([]string{
-		fileName(l.number), strconv.FormatUint(l.at, 10), eventName(l.head.Type), strconv.FormatUint(uint64(l.head.ServerID), 10),
+		journal.FileName(l.number), strconv.FormatUint(l.at, 10), eventName(l.head.Type), strconv.FormatUint(uint64(l.head.ServerID), 10),
 		strconv.FormatUint(l.pos, 10), l.info(),
 	})
 	return nil
@@ -196,7 +196,7 @@ func (l *listing) info() string {
 			return "SET @@SESSION.GTID_NEXT= '" + t.GTID.String() + "'"
 		}
 	case binlog.Rotate:
-		return fileName(l.next) + ";pos=4"
+		return journal.FileName(l.next) + ";pos=4"
 	case binlog.XID:
 		if len(b) >= 8 {
 			return fmt.Sprintf("COMMIT /* xid=%d */", le.Uint64(b))

@@ -65,7 +65,7 @@ func (f *fileStart) Committed(*entry.Txn) error { return nil }
 // pos. Unlike an artificial rotate event, it has a time and a position. Some readers release their
 // table maps only at such an event.
 func closingEvent(next uint64, serverID uint32, at time.Time, pos uint64) []byte {
-	body := append(binary.LittleEndian.AppendUint64(nil, uint64(binlog.MagicSize)), fileName(next)...)
+	body := append(binary.LittleEndian.AppendUint64(nil, uint64(binlog.MagicSize)), journal.FileName(next)...)
 	h := binlog.Header{Timestamp: uint32(max(at.Unix(), 1)), Type: binlog.Rotate, ServerID: serverID}
 	return binlog.AppendEvent(nil, h, body, uint32(pos))
 }

@@ -32,7 +32,7 @@ func TestReadersAreListed(t *testing.T) {
 				t.Fatalf("the readers are %+v", all)
 			}
 			if r := all[0]; r.Name != "server-77" || r.Account != "cdc@%" || r.Connection != 7 ||
-				r.File != fileName(end.Number) || r.Position != end.Size || r.Behind != 0 {
+				r.File != journal.FileName(end.Number) || r.Position != end.Size || r.Behind != 0 {
 				t.Errorf("last file %+v, reader %+v", end, r)
 			}
 			l.commit(0, 10, 5, 8)

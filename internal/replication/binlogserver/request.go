@@ -11,16 +11,10 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// filePrefix starts every file name.
-const filePrefix = "binlog."
-
-// fileName returns the name of a file in MySQL's format.
-func fileName(number uint64) string { return journal.FileName(number) }
-
-// parseFileName returns the number in a file name, or false if the name is invalid.
+// parseFileName is the inverse of journal.FileName. It returns false if the name is invalid.
 func parseFileName(name string) (uint64, bool) {
 	name = name[strings.LastIndexByte(name, '/')+1:] // some tools include the directory
-	digits, ok := strings.CutPrefix(name, filePrefix)
+	digits, ok := strings.CutPrefix(name, "binlog.")
 	n, err := strconv.ParseUint(digits, 10, 63)
 	return n, ok && err == nil && n > 0
 }
@@ -41,9 +35,9 @@ type request struct {
 	from     journal.Position // the start position that the file and pos fields resolve to
 }
 
-// ends reports whether the dump stops at the current end of the log. A client requests this with
+// nonBlocking reports whether the dump stops at the current end of the log. A client requests this with
 // flagNonBlock or, as mysqlbinlog does, by sending server ID 0.
-func (r *request) ends() bool { return r.flags&flagNonBlock != 0 || r.serverID == 0 }
+func (r *request) nonBlocking() bool { return r.flags&flagNonBlock != 0 || r.serverID == 0 }
 
 // String describes the requested start position.
 func (r *request) String() string {

@@ -39,7 +39,7 @@ type variableQuery struct {
 	text       string
 	statements []sqltext.Tokens
 	names      []string    // the clusterVariables that the statements may read
-	earlier    []reference // the first statement's references to earlierResults, such as ROW_COUNT()
+	earlier    []reference // the first statement's references to previousStatementResults, such as ROW_COUNT()
 	tooLong    bool        // the query reads one of clusterVariables after its first maxQueryTokens tokens
 }
 
@@ -197,7 +197,8 @@ func editShow(e *sqltext.Editor, head, filter sqltext.Tokens, from source) {
 }
 
 // reference is an expression whose value the node replaces. It reads either a variable with a
-// cluster-wide value (clusterVariables), or a result of the previous statement (earlierResults).
+// cluster-wide value (clusterVariables), or a result of the previous statement
+// (previousStatementResults).
 type reference struct {
 	tokens sqltext.Tokens
 	name   string
@@ -227,7 +228,7 @@ func references(s sqltext.Tokens) (list []reference) {
 }
 
 // earlierReferences finds the expressions in a statement that refer to the result of the session's
-// previous statement, such as ROW_COUNT(); see earlierResults.
+// previous statement, such as ROW_COUNT(); see previousStatementResults.
 func earlierReferences(s sqltext.Tokens) (list []reference) {
 	for i := range s {
 		name, end := s[i].Lower()+"()", i+3
@@ -238,7 +239,7 @@ func earlierReferences(s sqltext.Tokens) (list []reference) {
 		case s[i].Kind != sqltext.Word || !s.Match(i+1, "(", ")") || s.Is(i-1, "."):
 			continue
 		}
-		if slices.Contains(earlierResults, name) {
+		if slices.Contains(previousStatementResults, name) {
 			list = append(list, reference{s[i:end], name})
 		}
 	}

@@ -21,13 +21,13 @@ var clusterVariables = append([]string{"gtid_purged", "log_replica_updates", "lo
 // mysqld's own values, by which they can tell the members apart.
 var readerVariables = []string{"binlog_expire_logs_seconds", "log_bin_basename", "log_bin_index", "server_id", "server_uuid"}
 
-// earlierResults are the expressions that describe the session's previous statement. Before it
-// forwards a client's query, the node may run its own statements in the session, such as SHOW
-// GRANTS, and these change the values. The node therefore reads the values first, and substitutes
-// them in the client's query.
-var earlierResults = []string{"row_count()", "found_rows()", "@@warning_count", "@@error_count"}
+// previousStatementResults are the expressions that describe the session's previous statement.
+// Before it forwards a client's query, the node may run its own statements in the session, such as
+// SHOW GRANTS, and these change the values. The node therefore reads the values first, and
+// substitutes them in the client's query.
+var previousStatementResults = []string{"row_count()", "found_rows()", "@@warning_count", "@@error_count"}
 
-// values holds values as text, by their name in clusterVariables or earlierResults.
+// values holds values as text, by their name in clusterVariables or previousStatementResults.
 type values map[string]string
 
 // valuesFor returns the cluster's values of the named variables; see clusterVariables. If the last
@@ -36,14 +36,14 @@ type values map[string]string
 func (s *Server) valuesFor(run query, names []string, earlier bool) (values, error) {
 	v := values{}
 	if earlier {
-		rows, err := run("SELECT CAST(" + strings.Join(earlierResults, " AS BINARY), CAST(") + " AS BINARY) LIMIT 1")
+		rows, err := run("SELECT CAST(" + strings.Join(previousStatementResults, " AS BINARY), CAST(") + " AS BINARY) LIMIT 1")
 		if err != nil {
 			return nil, err
 		}
-		if len(rows) != 1 || len(rows[0]) != len(earlierResults) {
+		if len(rows) != 1 || len(rows[0]) != len(previousStatementResults) {
 			return nil, errors.New("query the results of the previous statement: unexpected result")
 		}
-		for i, name := range earlierResults {
+		for i, name := range previousStatementResults {
 			v[name] = string(rows[0][i])
 		}
 	}
@@ -116,8 +116,8 @@ func (s *Server) Substitute(text []byte) string {
 // after Substitute has rewritten it. Call it before each execution of that statement.
 func (s *Server) Bind(variables []string, run func(sql string) (rows [][][]byte, err error)) error {
 	isRead := func(name string) bool { return slices.Contains(variables, userVariable(name)) }
-	names := slices.DeleteFunc(slices.Concat(clusterVariables, earlierResults), func(name string) bool { return !isRead(name) })
-	v, err := s.valuesFor(run, names, slices.ContainsFunc(earlierResults, isRead))
+	names := slices.DeleteFunc(slices.Concat(clusterVariables, previousStatementResults), func(name string) bool { return !isRead(name) })
+	v, err := s.valuesFor(run, names, slices.ContainsFunc(previousStatementResults, isRead))
 	if err != nil {
 		return err
 	}
@@ -133,9 +133,9 @@ func (s *Server) Bind(variables []string, run func(sql string) (rows [][][]byte,
 
 func userVariable(name string) string { return "@phxsql_" + strings.Trim(name, "@()") }
 
-// source is a function that supplies the replacement for one of clusterVariables or earlierResults,
-// as an SQL expression of string type. It returns "" if mysqld's own value applies. Its second
-// argument is an SQL expression for mysqld's value.
+// source is a function that supplies the replacement for one of clusterVariables or
+// previousStatementResults, as an SQL expression of string type. It returns "" if mysqld's own
+// value applies. Its second argument is an SQL expression for mysqld's value.
 type source func(name, own string) string
 
 // typed returns the SQL expression that replaces a reference to the named variable or function in a

@@ -15,7 +15,7 @@
 //	    evidence.json                   the result of the check
 //
 // Invariants: only complete transactions count, and a partially written file is read up to the
-// damage. MaxOne, MaxAll and MaxFolders limit the size of the directory; the oldest entries are
+// damage. maxOne, maxAll and maxFolders limit the size of the directory; the oldest entries are
 // removed first.
 package discarded
 
@@ -38,10 +38,10 @@ type Txn struct {
 // maxTxn is a sanity limit for the size of a transaction.
 const maxTxn = 1 << 50
 
-// Scan calls f for every complete transaction of a binary log, in order, and returns the size of
+// scan calls f for every complete transaction of a binary log, in order, and returns the size of
 // the file header, which is everything before the first transaction. It stops without an error at
 // truncated or malformed data.
-func Scan(r io.Reader, f func(Txn) error) (head int64, err error) {
+func scan(r io.Reader, f func(Txn) error) (head int64, err error) {
 	s := scanner{r: bufio.NewReaderSize(r, 1<<20)}
 	magic := make([]byte, binlog.MagicSize)
 	if _, err := io.ReadFull(s.r, magic); err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
@@ -129,16 +129,16 @@ type Known struct {
 	Acked  int64     // file offset up to which everything was acknowledged; 0 if unknown
 }
 
-// Judge compares a binary log with the known state, to find the transactions that were not chosen.
+// compare compares a binary log with the known state, to find the transactions that were not chosen.
 //
 // The unchosen transactions are usually at the end of the file, but a chosen transaction can follow
 // an unchosen transaction. For example, a master proposes transactions A and B, and fails. The next
 // leader chooses another value at the instance of A, and a later leader recovers B. This is safe
 // because both transactions were still waiting in COMMIT: neither was acknowledged to a client, and
 // neither could see the other's changes.
-func Judge(r io.Reader, k Known) (Comparison, error) {
+func compare(r io.Reader, k Known) (Comparison, error) {
 	j := Comparison{Set: &gtid.Set{}}
-	head, err := Scan(r, func(t Txn) error {
+	head, err := scan(r, func(t Txn) error {
 		if k.Log.Contains(t.GTID) {
 			j.Chosen++
 			return nil

@@ -2,11 +2,13 @@ package discarded
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/iotest"
@@ -57,7 +59,7 @@ func TestScanReadsRealBinlog(t *testing.T) {
 		t.Fatal(err)
 	}
 	var all []Txn
-	head, err := Scan(bytes.NewReader(b), func(x Txn) error { all = append(all, x); return nil })
+	head, err := scan(bytes.NewReader(b), func(x Txn) error { all = append(all, x); return nil })
 	if err != nil || len(all) < 5 || head != all[0].Start {
 		t.Fatalf("head of %d bytes, %d transactions, %v", head, len(all), err)
 	}
@@ -69,19 +71,19 @@ func TestScanReadsRealBinlog(t *testing.T) {
 	// A torn file ends with its last whole transaction.
 	for _, cut := range []int64{all[3].End - 1, all[3].Start + 5, all[3].Start} {
 		count := 0
-		if _, err := Scan(bytes.NewReader(b[:cut]), func(Txn) error { count++; return nil }); err != nil || count != 3 {
+		if _, err := scan(bytes.NewReader(b[:cut]), func(Txn) error { count++; return nil }); err != nil || count != 3 {
 			t.Errorf("cut at %d: %d transactions, %v", cut, count, err)
 		}
 	}
 }
 
-// Scan must not mistake a read error for the end of the file. Otherwise the transactions after the
+// scan must not mistake a read error for the end of the file. Otherwise the transactions after the
 // error would be deleted without being checked.
 func TestScanReportsReadErrors(t *testing.T) {
 	b := file(3, 30)
 	for n := binlog.MagicSize; n <= len(b); n += 13 {
 		r := io.MultiReader(bytes.NewReader(b[:n]), iotest.ErrReader(syscall.EIO))
-		if _, err := Scan(r, func(Txn) error { return nil }); !errors.Is(err, syscall.EIO) {
+		if _, err := scan(r, func(Txn) error { return nil }); !errors.Is(err, syscall.EIO) {
 			t.Fatalf("read error after %d bytes: got %v", n, err)
 		}
 	}
@@ -92,7 +94,7 @@ func TestScanReportsReadErrors(t *testing.T) {
 func TestDiscardedTransactionsAreFoundAnywhereInBinlog(t *testing.T) {
 	b := file(10, 30)
 	var ends []int64
-	if _, err := Scan(bytes.NewReader(b), func(x Txn) error { ends = append(ends, x.End); return nil }); err != nil || len(ends) != 10 {
+	if _, err := scan(bytes.NewReader(b), func(x Txn) error { ends = append(ends, x.End); return nil }); err != nil || len(ends) != 10 {
 		t.Fatalf("%d transactions, %v", len(ends), err)
 	}
 	holed := set(1, 7)
@@ -114,7 +116,7 @@ func TestDiscardedTransactionsAreFoundAnywhereInBinlog(t *testing.T) {
 		{"the server holds some", Known{Log: set(1, 7), Engine: set(1, 9)}, 3, 7, 2, 0, ends[6], ends[9]},
 		{"some were acknowledged", Known{Log: set(1, 7), Acked: ends[7]}, 3, 7, 0, 1, ends[6], ends[9]},
 	} {
-		j, err := Judge(bytes.NewReader(b), c.known)
+		j, err := compare(bytes.NewReader(b), c.known)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -149,7 +151,7 @@ func TestDiscardedTransactionsAreSavedToDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	j, err := Judge(bytes.NewReader(b), Known{Log: set(1, 0)})
+	j, err := compare(bytes.NewReader(b), Known{Log: set(1, 0)})
 	if err != nil || !j.Set.Equal(set(8, 10)) || j.To != int64(len(b)) {
 		t.Errorf("the evidence holds %v, %d of %d bytes, %v", j.Set, j.To, len(b), err)
 	}
@@ -170,11 +172,36 @@ func TestBinlogWithoutTransactionsIsNotSaved(t *testing.T) {
 	}
 }
 
+// Pending removes the files of an interrupted Take, but must leave those of a running Take alone.
+func TestListingDoesNotRemoveBinlogThatIsBeingSaved(t *testing.T) {
+	f := Folder{Dir: t.TempDir()}
+	name := filepath.Join(t.TempDir(), "binlog.000007")
+	write(t, name, file(2, 30))
+	var listing sync.WaitGroup
+	defer listing.Wait()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	listing.Go(func() {
+		for ctx.Err() == nil {
+			_, _ = f.Pending()
+		}
+	})
+	for n := range 200 {
+		at := noon.Add(time.Duration(n))
+		if _, err := f.Take(name, Origin{Taken: at}); err != nil {
+			t.Fatal(err)
+		}
+		if pending, err := f.Pending(); err != nil || len(pending) == 0 || !pending[len(pending)-1].Taken.Equal(at) {
+			t.Fatalf("binary log %d is missing: %v", n, err)
+		}
+	}
+}
+
 func TestNumberOfSavedBinlogsIsLimited(t *testing.T) {
 	f := Folder{Dir: filepath.Join(t.TempDir(), "discarded")}
 	name := filepath.Join(t.TempDir(), "binlog.000007")
 	write(t, name, file(2, 30))
-	for n := range MaxFolders + 3 {
+	for n := range maxFolders + 3 {
 		if _, err := f.Take(name, Origin{Taken: noon.Add(time.Duration(n))}); err != nil {
 			t.Fatal(err)
 		}
@@ -187,7 +214,7 @@ func TestNumberOfSavedBinlogsIsLimited(t *testing.T) {
 		}
 	}
 	names, err := f.names(func(string) bool { return true })
-	if err != nil || len(names) != MaxFolders || names[0] != "2026-11-22T12.00.03.000Z" {
+	if err != nil || len(names) != maxFolders || names[0] != "2026-11-22T12.00.03.000Z" {
 		t.Errorf("%d folders, the oldest is %s, %v", len(names), names[0], err)
 	}
 	for n := range maxPending + 2 {
@@ -211,7 +238,7 @@ func FuzzScan(f *testing.F) {
 	f.Add(file(2, 10))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		end := int64(0)
-		_, _ = Scan(bytes.NewReader(b), func(x Txn) error {
+		_, _ = scan(bytes.NewReader(b), func(x Txn) error {
 			if x.Start < end || x.End > int64(len(b)) || x.End <= x.Start {
 				t.Errorf("a transaction at %d to %d of %d", x.Start, x.End, len(b))
 			}
@@ -223,7 +250,7 @@ func FuzzScan(f *testing.F) {
 
 func TestUnreadableBinaryLogIsNotTreatedAsEmpty(t *testing.T) {
 	// A directory can be opened, but neither read nor linked.
-	if taken, err := (Folder{Dir: t.TempDir()}).Take(t.TempDir(), Origin{}); err == nil {
+	if taken, err := (&Folder{Dir: t.TempDir()}).Take(t.TempDir(), Origin{}); err == nil {
 		t.Errorf("taken: %v, and no error", taken)
 	}
 }
@@ -231,7 +258,7 @@ func TestUnreadableBinaryLogIsNotTreatedAsEmpty(t *testing.T) {
 func TestBinaryLogIsKeptIfItsOriginFileIsDamaged(t *testing.T) {
 	f := Folder{Dir: t.TempDir()}
 	write(t, filepath.Join(f.Dir, "1-binlog.000007"), file(2, 30))
-	write(t, filepath.Join(f.Dir, "1-binlog.000007"+lifeExt), nil)
+	write(t, filepath.Join(f.Dir, "1-binlog.000007"+originExt), nil)
 	pending, err := f.Pending()
 	if err != nil || len(pending) != 1 {
 		t.Fatal(pending, err)

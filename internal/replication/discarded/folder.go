@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
@@ -18,16 +19,16 @@ import (
 
 // These constants limit the contents of the directory of preserved binary logs.
 const (
-	MaxOne     = 64 << 20  // maximum bytes of transactions kept from one binary log
-	MaxAll     = 256 << 20 // maximum total bytes of checked files; the oldest are removed first
-	MaxFolders = 20        // maximum number of checked binary logs; the oldest are removed first
+	maxOne     = 64 << 20  // maximum bytes of transactions kept from one binary log
+	maxAll     = 256 << 20 // maximum total bytes of checked files; the oldest are removed first
+	maxFolders = 20        // maximum number of checked binary logs; the oldest are removed first
 	maxPending = 8         // maximum number of unchecked binary logs; the oldest are removed first
 	maxGTIDs   = 64 << 10  // maximum bytes of a GTID set in the evidence file
 )
 
 // File names in the directory.
 const (
-	lifeExt      = ".life"
+	originExt    = ".life"
 	tailName     = "tail.binlog"
 	evidenceName = "evidence.json"
 )
@@ -47,9 +48,9 @@ type Pending struct {
 	path string
 }
 
-// Kept is the result of checking a binary log. It is stored in the file evidence.json, next to the
+// Evidence is the result of checking a binary log. It is stored in the file evidence.json, next to the
 // preserved transactions.
-type Kept struct {
+type Evidence struct {
 	Origin
 	Judged    time.Time `json:"judged"`
 	Through   uint64    `json:"through"` // the last log instance known at the time of the check
@@ -59,13 +60,16 @@ type Kept struct {
 	InEngine  uint64    `json:"in_engine"`
 	BeforeAck uint64    `json:"before_ack"`
 	Bytes     int64     `json:"bytes"` // size of the preserved transactions
-	Cut       bool      `json:"cut"`   // the preserved transactions were truncated to MaxOne bytes
+	Cut       bool      `json:"cut"`   // the preserved transactions were truncated to maxOne bytes
 	Read      string    `json:"read"`  // the shell command that displays the preserved transactions
 }
 
 // Folder is the directory of preserved binary logs. Take may run concurrently with the other
 // methods. The other methods must be called one at a time.
-type Folder struct{ Dir string }
+type Folder struct {
+	Dir string
+	mu  sync.Mutex // keeps Pending from mistaking the files of a running Take for those of an interrupted one
+}
 
 // errFound ends a scan.
 var errFound = errors.New("found")
@@ -73,12 +77,12 @@ var errFound = errors.New("found")
 // Take hard-links a binary log into the directory, if that binary log contains transactions or
 // cannot be read. It reports whether it created the link. After Take, the caller may remove the
 // original file.
-func (f Folder) Take(file string, l Origin) (bool, error) {
+func (f *Folder) Take(file string, l Origin) (bool, error) {
 	r, err := os.Open(file)
 	if err != nil {
 		return false, fmt.Errorf("keep binary log: %w", err)
 	}
-	_, err = Scan(r, func(Txn) error { return errFound })
+	_, err = scan(r, func(Txn) error { return errFound })
 	_ = r.Close()
 	if err == nil || errors.Is(err, binlog.ErrMalformed) {
 		return false, nil
@@ -92,11 +96,13 @@ func (f Folder) Take(file string, l Origin) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("keep binary log: %w", err)
 	}
-	if err := os.WriteFile(path+lifeExt, append(text, '\n'), 0o640); err != nil {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err := os.WriteFile(path+originExt, append(text, '\n'), 0o640); err != nil {
 		return false, fmt.Errorf("keep binary log: %w", err)
 	}
 	if err := os.Link(file, path); err != nil {
-		_ = os.Remove(path + lifeExt)
+		_ = os.Remove(path + originExt)
 		return false, fmt.Errorf("keep binary log: %w", err)
 	}
 	return true, nil
@@ -104,14 +110,16 @@ func (f Folder) Take(file string, l Origin) (bool, error) {
 
 // Pending returns the unchecked binary logs, oldest first. If there are more than maxPending, it
 // removes the oldest.
-func (f Folder) Pending() ([]Pending, error) {
-	names, err := f.names(func(name string) bool { return strings.HasSuffix(name, lifeExt) })
+func (f *Folder) Pending() ([]Pending, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	names, err := f.names(func(name string) bool { return strings.HasSuffix(name, originExt) })
 	if err != nil {
 		return nil, err
 	}
 	var list []Pending
 	for _, name := range names {
-		p := Pending{path: filepath.Join(f.Dir, strings.TrimSuffix(name, lifeExt))}
+		p := Pending{path: filepath.Join(f.Dir, strings.TrimSuffix(name, originExt))}
 		info, err := os.Stat(p.path)
 		if errors.Is(err, os.ErrNotExist) {
 			_ = p.drop() // remove the incomplete files that an interrupted Take has left behind
@@ -119,7 +127,7 @@ func (f Folder) Pending() ([]Pending, error) {
 		} else if err != nil {
 			return nil, fmt.Errorf("list evidence: %w", err)
 		}
-		origin, _, err := datadir.Load[Origin](p.path + lifeExt)
+		origin, _, err := datadir.Load[Origin](p.path + originExt)
 		if err != nil { // a power failure can truncate the origin file, but the transactions still matter
 			origin = Origin{File: info.Name(), Taken: info.ModTime()}
 		}
@@ -134,11 +142,11 @@ func (f Folder) Pending() ([]Pending, error) {
 	return list, nil
 }
 
-func (p Pending) drop() error { return errors.Join(os.Remove(p.path+lifeExt), os.RemoveAll(p.path)) }
+func (p Pending) drop() error { return errors.Join(os.Remove(p.path+originExt), os.RemoveAll(p.path)) }
 
 // names returns the names of the matching directory entries, in ascending order. It treats a
 // missing directory as empty.
-func (f Folder) names(want func(string) bool) ([]string, error) {
+func (f *Folder) names(want func(string) bool) ([]string, error) {
 	entries, err := os.ReadDir(f.Dir)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
@@ -159,18 +167,18 @@ func (f Folder) names(want func(string) bool) ([]string, error) {
 // the replicated log lacks a transaction (it was never chosen), Judge copies that transaction and
 // all later ones into a new subdirectory. It returns the subdirectory's path, or "" if all
 // transactions were chosen.
-func (f Folder) Judge(p Pending, known Known, through uint64, now time.Time) (k Kept, path string, err error) {
+func (f *Folder) Judge(p Pending, known Known, through uint64, now time.Time) (k Evidence, path string, err error) {
 	r, err := os.Open(p.path)
 	if err != nil {
 		return k, "", fmt.Errorf("check binary log: %w", err)
 	}
 	defer r.Close() //nolint:errcheck // the file was only read
 	known.Acked = p.Acked
-	j, err := Judge(r, known)
+	j, err := compare(r, known)
 	if err != nil {
 		return k, "", fmt.Errorf("check binary log %s: %w", p.File, err)
 	}
-	k = Kept{
+	k = Evidence{
 		Origin: p.Origin, Judged: now, Through: through, Count: j.Count, GTIDs: display.Clip(j.Set.String(), maxGTIDs), Chosen: j.Chosen,
 		InEngine: j.InEngine, BeforeAck: j.BeforeAck, Read: "mysqlbinlog --verbose --base64-output=decode-rows " + tailName,
 	}
@@ -196,18 +204,18 @@ func (f Folder) Judge(p Pending, known Known, through uint64, now time.Time) (k 
 }
 
 // writeTail creates a file that holds the header of a binary log and the transactions from offset
-// j.From onward. It writes as many complete transactions as MaxOne allows, and returns their total
+// j.From onward. It writes as many complete transactions as maxOne allows, and returns their total
 // size.
 func writeTail(r *os.File, path string, j Comparison) (int64, error) {
 	end := j.From
 	if _, err := r.Seek(0, io.SeekStart); err != nil {
 		return 0, err
 	}
-	_, err := Scan(r, func(t Txn) error {
-		if t.Start >= j.From && t.End-j.From <= MaxOne {
+	_, err := scan(r, func(t Txn) error {
+		if t.Start >= j.From && t.End-j.From <= maxOne {
 			end = t.End
 		}
-		if t.End-j.From > MaxOne {
+		if t.End-j.From > maxOne {
 			return errFound
 		}
 		return nil
@@ -226,9 +234,9 @@ func writeTail(r *os.File, path string, j Comparison) (int64, error) {
 	return end - j.From, errors.Join(err, w.Sync(), w.Close())
 }
 
-// prune removes subdirectories, oldest first, until the limits MaxFolders and MaxAll are met. It
+// prune removes subdirectories, oldest first, until the limits maxFolders and maxAll are met. It
 // always keeps the newest subdirectory.
-func (f Folder) prune() error {
+func (f *Folder) prune() error {
 	names, err := f.names(func(name string) bool {
 		_, err := os.Stat(filepath.Join(f.Dir, name, evidenceName))
 		return err == nil
@@ -242,7 +250,7 @@ func (f Folder) prune() error {
 		if st, err := os.Stat(filepath.Join(path, tailName)); err == nil {
 			total += st.Size()
 		}
-		if len(names)-n > MaxFolders || total > MaxAll && n < len(names)-1 {
+		if len(names)-n > maxFolders || total > maxAll && n < len(names)-1 {
 			if err := os.RemoveAll(path); err != nil {
 				return fmt.Errorf("remove old evidence: %w", err)
 			}

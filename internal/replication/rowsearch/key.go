@@ -21,7 +21,7 @@ type Match struct {
 // matchKey reports whether the row matches all values of the key, either before or after the
 // change. A row that does not match might still be the row that the user is looking for, for
 // example if a value differs only in case. The second result then explains why.
-func matchKey(c *rowevent.Change, key []Match) (match bool, doubt string) {
+func matchKey(c *rowevent.Change, key []Match) (match bool, caveat string) {
 	for _, row := range []rowevent.Row{c.Before, c.After} {
 		if row == nil {
 			continue
@@ -31,27 +31,27 @@ func matchKey(c *rowevent.Change, key []Match) (match bool, doubt string) {
 			return true, ""
 		}
 		if why != "" {
-			doubt = why
+			caveat = why
 		}
 	}
-	return false, doubt
+	return false, caveat
 }
 
-func matchRow(c *rowevent.Change, row rowevent.Row, key []Match) (match bool, doubt string) {
+func matchRow(c *rowevent.Change, row rowevent.Row, key []Match) (match bool, caveat string) {
 	for _, m := range key {
 		v, why := m.value(c, row)
 		switch {
 		case why != "":
-			doubt = why
+			caveat = why
 		case v.Null && strings.EqualFold(m.Text, "NULL"):
-			doubt = "a key does not match NULL values"
+			caveat = "a key does not match NULL values"
 		case v.Null || !similar(v.Text, m.Text):
 			return false, ""
 		case v.Text != m.Text:
-			doubt = fmt.Sprintf("values are compared exactly, and column %s has the similar value %q", v.Column, v.Text)
+			caveat = fmt.Sprintf("values are compared exactly, and column %s has the similar value %q", v.Column, v.Text)
 		}
 	}
-	return doubt == "", doubt
+	return caveat == "", caveat
 }
 
 // similar reports whether a displayed value might be the value that the user is looking for. A

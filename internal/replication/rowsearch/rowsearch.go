@@ -82,22 +82,22 @@ func isTrimmed(j *journal.Journal) bool {
 
 // search is the state of one Search.
 type search struct {
-	q         Query
-	f         func(Found) error
-	decoder   *rowevent.Decoder
-	missing   *gtid.Set
-	trimmed   bool            // the log is trimmed, and the search has not yet seen the first remaining transaction
-	current   Found           // GTID and commit time of the current transaction
-	xid       string          // XID of the current transaction
-	undecided map[string]bool // XA transactions whose rows were reported, but whose commit or rollback has not been reported yet
-	failed    error           // the error that the caller's callback returned
-	noted     map[string]bool
-	children  map[string][]string // the result of Query.Cascades; a parent table is removed once a note has reported its cascades
+	q             Query
+	f             func(Found) error
+	decoder       *rowevent.Decoder
+	missing       *gtid.Set
+	trimmed       bool            // the log is trimmed, and the search has not yet seen the first remaining transaction
+	current       Found           // GTID and commit time of the current transaction
+	xid           string          // XID of the current transaction
+	undecided     map[string]bool // XA transactions whose rows were reported, but whose commit or rollback has not been reported yet
+	failed        error           // the error that the caller's callback returned
+	reportedNotes map[string]bool
+	children      map[string][]string // the result of Query.Cascades; a parent table is removed once a note has reported its cascades
 }
 
 func newSearch(q Query, f func(Found) error, trimmed bool) *search {
 	q.Tables = withUnquoted(q.Tables)
-	s := &search{q: q, f: f, missing: q.GTIDs.Clone(), trimmed: trimmed, undecided: map[string]bool{}, noted: map[string]bool{}}
+	s := &search{q: q, f: f, missing: q.GTIDs.Clone(), trimmed: trimmed, undecided: map[string]bool{}, reportedNotes: map[string]bool{}}
 	s.decoder = rowevent.NewDecoder(s)
 	return s
 }
@@ -182,13 +182,13 @@ func (s *search) report(f Found) error {
 // note is reported only for the first affected transaction.
 func (s *search) noteOnce(table, why string) error {
 	text := "rows of " + table + " may be missing from this point: " + why
-	if s.noted[text] {
+	if s.reportedNotes[text] {
 		return nil
 	}
-	if len(s.noted) == maxNotes {
-		clear(s.noted)
+	if len(s.reportedNotes) == maxNotes {
+		clear(s.reportedNotes)
 	}
-	s.noted[text] = true
+	s.reportedNotes[text] = true
 	return s.report(Found{Note: text})
 }
 
@@ -271,9 +271,9 @@ func (s *search) Row(raw *rowevent.RawChange) error {
 		return nil
 	}
 	c := raw.Format()
-	match, doubt := matchKey(&c, s.q.Key)
-	if doubt != "" {
-		return s.noteOnce(name, doubt)
+	match, caveat := matchKey(&c, s.q.Key)
+	if caveat != "" {
+		return s.noteOnce(name, caveat)
 	}
 	if !match {
 		return nil

@@ -52,8 +52,8 @@ func TestSearchExplainsWhyKeyCannotMatch(t *testing.T) {
 		{"j", "{}"}: "partial JSON", {"n", "null"}: "NULL", {"a", "42"}: "",
 		{"s", "jose"}: "José", {"s", "josi"}: "", {"bin", "an"}: "0x616E", {"bin", "0x616e"}: "0x616E", {"bin", "61-6e-00-00"}: "0x616E", {"bin", "a"}: "",
 	} {
-		if match, doubt := matchKey(&c, []Match{m}); match || !strings.Contains(doubt, want) || (doubt == "") != (want == "") {
-			t.Errorf("%v: match %v, doubt %q, want %q", m, match, doubt, want)
+		if match, caveat := matchKey(&c, []Match{m}); match || !strings.Contains(caveat, want) || (caveat == "") != (want == "") {
+			t.Errorf("%v: match %v, caveat %q, want %q", m, match, caveat, want)
 		}
 	}
 }

@@ -26,12 +26,12 @@ type Effect struct {
 // Statement is a parsed statement from the log.
 type Statement struct {
 	schema string
-	// readings holds one parsed form of the statement for each sql_mode that can affect parsing.
-	readings []reading
+	// parses holds one parsed form of the statement for each sql_mode that can affect parsing.
+	parses []parse
 }
 
-// reading is a statement as the server parses it under one sql_mode.
-type reading struct {
+// parse is a statement as the server parses it under one sql_mode.
+type parse struct {
 	tokens sqltext.Tokens
 	ddl    ddl.Statement
 }
@@ -47,7 +47,7 @@ func ParseStatement(schema, text string) Statement {
 		tokens := sqltext.Tokenize(text, mode)
 		d := ddl.Parse(tokens)
 		d.Resolve(schema, nil)
-		s.readings = append(s.readings, reading{tokens, d})
+		s.parses = append(s.parses, parse{tokens, d})
 	}
 	return s
 }
@@ -57,7 +57,7 @@ func ParseStatement(schema, text string) Statement {
 func (s Statement) EffectOn(schema, table string) Effect {
 	var e Effect
 	matches := func(n ddl.Name) bool { return table == "" || n.MayBe(schema, table) }
-	for _, r := range s.readings {
+	for _, r := range s.parses {
 		switch d := r.ddl; {
 		case d.Is(ddl.Drop, ddl.Database):
 			if d.Unknown || matches(d.Object()) {
@@ -77,7 +77,7 @@ func (s Statement) EffectOn(schema, table string) Effect {
 
 // mentions reports whether the given function accepts any name in the statement, regardless of
 // where the name appears.
-func (s Statement) mentions(r reading, matches func(ddl.Name) bool) bool {
+func (s Statement) mentions(r parse, matches func(ddl.Name) bool) bool {
 	for i := r.ddl.Keyword + 1; i < len(r.tokens); {
 		in, name, next := r.tokens.QualifiedName(i)
 		if next > i && matches(ddl.Name{Schema: cmp.Or(in, s.schema), Name: name}) {
