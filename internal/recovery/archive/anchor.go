@@ -154,10 +154,10 @@ func (c *continuity) add(o logObject) error {
 		}
 	}
 	if digest, ok := o.link.digest(sum); ok && digest != o.link.Digest {
-		return fmt.Errorf("they do not continue instance %d: %w", o.link.Last, ErrMixed)
+		return fmt.Errorf("the entries do not follow instance %d: %w", o.link.Last, ErrMixed)
 	}
 	if digest, ok := c.backup.digest(sum); ok && digest != c.backup.Digest {
-		return fmt.Errorf("the full backup was taken with another instance %d: %w", c.backup.Last, ErrMixed)
+		return fmt.Errorf("the full backup has a different value at instance %d: %w", c.backup.Last, ErrMixed)
 	}
 	recent := map[paxos.Instance]entrySum{}
 	for n := range min(last, anchorEntries) {

@@ -119,7 +119,7 @@ func compareTimes(log journal.Log, spans []Span, after paxos.Instance) (Comparis
 			return Comparison{}, err
 		}
 		switch whole := s.First >= first && s.Last <= chosen; {
-		case newest.After(s.Newest), whole && newest.Before(s.Newest) && ownsTime(s, spans[:n]):
+		case newest.After(s.Newest), whole && newest.Before(s.Newest) && timeIsOwnCommit(s, spans[:n]):
 			return Comparison{Diverged, min(s.Last, chosen)}, nil
 		case !newest.IsZero() && newest.Equal(s.Newest):
 			return Comparison{Prefix, s.Last}, nil
@@ -133,11 +133,11 @@ func compareTimes(log journal.Log, spans []Span, after paxos.Instance) (Comparis
 // maxCompared limits the spans that compareTimes reads.
 const maxCompared = 1024
 
-// ownsTime reports whether the time in the name of log object s is certain to be the time of a
+// timeIsOwnCommit reports whether the time in the name of log object s is certain to be the time of a
 // commit in that object. The name holds the latest commit time so far, so an object without a later
 // commit repeats the time of its predecessor. The result is true if the list includes the direct
 // predecessor of s, and all listed objects have an earlier time than s.
-func ownsTime(s Span, earlier []Span) bool {
+func timeIsOwnCommit(s Span, earlier []Span) bool {
 	return slices.ContainsFunc(earlier, func(p Span) bool { return p.Last+1 == s.First }) &&
 		!slices.ContainsFunc(earlier, func(p Span) bool { return !p.Newest.Before(s.Newest) })
 }
@@ -148,7 +148,7 @@ func newestCommit(log journal.Log, first, last paxos.Instance) (newest time.Time
 		if err != nil {
 			return newest, fmt.Errorf("read instance %d: %w", i, err)
 		}
-		at, err := CommitTimes(e)
+		at, err := LatestCommitTime(e)
 		if err != nil {
 			return newest, err
 		}

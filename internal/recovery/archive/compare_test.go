@@ -106,7 +106,7 @@ func TestRestoreRejectsMixedHistories(t *testing.T) {
 		common, first, second, _ := branches(t)
 		read := func(a *Archive, backup Anchor) error {
 			l := inventory(t, a).Log(t.Context(), journal.Base{Next: 1}, Moment{}, Keys{})
-			l.Expect(backup)
+			l.SetBackupAnchor(backup)
 			_, err := l.Advance(t.Context())
 			return err
 		}

@@ -17,8 +17,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Copy describes a full backup of a server's data. All fields except Made are encoded in the object
-// name.
+// Copy describes a full backup of a server's data. All fields except Completed are encoded in the
+// object name.
 type Copy struct {
 	// Through is an instance at or after the last transaction in the backup. Next is the first
 	// instance to replay after the backup is restored.
@@ -28,8 +28,8 @@ type Copy struct {
 	Newest time.Time
 	Bytes  int64 // size of the data before compression and encryption
 	ID     string
-	// Made is when the backup was completed, by the store's clock.
-	Made time.Time
+	// Completed is when the backup was completed, by the store's clock.
+	Completed time.Time
 }
 
 func (c Copy) name() string {
@@ -45,7 +45,7 @@ func parseCopy(o Object) (Copy, bool) {
 	next, err2 := parseInstance(f[1])
 	newest, err3 := time.Parse(stampLayout, f[2])
 	size, err4 := strconv.ParseInt(f[3], 10, 64)
-	c := Copy{Through: through, Next: next, Newest: newest, Bytes: size, ID: f[4], Made: o.Time}
+	c := Copy{Through: through, Next: next, Newest: newest, Bytes: size, ID: f[4], Completed: o.Time}
 	return c, errors.Join(err1, err2, err3, err4) == nil && next > 0 && next <= through+1 && size >= 0 && c.name() == o.Name
 }
 
@@ -113,7 +113,7 @@ func (a *Archive) PutCopy(ctx context.Context, c Copy, m Manifest, to Recipients
 	if err := p.put(c.path(), b); err != nil {
 		return c, err
 	}
-	if err := p.put(receipt{c, p.stored, m.Repaired}.path(), nil); err != nil {
+	if err := p.put(completionMarker{c, p.stored, m.Repaired}.path(), nil); err != nil {
 		return c, err
 	}
 	a.keyCache.removeBefore(c)

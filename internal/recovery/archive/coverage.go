@@ -81,7 +81,7 @@ func (v *Inventory) cover(c Copy, spans []Span) Coverage {
 		cover.Limit = log.gap
 	}
 	repaired := c.Through
-	if r, ok := v.receiptOf(c); ok {
+	if r, ok := v.completionOf(c); ok {
 		repaired = r.repaired
 	}
 	for _, r := range v.repairs {

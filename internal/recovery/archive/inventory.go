@@ -24,15 +24,15 @@ type Inventory struct {
 	CopyBytes, LogBytes int64
 	Objects             int
 
-	archive    *Archive
-	spans      []Span
-	parts      map[string][]Object // the data parts of each full backup, by backup name
-	receipts   []receipt
-	repairs    []Repair
-	longTerm   map[string]bool  // IDs of the full backups that are marked as long-term; see longTermPath
-	marks      []string         // paths of the objects that have a damage marker, even if the marker is obsolete
-	damaged    map[string]error // the known damage, by object path
-	currentErr error
+	archive     *Archive
+	spans       []Span
+	parts       map[string][]Object // the data parts of each full backup, by backup name
+	completions []completionMarker
+	repairs     []Repair
+	longTerm    map[string]bool  // IDs of the full backups that are marked as long-term; see longTermPath
+	marks       []string         // paths of the objects that have a damage marker, even if the marker is obsolete
+	damaged     map[string]error // the known damage, by object path
+	currentErr  error
 }
 
 // Inventory lists the archive. An error means that the store failed, not that objects are missing.
@@ -92,11 +92,11 @@ func (v *Inventory) addCopy(o Object) {
 		v.Copies = append(v.Copies, c)
 		// If several backups end at the same instance, as happens in an idle cluster, sort them by
 		// completion time. Their names do not sort chronologically.
-		for n := len(v.Copies) - 1; n > 0 && v.Copies[n-1].Through == c.Through && v.Copies[n-1].Made.After(c.Made); n-- {
+		for n := len(v.Copies) - 1; n > 0 && v.Copies[n-1].Through == c.Through && v.Copies[n-1].Completed.After(c.Completed); n-- {
 			v.Copies[n], v.Copies[n-1] = v.Copies[n-1], c
 		}
-	} else if r, ok := parseReceipt(o.Name); ok {
-		v.receipts = append(v.receipts, r)
+	} else if r, ok := parseCompletionMarker(o.Name); ok {
+		v.completions = append(v.completions, r)
 	} else if id, ok := strings.CutPrefix(o.Name, longTermPrefix); ok {
 		v.longTerm[id] = true
 	}
@@ -153,15 +153,15 @@ func (v *Inventory) end() paxos.Instance {
 	return end
 }
 
-// receiptOf returns the marker that records the completion of a full backup. It returns false if
+// completionOf returns the marker that records the completion of a full backup. It returns false if
 // the backup was made by an earlier release, which wrote no such markers.
-func (v *Inventory) receiptOf(c Copy) (receipt, bool) {
-	for _, r := range v.receipts {
+func (v *Inventory) completionOf(c Copy) (completionMarker, bool) {
+	for _, r := range v.completions {
 		if r.backup.ID == c.ID {
 			return r, true
 		}
 	}
-	return receipt{}, false
+	return completionMarker{}, false
 }
 
 // copyDefect returns what is wrong with the objects of a full backup, or nil.
@@ -175,7 +175,7 @@ func (v *Inventory) copyDefect(c Copy) error {
 			parts, stored = parts+1, stored+o.Size
 		}
 	}
-	r, known := v.receiptOf(c)
+	r, known := v.completionOf(c)
 	switch {
 	case known && stored == r.stored:
 		return nil
@@ -198,9 +198,9 @@ func (v *Inventory) gaps(spans []Span, next paxos.Instance) []*GapError {
 	return gaps
 }
 
-// Needed returns the lowest log instance that a full backup needs. It ignores long-term backups.
+// FirstNeeded returns the lowest log instance that a full backup needs. It ignores long-term backups.
 // The archived log must have no gap from that instance onward.
-func (v *Inventory) Needed() paxos.Instance {
+func (v *Inventory) FirstNeeded() paxos.Instance {
 	needed := v.end() + 1
 	for _, c := range v.Copies {
 		if !v.longTerm[c.ID] {
@@ -222,7 +222,7 @@ func (v *Inventory) Defects() []error {
 			}
 		}
 	}
-	for _, r := range v.receipts {
+	for _, r := range v.completions {
 		if v.lostManifest(r.backup) {
 			defects = append(defects, r.backup.failed(fmt.Errorf("its manifest is missing: %w", ErrNotFound)))
 		}
@@ -232,7 +232,7 @@ func (v *Inventory) Defects() []error {
 			defects = append(defects, s.failed(err))
 		}
 	}
-	for _, gap := range v.gaps(v.spans, v.Needed()) {
+	for _, gap := range v.gaps(v.spans, v.FirstNeeded()) {
 		defects = append(defects, gap)
 	}
 	if len(v.Copies) > 0 && v.currentErr != nil {
@@ -242,7 +242,7 @@ func (v *Inventory) Defects() []error {
 }
 
 // lostManifest reports whether the manifest of a backup has been lost, given that the backup's
-// completion marker (its receipt) exists. Earlier releases leave the marker behind when they delete
+// completion marker exists. Earlier releases leave the marker behind when they delete
 // an expired backup. A backup therefore counts as expired rather than lost if its data is gone too,
 // and the oldest remaining backup is at least as new.
 func (v *Inventory) lostManifest(backup Copy) bool {

@@ -95,7 +95,7 @@ func TestResultOfTrialRestoreIsStored(t *testing.T) {
 	if got, err := a.Trial(ctx); err != nil || got != (Trial{}) {
 		t.Errorf("before the first one: %+v, %v", got, err)
 	}
-	want := Trial{At: time.Unix(9, 0).UTC(), Good: time.Unix(5, 0).UTC(), Copy: "ABC", Wrong: "damaged", Failures: 2}
+	want := Trial{At: time.Unix(9, 0).UTC(), LastSuccess: time.Unix(5, 0).UTC(), Copy: "ABC", Wrong: "damaged", Failures: 2}
 	if err := a.PutTrial(ctx, want); err != nil {
 		t.Fatal(err)
 	}

@@ -59,10 +59,10 @@ func (v *Inventory) Log(ctx context.Context, base journal.Base, m Moment, keys K
 	}
 }
 
-// Expect makes reading fail if the log belongs to a different history than the full backup that is
-// being restored. The argument is that backup's Manifest.Anchor. Expect must be called before
-// Advance.
-func (l *Log) Expect(backup Anchor) { l.history.backup = backup }
+// SetBackupAnchor makes reading fail if the log belongs to a different history than the full backup
+// that is being restored. The argument is that backup's Manifest.Anchor. SetBackupAnchor must be
+// called before Advance.
+func (l *Log) SetBackupAnchor(backup Anchor) { l.history.backup = backup }
 
 // First implements journal.Log.
 func (l *Log) First() paxos.Instance { return l.base.Next }

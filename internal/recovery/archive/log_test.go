@@ -121,7 +121,7 @@ func (s *script) write(t *rapid.T, a *Archive, to Recipients) {
 		till := rapid.IntRange(from+1, min(len(s.entries), from+12)).Draw(t, "till")
 		var newest time.Time
 		for _, e := range s.entries[:till] {
-			at, err := CommitTimes(e)
+			at, err := LatestCommitTime(e)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -21,28 +21,28 @@ const (
 	damagedPrefix  = ".damaged-"
 )
 
-// receipt is the marker that records the completion of a full backup. It lets an Inventory detect a
+// completionMarker records the completion of a full backup. It lets an Inventory detect a
 // lost manifest or lost data without decrypting anything.
-type receipt struct {
+type completionMarker struct {
 	backup   Copy
 	stored   int64          // total size of its parts
 	repaired paxos.Instance // see Manifest.Repaired
 }
 
-func (r receipt) path() string {
+func (r completionMarker) path() string {
 	return fmt.Sprintf("%s/%s%d-%d-%s", copiesFolder, receiptPrefix, r.stored, r.repaired, r.backup.name())
 }
 
-func parseReceipt(name string) (receipt, bool) {
+func parseCompletionMarker(name string) (completionMarker, bool) {
 	rest, ok := strings.CutPrefix(name, receiptPrefix)
 	f := strings.SplitN(rest, "-", 3)
 	if !ok || len(f) != 3 {
-		return receipt{}, false
+		return completionMarker{}, false
 	}
 	stored, err1 := strconv.ParseInt(f[0], 10, 64)
 	repaired, err2 := parseInstance(f[1])
 	backup, ok := parseCopy(Object{Name: f[2]})
-	return receipt{backup, stored, repaired}, ok && err1 == nil && err2 == nil
+	return completionMarker{backup, stored, repaired}, ok && err1 == nil && err2 == nil
 }
 
 // Repair records that replaying the log may not reproduce the master's rows. Typically, a

@@ -99,10 +99,10 @@ func truncate(e paxos.Entry, keep int) (paxos.Entry, error) {
 	return e, nil
 }
 
-// CommitTimes returns the latest commit time in an entry, or zero if the entry has no transaction.
+// LatestCommitTime returns the latest commit time in an entry, or zero if the entry has no transaction.
 // The result is only an upper bound, because the entry may come from a master that had already been
 // deposed. The transactions of such an entry were never committed.
-func CommitTimes(e paxos.Entry) (time.Time, error) {
+func LatestCommitTime(e paxos.Entry) (time.Time, error) {
 	var newest time.Time
 	if e.Kind != paxos.Normal {
 		return newest, nil

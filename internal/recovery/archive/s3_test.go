@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"bufio"
 	"bytes"
 	"crypto/md5"
 	"encoding/base64"
@@ -73,9 +72,6 @@ func writeS3Error(w http.ResponseWriter, status int, code string) {
 
 func (s *fakeS3) put(w http.ResponseWriter, r *http.Request, key string) {
 	b, err := io.ReadAll(r.Body)
-	if err == nil && strings.HasPrefix(r.Header.Get("X-Amz-Content-Sha256"), "STREAMING-") {
-		b, err = unchunk(b)
-	}
 	sum := md5.Sum(b)
 	if want := r.Header.Get("Content-Md5"); err != nil || want != base64.StdEncoding.EncodeToString(sum[:]) {
 		writeS3Error(w, http.StatusBadRequest, "BadDigest")
@@ -83,27 +79,6 @@ func (s *fakeS3) put(w http.ResponseWriter, r *http.Request, key string) {
 	}
 	_ = s.Put(r.Context(), key, b)
 	w.Header().Set("ETag", `"`+hex.EncodeToString(sum[:])+`"`)
-}
-
-// unchunk decodes an aws-chunked body and discards the chunk signatures.
-func unchunk(b []byte) (out []byte, err error) {
-	r := bufio.NewReader(bytes.NewReader(b))
-	for {
-		line, err := r.ReadString('\n')
-		if err != nil {
-			return nil, err
-		}
-		size, _, _ := strings.Cut(strings.TrimSpace(line), ";")
-		n, err := strconv.ParseUint(size, 16, 32)
-		if err != nil || n == 0 {
-			return out, err
-		}
-		chunk := make([]byte, n+2)
-		if _, err := io.ReadFull(r, chunk); err != nil {
-			return nil, err
-		}
-		out = append(out, chunk[:n]...)
-	}
 }
 
 func (s *fakeS3) list(w http.ResponseWriter, r *http.Request, q url.Values) {

@@ -53,7 +53,7 @@ type Keys struct {
 
 // ParseKeys parses a file of secret keys in the format that NewKey returns.
 func ParseKeys(text []byte) (Keys, error) {
-	list, err := age.ParseIdentities(bytes.NewReader(bytes.ReplaceAll(bytes.TrimPrefix(text, []byte("\ufeff")), []byte("\r\n"), []byte("\n"))))
+	list, err := age.ParseIdentities(bytes.NewReader(text))
 	if err != nil {
 		return Keys{}, hint.Add(errors.New("the file contains no secret key"), "a key file has a line that begins with "+config.SecretKeyPrefix)
 	}
@@ -68,7 +68,7 @@ func NewKey() (public string, file []byte, err error) {
 		return "", nil, fmt.Errorf("generate a key: %w", err)
 	}
 	public = id.Recipient().String()
-	return public, fmt.Appendf(nil, "# opens the backups that are made for %s\n%s\n", public, id), nil
+	return public, fmt.Appendf(nil, "# decrypts the backups for public key %s\n%s\n", public, id), nil
 }
 
 // sealer checksums, compresses and encrypts a stream.

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -21,7 +23,12 @@ func testKeys(t testing.TB) (Recipients, Keys) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	keys, err := ParseKeys(bytes.ReplaceAll(file, []byte("\n"), []byte("\r\n"))) // use CRLF line endings, as an editor on Windows would
+	// Save the key with a byte order mark and CRLF line endings, as an editor on Windows would.
+	path := filepath.Join(t.TempDir(), "key")
+	if err := os.WriteFile(path, []byte("\ufeff"+strings.ReplaceAll(string(file), "\n", "\r\n")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	keys, err := ReadKeys(path)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -83,7 +83,7 @@ func (v *Inventory) expired(e expiry) []string {
 		kept[c.ID] = true
 	}
 	var paths []string
-	for _, r := range v.receipts {
+	for _, r := range v.completions {
 		if r.backup.Through <= e.recent[0].Through && !kept[r.backup.ID] {
 			paths = append(paths, r.path())
 		}

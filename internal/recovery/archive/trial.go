@@ -12,9 +12,9 @@ import (
 // user data.
 type Trial struct {
 	At time.Time `json:"at"` // when the trial restore ended
-	// Good is when the last successful trial restore ended, or zero if there was none.
-	Good time.Time `json:"good,omitzero"`
-	Copy string    `json:"copy"` // the ID of the full backup that was restored
+	// LastSuccess is when the last successful trial restore ended, or zero if there was none.
+	LastSuccess time.Time `json:"good,omitzero"`
+	Copy        string    `json:"copy"` // the ID of the full backup that was restored
 	// Partial is set if the comparison ended before it covered all rows.
 	Partial bool `json:"partial,omitempty"`
 	// Wrong describes why the trial restore failed, and is empty on success. Failures counts the

@@ -44,7 +44,7 @@ func (s *session) makeCopy(ctx context.Context, v *archive.Inventory) error {
 	if err != nil {
 		return err
 	}
-	if err := s.refillLog(ctx, v, min(base.Next, v.Needed())); err != nil {
+	if err := s.refillLog(ctx, v, min(base.Next, v.FirstNeeded())); err != nil {
 		return err
 	}
 	if err := retry.Until(ctx, pollInterval/4, func() bool { return o.Repaired() >= v.LastRepair() }); err != nil {
@@ -171,12 +171,12 @@ func (b *Backup) checkFreeSpace(bytes int64) error {
 func clone(ctx context.Context, s Server, dir string) error {
 	conn, end, err := s.Session(ctx)
 	if err != nil {
-		return fmt.Errorf("copy the data: %w", err)
+		return fmt.Errorf("clone the data: %w", err)
 	}
 	defer end()
 	var id uint64
 	if err := conn.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&id); err != nil {
-		return fmt.Errorf("copy the data: %w", err)
+		return fmt.Errorf("clone the data: %w", err)
 	}
 	stop := context.AfterFunc(ctx, func() { // kill the CLONE statement when ctx is canceled, because the server does not notice the cancellation
 		bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
@@ -192,7 +192,7 @@ func clone(ctx context.Context, s Server, dir string) error {
 		err = cause
 	}
 	if err != nil {
-		return fmt.Errorf("copy the data: %w", err)
+		return fmt.Errorf("clone the data: %w", err)
 	}
 	return nil
 }

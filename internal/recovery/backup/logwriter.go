@@ -42,7 +42,7 @@ type unmergedSpan struct {
 
 // locate positions the writer at the end of the archived log. If this node has already trimmed that
 // position, the writer starts at the beginning of this node's log instead. This leaves a gap in the
-// archive, which session.survey detects.
+// archive, which session.refreshInventory detects.
 func (w *logWriter) locate(ctx context.Context, now time.Time) error {
 	first := w.log.First()
 	spans, err := w.archive.Spans(ctx, max(first, 2)-1)
@@ -87,7 +87,7 @@ func (w *logWriter) put(ctx context.Context, end paxos.Instance) error {
 	}
 	newest := w.newest
 	for _, e := range entries {
-		at, err := archive.CommitTimes(e)
+		at, err := archive.LatestCommitTime(e)
 		if err != nil {
 			return err
 		}

@@ -76,13 +76,13 @@ func (s *session) copyIfDue(ctx context.Context, asked requestSet) (archive.Copy
 func (s *session) sweep(ctx context.Context) (*archive.Inventory, error) {
 	c, now := s.config, time.Now()
 	if s.b.o.Config() != c { // skip the deletion: the settings have changed, and the new settings may retain more backups
-		return s.survey(ctx)
+		return s.refreshInventory(ctx)
 	}
 	r := archive.Retention{Horizon: now.Add(-c.Keep.D()), Daily: c.KeepDaily, Weekly: c.KeepWeekly, Monthly: c.KeepMonthly, Zone: c.Zone()}
 	if err := s.archive.Sweep(ctx, r, now); err != nil {
 		return nil, err
 	}
-	return s.survey(ctx)
+	return s.refreshInventory(ctx)
 }
 
 // untilDue returns the time until the next scheduled full backup. Two clocks record when the last
@@ -90,7 +90,7 @@ func (s *session) sweep(ctx context.Context) (*archive.Inventory, error) {
 // store with a slow clock could date a backup before backup.time, and that backup would be
 // repeated.
 func (s *session) untilDue(newest archive.Copy) time.Duration {
-	last := newest.Made
+	last := newest.Completed
 	if s.copied.After(last) {
 		last = s.copied
 	}

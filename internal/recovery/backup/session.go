@@ -29,7 +29,7 @@ type session struct {
 	anchor   archive.Anchor // the anchor that was last stored
 
 	archived atomic.Pointer[archive.Span] // Last and Newest describe the end of the archived log
-	chosen   marks                        // samples of the master's chosen position; owned by the goroutine that sends the log
+	chosen   progressSamples              // samples of the master's chosen position; owned by the goroutine that sends the log
 
 	trial        archive.Trial // the result of the latest trial restore; owned by the goroutine that takes full backups
 	copied       time.Time     // when this session completed its last full backup
@@ -40,7 +40,7 @@ type session struct {
 	rewriting   sync.Mutex // held while log objects are rewritten, so that the cached key matches the stored object
 	surveying   sync.Mutex // serializes the surveys of the target, and guards hadBackup
 	hadBackup   bool
-	restorable  atomic.Bool // whether the archive was restorable at the last survey
+	restorable  atomic.Bool // whether the archive was restorable at the last inventory
 	replacement replacement
 }
 
@@ -128,7 +128,7 @@ func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Cur
 		*stored = now
 	}
 	if w.interrupted {
-		if _, err := s.survey(ctx); err != nil {
+		if _, err := s.refreshInventory(ctx); err != nil {
 			return err
 		}
 		w.interrupted = false

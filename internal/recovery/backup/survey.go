@@ -28,11 +28,11 @@ func (s *session) watchTarget(ctx context.Context) error {
 			s.restorable.Store(false)
 			return err
 		}
-		v, err := s.survey(ctx)
+		v, err := s.refreshInventory(ctx)
 		if err != nil {
 			return err
 		}
-		if err := s.refillLog(ctx, v, v.Needed()); err != nil {
+		if err := s.refillLog(ctx, v, v.FirstNeeded()); err != nil {
 			return err
 		}
 		if err := s.checkTimelines(ctx); err != nil {
@@ -45,8 +45,8 @@ func (s *session) watchTarget(ctx context.Context) error {
 	}
 }
 
-// survey takes the archive's inventory and publishes what can be restored.
-func (s *session) survey(ctx context.Context) (*archive.Inventory, error) {
+// refreshInventory takes the archive's inventory and publishes what can be restored.
+func (s *session) refreshInventory(ctx context.Context) (*archive.Inventory, error) {
 	s.surveying.Lock()
 	defer s.surveying.Unlock()
 	v, err := s.archive.Inventory(ctx)
@@ -78,7 +78,7 @@ func (s *session) publish(v *archive.Inventory, unrestorable error) {
 	defects := len(v.Defects())
 	s.b.updateStatus(func(st *api.Backup) {
 		st.Unexamined = false
-		st.FullBackups, st.LastFullBackup, st.Defects, st.Unrestorable = len(v.Copies), newestCopy(v).Made, defects, errorText(unrestorable)
+		st.FullBackups, st.LastFullBackup, st.Defects, st.Unrestorable = len(v.Copies), newestCopy(v).Completed, defects, errorText(unrestorable)
 		if unrestorable != nil || end.After(st.At) {
 			st.At = end
 		}

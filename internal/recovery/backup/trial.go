@@ -112,7 +112,7 @@ func (s *session) planTrial(newest archive.Copy, asked bool) (try, newBackup boo
 type trialResult struct {
 	rows    uint64
 	partial bool  // not all rows were compared
-	wrong   error // why the backup cannot be restored
+	defect  error // why the backup cannot be restored
 	err     error // why the trial was not completed
 }
 
@@ -142,9 +142,9 @@ func (s *session) runTrial(ctx context.Context, newest archive.Copy) trialResult
 	}
 	s.trialBackoff, s.nextTrialAt = 0, time.Time{}
 	s.b.recordResult("trial", nil)
-	e := events.Event{Kind: events.TrialRestoreRan, Took: time.Since(began), Reason: errorText(r.wrong)}
-	if r.wrong != nil {
-		o.Logger.Error("the latest backup cannot be restored", telemetry.KeyError, r.wrong, telemetry.KeyHint, trialHint)
+	e := events.Event{Kind: events.TrialRestoreRan, Took: time.Since(began), Reason: errorText(r.defect)}
+	if r.defect != nil {
+		o.Logger.Error("the latest backup cannot be restored", telemetry.KeyError, r.defect, telemetry.KeyHint, trialHint)
 	} else {
 		e.Reason = fmt.Sprintf("the latest backup was restored and served a write, and its rows match the cluster's: %d were compared", r.rows)
 		if r.partial {
@@ -158,15 +158,15 @@ func (s *session) runTrial(ctx context.Context, newest archive.Copy) trialResult
 
 // saveTrial records a completed trial in the status and in the archive.
 func (s *session) saveTrial(ctx context.Context, backup archive.Copy, r trialResult) error {
-	wrong := r.wrong
-	s.b.recordResult("restore", wrong)
-	t := archive.Trial{At: time.Now(), Good: s.trial.Good, Copy: backup.ID, Partial: r.partial}
-	if wrong == nil {
-		t.Good = t.At
+	defect := r.defect
+	s.b.recordResult("restore", defect)
+	t := archive.Trial{At: time.Now(), LastSuccess: s.trial.LastSuccess, Copy: backup.ID, Partial: r.partial}
+	if defect == nil {
+		t.LastSuccess = t.At
 	} else {
-		t.Wrong, t.Failures = redactedReason(wrong), s.trial.Failures+1
+		t.Wrong, t.Failures = redactedReason(defect), s.trial.Failures+1
 	}
-	if err := errors.Join(s.archive.MarkDamaged(ctx, wrong), s.archive.PutTrial(ctx, t)); err != nil {
+	if err := errors.Join(s.archive.MarkDamaged(ctx, defect), s.archive.PutTrial(ctx, t)); err != nil {
 		return err
 	}
 	s.setTrial(t)
@@ -201,13 +201,13 @@ func trialStatus(t archive.Trial) *api.BackupTrial {
 	if t.At.IsZero() {
 		return nil
 	}
-	return &api.BackupTrial{At: t.At, LastSuccess: t.Good, Partial: t.Partial, Defect: rowdata.Message(t.Wrong)}
+	return &api.BackupTrial{At: t.At, LastSuccess: t.LastSuccess, Partial: t.Partial, Defect: rowdata.Message(t.Wrong)}
 }
 
 // redactedReason describes a failure without user data, because the archive stores the text
 // unencrypted.
 func redactedReason(err error) string {
-	var differs *restore.DifferError
+	var differs *restore.MismatchError
 	var gap *archive.GapError
 	switch {
 	case archive.IsLost(err), errors.Is(err, archive.ErrMixed), errors.As(err, &gap):
@@ -232,7 +232,7 @@ func (s *session) recordAndRestore(ctx context.Context, backup archive.Copy) tri
 	go s.guardTrial(ctx, cancel)
 	want, err := o.Trials.Record(ctx, recordTimeout)
 	if errors.Is(err, consistency.ErrDiffered) {
-		return trialResult{wrong: err}
+		return trialResult{defect: err}
 	}
 	if err == nil {
 		_, err = s.awaitThrough(ctx, o.Log.Chosen())
@@ -262,7 +262,7 @@ func (s *session) restoreAgainst(ctx context.Context, backup archive.Copy, want 
 	if r := (trialResult{err: cmp.Or(context.Cause(ctx), err)}); err != nil && (ctx.Err() != nil || store.failed.Load() || r.interrupted()) {
 		return r
 	}
-	return trialResult{rows: rows, partial: want.Partial(), wrong: err}
+	return trialResult{rows: rows, partial: want.Partial(), defect: err}
 }
 
 // trialDir returns the scratch directory of trial restores.

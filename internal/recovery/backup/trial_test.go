@@ -46,7 +46,7 @@ func TestRedactedReasonOmitsUserData(t *testing.T) {
 		want string
 	}{
 		{fmt.Errorf("read instance 5: %w", archive.ErrDamaged), "read instance 5"},
-		{&restore.DifferError{Where: "shop.orders"}, "differ from the cluster's"},
+		{&restore.MismatchError{Where: "shop.orders"}, "differ from the cluster's"},
 		{errors.New("duplicate entry 'ann'"), "could not be restored"},
 	} {
 		got := redactedReason(c.err)

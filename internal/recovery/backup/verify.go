@@ -64,7 +64,7 @@ func (s *session) completeRequest(request *api.BackupVerification, r trialResult
 	s.b.updateStatus(func(st *api.Backup) {
 		if st.Verification == request { // publish the result only if no newer request has replaced this request
 			st.Verification = &api.BackupVerification{Requested: request.Requested, Ended: time.Now(), Rows: r.rows, Partial: r.partial,
-				Defect: rowdata.Message(errorText(r.wrong)), Error: rowdata.Message(errorText(r.err))}
+				Defect: rowdata.Message(errorText(r.defect)), Error: rowdata.Message(errorText(r.err))}
 		}
 	})
 }

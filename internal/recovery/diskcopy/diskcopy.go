@@ -46,10 +46,10 @@ type Result struct {
 // disk is the data directory of a stopped node.
 type disk struct {
 	*quorumloss.Survivor
-	cfg     config.Config
-	binding membership.Binding
-	peer    string // the peer address that the node advertises now
-	foreign string // the peer address recorded in the directory; empty if it equals the current peer address
+	cfg          config.Config
+	binding      membership.Binding
+	peer         string // the peer address that the node advertises now
+	recordedPeer string // the peer address recorded in the directory; empty if it equals the current peer address
 }
 
 // withDisk calls f if the data directory belongs to a cluster.
@@ -71,7 +71,7 @@ func withDisk(cfg config.Config, f func(*disk) (Outcome, error)) (res Result, er
 	} else if err != nil {
 		return res, err
 	}
-	d.foreign = d.binding.Foreign(d.Members, d.Self, d.peer)
+	d.recordedPeer = d.binding.Foreign(d.Members, d.Self, d.peer)
 	res.Outcome, err = f(d)
 	if res.Outcome != Discarded {
 		res.Cluster = d.Members.Cluster
@@ -111,20 +111,22 @@ func (d *disk) fork(o ForkOptions) (Outcome, error) {
 	if err != nil {
 		return "", err
 	}
-	wish, err := membership.ReadPendingJoin(dir)
+	pendingJoin, err := membership.ReadPendingJoin(dir)
 	if err != nil {
 		return "", err
 	}
-	join, joins := wish.Get() // a node that is joining a fork still replays entries with the original cluster's ID, so only its join request identifies the fork
+	// A node that is joining a fork still replays entries with the original cluster's ID, so only
+	// its join request identifies the fork.
+	join, joins := pendingJoin.Get()
 	m, member := d.Members.Find(d.Self)
 	switch {
 	case begun.From == o.From && begun.Cluster == d.Members.Cluster:
 		return Forked, d.completeFork(begun)
-	case d.foreign == "" && (d.Members.Cluster != o.From || joins && join.Cluster != o.From):
+	case d.recordedPeer == "" && (d.Members.Cluster != o.From || joins && join.Cluster != o.From):
 		return Unchanged, nil
 	case d.Members.Cluster != o.From:
 		return "", hint.Add(fmt.Errorf("fork: %s is a copy from cluster %s, not %s", dir, d.Members.Cluster, o.From), "correct --from")
-	case d.foreign == "" && !o.SameHost:
+	case d.recordedPeer == "" && !o.SameHost:
 		return "", hint.Add(fmt.Errorf("fork: %s belongs to this host, so it may be member %d of cluster %s itself", dir, d.Self, o.From),
 			"if it is a copy on a machine with the same name, add --same-host")
 	case o.Keep != "" && o.Keep != bootstrap.HostOf(d.peer):
@@ -176,12 +178,12 @@ func (d *disk) move(ctx context.Context, o MoveOptions) (Outcome, error) {
 		return strings.EqualFold(o.From, addr) || strings.EqualFold(o.From, bootstrap.HostOf(addr))
 	}
 	switch {
-	case d.foreign == "":
+	case d.recordedPeer == "":
 		return Unchanged, nil
 	case !member:
 		return "", hint.Add(fmt.Errorf("move: node %d is no longer a member of cluster %s", d.Self, d.Members.Cluster), "join with an empty data directory")
-	case !from(d.foreign):
-		return "", hint.Add(fmt.Errorf("move: the data directory belongs to %s, not to %s", d.foreign, o.From),
+	case !from(d.recordedPeer):
+		return "", hint.Add(fmt.Errorf("move: the data directory belongs to %s, not to %s", d.recordedPeer, o.From),
 			"correct --from, or use 'phxsql fork' for a copy")
 	}
 	for id, addr := range o.Others {

@@ -25,9 +25,9 @@ type Other struct {
 	// Up reports that the member's address accepts connections. The listener could be another
 	// program, but to be safe the member is treated as running.
 	Up bool `json:"up"`
-	// Blind reports that the probe failed because of this machine or its network, so the member's
+	// Unknown reports that the probe failed because of this machine or its network, so the member's
 	// state is unknown.
-	Blind bool `json:"blind,omitempty"`
+	Unknown bool `json:"blind,omitempty"`
 	// Reason is why the connection failed.
 	Reason string `json:"reason,omitempty"`
 }
@@ -47,7 +47,7 @@ func (s *Survivor) FindOthers(ctx context.Context) {
 func Probe(ctx context.Context, m paxos.Member) Other {
 	c, err := (&net.Dialer{Timeout: probeTimeout}).DialContext(ctx, "tcp", m.Addr)
 	if err != nil {
-		return Other{ID: m.ID, Addr: m.Addr, Blind: isLocalFailure(err), Reason: reason(err)}
+		return Other{ID: m.ID, Addr: m.Addr, Unknown: isLocalFailure(err), Reason: reason(err)}
 	}
 	_ = c.Close()
 	return Other{ID: m.ID, Addr: m.Addr, Up: true}
@@ -80,7 +80,7 @@ func checkOthersDown(others []Other) error {
 		}
 	}
 	for _, o := range others {
-		if o.Blind {
+		if o.Unknown {
 			return hint.Add(fmt.Errorf("this machine cannot query member %d at %s: %s", o.ID, o.Addr, o.Reason),
 				"repair this machine's network or name resolution first: the other members may still be serving")
 		}

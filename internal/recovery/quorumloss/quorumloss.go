@@ -7,7 +7,6 @@ package quorumloss
 
 import (
 	"crypto/rand"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/membership"
 	"github.com/phxsql/phxsql/internal/consensus/replica"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -40,8 +40,8 @@ type Report struct {
 	// up to date. If the ballots are equal, the member with the longer log is more up to date.
 	Last   paxos.Instance `json:"last"`
 	Ballot paxos.Ballot   `json:"ballot"`
-	// GTID and At are the GTID and time of the last transaction in the log. The time is from the
-	// master's clock.
+	// GTID and At are the GTID and commit time of the last complete transaction in the log. The time
+	// is from the master's clock.
 	GTID string    `json:"gtid,omitempty"`
 	At   time.Time `json:"at,omitzero"`
 	// Damaged is the number of unreadable log records.
@@ -58,8 +58,9 @@ type Survivor struct {
 
 // Open locks and inspects the log of a stopped node. It changes nothing.
 func Open(cfg config.Config) (*Survivor, error) {
+	errRunning := hint.Add(fmt.Errorf("node %d is running", cfg.Node.ID), "stop it first: systemctl stop phxsql")
 	if cfg.Running() {
-		return nil, hint.Add(fmt.Errorf("node %d is running", cfg.Node.ID), "stop it first: systemctl stop phxsql")
+		return nil, errRunning
 	}
 	if !datadir.HasLog(cfg.Node.DataDir) {
 		return nil, hint.Add(fmt.Errorf("%s does not contain a node's log", cfg.Node.DataDir),
@@ -67,7 +68,7 @@ func Open(cfg config.Config) (*Survivor, error) {
 	}
 	log, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: datadir.LogDir(cfg.Node.DataDir), Salvage: true})
 	if errors.Is(err, wal.ErrInUse) {
-		return nil, hint.Add(fmt.Errorf("node %d is running", cfg.Node.ID), "stop it first: systemctl stop phxsql")
+		return nil, errRunning
 	}
 	if err != nil {
 		return nil, err
@@ -103,7 +104,7 @@ func (s *Survivor) inspect() error {
 	}
 	_, last := s.log.Bounds(datadir.LogGroup)
 	s.Last = max(paxos.Instance(last), st.Chosen)
-	for i := s.Last; i > 0 && s.GTID == ""; i-- {
+	for i := s.Last; i > 0; i-- {
 		e, ok := s.read(i)
 		if !ok {
 			break // the entry is trimmed or damaged; stop, because an older entry would give the wrong last transaction
@@ -111,7 +112,9 @@ func (s *Survivor) inspect() error {
 		if i == s.Last {
 			s.Ballot = e.Ballot
 		}
-		s.GTID, s.At = lastTransaction(e)
+		if s.findLastTransaction(e) {
+			break
+		}
 	}
 	return nil
 }
@@ -124,23 +127,29 @@ func (s *Survivor) read(i paxos.Instance) (e paxos.Entry, ok bool) {
 	return e, err == nil
 }
 
-// lastTransaction returns the GTID and time of the last transaction in an entry, or zero values if
-// there is none.
-func lastTransaction(e paxos.Entry) (string, time.Time) {
+// findLastTransaction sets r.GTID and r.At. It must be called for each entry, newest first, until
+// it returns true. A large transaction spans several entries: its last chunk proves that it is
+// complete, and its first chunk has the commit time.
+func (r *Report) findLastTransaction(e paxos.Entry) (done bool) {
 	if e.Kind != paxos.Normal {
-		return "", time.Time{}
+		return false
 	}
 	v, err := entry.Decode(e.Data)
 	if err != nil || len(v.Txns) == 0 {
-		return "", time.Time{}
+		return false
 	}
-	t := v.Txns[len(v.Txns)-1]
-	at := time.Time{}
-	// Read the time from the transaction's first event, which begins with a timestamp in seconds.
-	if n := len(v.Events) - int(t.Size); n >= 0 && len(v.Events) >= n+4 {
-		at = time.Unix(int64(binary.LittleEndian.Uint32(v.Events[n:])), 0).UTC()
+	t, events := v.Txns[len(v.Txns)-1], v.Events
+	if r.GTID == "" && (v.Kind != entry.Chunk || v.Last) {
+		r.GTID = t.GTID.String()
 	}
-	return t.GTID.String(), at
+	if r.GTID != t.GTID.String() || v.Offset > 0 {
+		return false
+	}
+	if v.Kind != entry.Chunk {
+		events = events[uint64(len(events))-t.Size:]
+	}
+	r.At, _ = binlog.CommitTime(events) // zero if the event has no time
+	return true
 }
 
 // Complete reports whether the log is certain to contain every acknowledged transaction. Two

@@ -4,11 +4,16 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/lab/netlab"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -64,6 +69,37 @@ func TestSurvivorHasAllCommitsOnlyIfNoMajorityCouldExcludeIt(t *testing.T) {
 	}
 }
 
+// The report names the last complete transaction and its commit time, wherever the log ends.
+func TestLastTransactionMaySpanEntries(t *testing.T) {
+	// Transaction n has the commit time n, in seconds.
+	transaction := func(n int64) (entry.Txn, []byte) {
+		g := gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{1}}, GNO: n}
+		events := binlog.AppendGTID(nil, binlog.Transaction{GTID: g}, 1, time.Unix(n, 0), 0)
+		events = binlog.AppendEvent(events, binlog.Header{Type: binlog.XID}, make([]byte, 100), 0)
+		return entry.Txn{GTID: g, Size: uint64(len(events))}, events
+	}
+	t1, events1 := transaction(1)
+	t2, events2 := transaction(2)
+	t3, events3 := transaction(3)
+	log := []entry.Value{
+		{Kind: entry.Transactions, Epoch: 1, Node: 1, Txns: []entry.Txn{t1, t2}, Events: slices.Concat(events1, events2)},
+		{Kind: entry.Chunk, Epoch: 1, Node: 1, Txns: []entry.Txn{t3}, Events: events3[:100]},
+		{Kind: entry.Chunk, Epoch: 1, Node: 1, Txns: []entry.Txn{t3}, Events: events3[100:150], Offset: 100},
+		{Kind: entry.Chunk, Epoch: 1, Node: 1, Txns: []entry.Txn{t3}, Events: events3[150:], Offset: 150, Last: true},
+	}
+	for last, want := range []gtid.GTID{t2.GTID, t2.GTID, t2.GTID, t3.GTID} {
+		var r Report
+		for _, v := range slices.Backward(log[:last+1]) {
+			if r.findLastTransaction(paxos.Entry{Kind: paxos.Normal, Data: v.Encode()}) {
+				break
+			}
+		}
+		if r.GTID != want.String() || r.At.Unix() != want.GNO {
+			t.Errorf("a log of %d entries ends with %s at %v, want %v", last+1, r.GTID, r.At, want)
+		}
+	}
+}
+
 // A member counts as up if anything listens at its address, even a process that hangs. A failed
 // connection means that the member is down only if the cause is not on this machine.
 func TestProbeDetectsMembersThatMayBeUp(t *testing.T) {
@@ -78,7 +114,7 @@ func TestProbeDetectsMembersThatMayBeUp(t *testing.T) {
 	if err := ln.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if o := Probe(t.Context(), m); o.Up || o.Blind || o.Reason == "" || checkOthersDown([]Other{o}) != nil {
+	if o := Probe(t.Context(), m); o.Up || o.Unknown || o.Reason == "" || checkOthersDown([]Other{o}) != nil {
 		t.Errorf("a stopped member is %+v", o)
 	}
 	for err, want := range map[error]bool{
@@ -92,7 +128,7 @@ func TestProbeDetectsMembersThatMayBeUp(t *testing.T) {
 			t.Errorf("%v: isLocalFailure is %v", err, !want)
 		}
 	}
-	if checkOthersDown([]Other{{ID: 2, Blind: true}}) == nil {
+	if checkOthersDown([]Other{{ID: 2, Unknown: true}}) == nil {
 		t.Error("recovery is allowed on a machine without a network")
 	}
 }

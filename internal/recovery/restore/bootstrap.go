@@ -1,14 +1,15 @@
 package restore
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 
 	"github.com/phxsql/phxsql/internal/cluster/rebuild"
 	"github.com/phxsql/phxsql/internal/consensus/replica"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/vfs"
@@ -38,14 +39,14 @@ type bootstrapOptions struct {
 // the old cluster's log at the same instances. The node must not be running. If bootstrap is
 // interrupted, the log must be removed before another attempt.
 func bootstrap(o bootstrapOptions) (cluster string, err error) {
-	l, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(o.Dir, "log"), Logger: o.Logger})
+	l, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: datadir.LogDir(o.Dir), Logger: o.Logger})
 	if err != nil {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
 	group := wal.Group(o.Group)
 	if st, err := replica.Marks(l, group); err != nil || st.Chosen > 0 {
-		return "", fmt.Errorf("create cluster: %w", errors.Join(err, errNotBlank))
+		return "", fmt.Errorf("create cluster: %w", cmp.Or(err, errNotBlank))
 	}
 	ms := paxos.Members{
 		Cluster: rand.Text()[:16],

@@ -39,7 +39,7 @@ func (r *restorer) createCluster(ctx context.Context, p *replay, res *Result) er
 		return err
 	}
 	old, _ := p.journal.Settings()
-	base := journal.Base{Next: p.journal.Through() + 1, Executed: decided, Settings: Inherited(old), Disabled: p.journal.Disabled()}
+	base := journal.Base{Next: p.journal.Through() + 1, Executed: decided, Settings: inheritedSettings(old), Disabled: p.journal.Disabled()}
 	if res.Events > 0 {
 		pauseEvents(base.Settings)
 	}

@@ -114,7 +114,7 @@ func (l *DatabaseLoader) readObject(ctx context.Context, source *tableSource, d 
 	if err != nil && !errors.Is(err, catalog.ErrUnrepresentable) {
 		return err
 	}
-	if e.Schema != l.into && qualifiesWith(o.Tokens(), schema, d.namesakeColumns(e.Schema)) {
+	if e.Schema != l.into && qualifiesWith(o.Tokens(), schema, d.columnsOfTableNamedLikeSchema(e.Schema)) {
 		return hint.Add(fmt.Errorf("the %v refers to %s by name, so its copy would use the original database", e.ID, e.Schema),
 			"restore the database under its own name, or restore single tables with --table")
 	}
@@ -140,12 +140,12 @@ func (o *object) moveToStagedTable(name string, tables []*tableCopy) bool {
 	return true
 }
 
-// namesakeColumns returns the lowercase column names of the table that has the same name as its
-// database, if there is such a table. They are needed to interpret qualified names: in a database
-// shop with a table shop, shop.price can mean a column rather than an object of the database. A
-// column is omitted if the database also has an object of that name, because the qualified name is
-// then ambiguous.
-func (d *database) namesakeColumns(schema string) map[string]bool {
+// columnsOfTableNamedLikeSchema returns the lowercase column names of the table that has the same
+// name as its database, if there is such a table. They are needed to interpret qualified names: in
+// a database shop with a table shop, shop.price can mean a column rather than an object of the
+// database. A column is omitted if the database also has an object of that name, because the
+// qualified name is then ambiguous.
+func (d *database) columnsOfTableNamedLikeSchema(schema string) map[string]bool {
 	columns := map[string]bool{}
 	for _, t := range d.tables {
 		if t.final.Name == schema {

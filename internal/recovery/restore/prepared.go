@@ -43,7 +43,7 @@ func findPrepared(log journal.Log, j *journal.Journal, base journal.Base) (prepa
 	defer xa.Close()
 	byXID := map[string]gtid.GTID{}
 	return p, p.scan(func(g gtid.GTID, events io.Reader) error {
-		counted := &meter{Reader: events}
+		counted := &countingReader{Reader: events}
 		xid, kind, err := xa.Read(counted)
 		if err != nil || kind == queryevent.XANone {
 			return err

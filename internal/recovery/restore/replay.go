@@ -26,7 +26,7 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	p := &replay{from: from, log: r.inventory.Log(ctx, from.base, r.o.Moment, r.o.Keys)}
-	p.log.Expect(from.manifest.Anchor)
+	p.log.SetBackupAnchor(from.manifest.Anchor)
 	p.journal = journal.New(p.log, from.base, r.o.Logger)
 	common, _ := settings.CommonKey.Decode(r.firstCommon(ctx, from.base)) // nil if the log has no value
 	p.options, p.restart = newOptionHistory(r.o.Config, common, from.base), make(chan paxos.Instance)

@@ -213,7 +213,7 @@ func (r *restorer) unpack(ctx context.Context, from baseBackup) error {
 	}
 	defer data.Close() //nolint:errcheck // only read
 	dir := filepath.Join(r.server.Dir, "data")
-	progress := &meter{Reader: data, report: func(done int64) {
+	progress := &countingReader{Reader: data, report: func(done int64) {
 		r.o.OnProgress(Progress{Phase: "copy", Done: min(done, from.Bytes), Total: from.Bytes})
 	}}
 	if err := archive.ReadTree(ctx, progress, dir); err != nil {
@@ -229,15 +229,15 @@ func (r *restorer) unpack(ctx context.Context, from baseBackup) error {
 	return r.server.MarkData(dir)
 }
 
-// meter counts the bytes read.
-type meter struct {
+// countingReader counts the bytes read.
+type countingReader struct {
 	io.Reader
 	report     func(done int64) // called about once a second; may be nil
 	done       int64
 	lastReport time.Time
 }
 
-func (m *meter) Read(b []byte) (int, error) {
+func (m *countingReader) Read(b []byte) (int, error) {
 	n, err := m.Reader.Read(b)
 	m.done += int64(n)
 	if m.report != nil && time.Since(m.lastReport) > time.Second {

@@ -12,10 +12,10 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// Inherited returns the settings that carry over to the new cluster. It omits the old cluster's
+// inheritedSettings returns the settings that carry over to the new cluster. It omits the old cluster's
 // tokens and accounts. It also omits the backup settings and the virtual IP, because the old
 // cluster may still be using them, or the backup target may have been lost.
-func Inherited(s *journal.Settings) *journal.Settings {
+func inheritedSettings(s *journal.Settings) *journal.Settings {
 	n := &journal.Settings{At: s.At, Values: map[string]journal.Setting{}}
 	for key, v := range s.Values {
 		if (config.IsShared(key) || key == string(settings.CommonKey)) && !strings.HasPrefix(key, "backup.") && key != config.VirtualIPKey {

@@ -45,11 +45,11 @@ type Trial struct {
 	Serve func(context.Context, config.Config) error
 }
 
-// DifferError reports that the restored rows differ from the cluster's at the same log position.
-type DifferError struct{ Where string }
+// MismatchError reports that the restored rows differ from the cluster's at the same log position.
+type MismatchError struct{ Where string }
 
 // Error describes where the rows differ.
-func (e *DifferError) Error() string {
+func (e *MismatchError) Error() string {
 	return "the restored rows differ from the cluster's: " + e.Where
 }
 
@@ -64,7 +64,7 @@ func Try(ctx context.Context, o Options, t Trial) (rows uint64, err error) {
 		defer mu.Unlock()
 		n, differs, err := t.Want.Compare(ctx, comparedServer{s}, text, o.Config.Audit.VerifyRate)
 		if rows += n; err == nil && differs != "" {
-			err = &DifferError{differs}
+			err = &MismatchError{differs}
 		}
 		if ctx.Err() != nil {
 			return nil // the replication connection has ended, so discard the result; the server will reconnect

@@ -196,7 +196,7 @@ func (k keyed) conflict(a *action, rows map[string]row) string {
 	if names == nil {
 		return ""
 	}
-	return "the row has changed since in " + strings.Join(names, ", ")
+	return "the row was changed later, in column " + strings.Join(names, ", column ")
 }
 
 // skipReason returns the reason to skip an action, or "" if the action can be applied. The last

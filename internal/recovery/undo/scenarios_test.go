@@ -68,7 +68,7 @@ const (
 
 var conflictScenarios = []scenario{
 	{name: "other column", mistake: increment, later: "UPDATE t SET b = id", want: "1:10:1 2:20:2"},
-	{name: "same column", mistake: increment, later: increment + " WHERE id = 2", failure: "test.t id=2 (the row has changed since in a)"},
+	{name: "same column", mistake: increment, later: increment + " WHERE id = 2", failure: "test.t id=2 (the row was changed later, in column a)"},
 	{name: "old value by coincidence", mistake: increment, later: "UPDATE t SET a = 20 WHERE id = 2", failure: "id=2"},
 	{name: "deleted since", mistake: increment, later: deleteAll, failure: "was deleted"},
 	{name: "key reused", mistake: deleteAll, later: "INSERT t VALUES (1, 0, 0)", failure: "another row"},

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	restoreHint = "use 'phxsql restore' to recover the earlier state next to the cluster"
+	restoreHint = "use 'phxsql restore' to restore the earlier state into a separate cluster"
 
 	settings = table.Settings + `, transaction_isolation = 'READ-COMMITTED', innodb_lock_wait_timeout = 10, lock_wait_timeout = 10,
 		range_optimizer_max_mem_size = 0, sql_big_selects = ON, show_gipk_in_create_table_and_information_schema = ON,

@@ -10,9 +10,9 @@ import (
 
 // An archive that always lags a busy master still reports the point in time that it has reached.
 func TestLaggingArchiveReportsLatestRestorableTime(t *testing.T) {
-	var m marks
+	var m progressSamples
 	at := func(s int) time.Time { return time.Unix(int64(s), 0) }
-	for s := 1; s <= 10*maxMarks; s++ {
+	for s := 1; s <= 10*maxProgressSamples; s++ {
 		m.add(archive.Current{Through: paxos.Instance(100 * s), At: at(s)})
 		got, ok := m.reached(paxos.Instance(max(0, 100*s-250))) // the archive lags three seconds behind the master
 		if want := s - 3; ok != (want > 0) || ok && (!got.At.Equal(at(want)) || got.Through != paxos.Instance(100*want)) {
@@ -20,13 +20,13 @@ func TestLaggingArchiveReportsLatestRestorableTime(t *testing.T) {
 		}
 	}
 	// Simulate a long outage of the target: samples accumulate, but the queue must stay bounded.
-	for s := range 3 * maxMarks {
+	for s := range 3 * maxProgressSamples {
 		m.add(archive.Current{Through: paxos.Instance(1e9 + s), At: at(1e6 + s)})
 	}
-	if len(m.list) > maxMarks {
-		t.Errorf("there are %d marks", len(m.list))
+	if len(m.list) > maxProgressSamples {
+		t.Errorf("there are %d samples", len(m.list))
 	}
-	if got, ok := m.reached(2e9); !ok || !got.At.Equal(at(1e6+3*maxMarks-1)) {
+	if got, ok := m.reached(2e9); !ok || !got.At.Equal(at(1e6+3*maxProgressSamples-1)) {
 		t.Errorf("got %+v, %v", got, ok)
 	}
 	// An idle cluster reports the same instance repeatedly. The archive must then report the latest

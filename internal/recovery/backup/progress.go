@@ -1,0 +1,36 @@
+package backup
+
+import (
+	"github.com/phxsql/phxsql/internal/recovery/archive"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// maxProgressSamples limits the number of samples in a progressSamples queue. At the limit, a new
+// sample replaces the newest queued sample. The reported point in time is then less precise, but
+// still correct.
+const maxProgressSamples = 1000
+
+// progressSamples determines which point in time the archive has reached. It is a queue of samples
+// such as "at 12:00:05, the master's last chosen instance was 900". Once instance 900 is archived,
+// the archive has every commit up to 12:00:05. Keeping only the latest sample would not work,
+// because under write load the archive never catches up with it.
+type progressSamples struct{ list []archive.Current }
+
+func (m *progressSamples) add(c archive.Current) {
+	if n := len(m.list); n > 0 && (m.list[n-1].Through >= c.Through || n == maxProgressSamples) {
+		m.list[n-1] = archive.Current{Through: max(m.list[n-1].Through, c.Through), At: c.At}
+		return
+	}
+	m.list = append(m.list, c)
+}
+
+// reached tells which point in time the archive has reached, given the last archived log instance.
+// It returns the newest queued sample whose instance has been archived, and removes that sample and
+// all earlier samples from the queue.
+func (m *progressSamples) reached(through paxos.Instance) (last archive.Current, ok bool) {
+	for len(m.list) > 0 && m.list[0].Through <= through {
+		last, ok = m.list[0], true
+		m.list = m.list[1:]
+	}
+	return last, ok
+}
