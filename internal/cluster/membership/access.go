@@ -61,7 +61,7 @@ func explainOldLeader(err error) error {
 
 func (t *TokenService) onAddAccess(ctx context.Context, _ paxos.NodeID, req addTokenRequest) (tokenRecord, error) {
 	now := time.Now().UTC().Truncate(time.Second)
-	r := tokenRecord{Hash: req.Hash, Role: req.Role, Name: req.Name, Made: now, By: req.By}
+	r := tokenRecord{Hash: req.Hash, Role: req.Role, Name: req.Name, Created: now, By: req.By}
 	if req.Lifetime != 0 {
 		r.Expires = now.Add(time.Duration(req.Lifetime))
 	}

@@ -13,7 +13,7 @@ import (
 // access adds an admin API token. The secret also serves as the token's name.
 func (s *testSettings) access(t *testing.T, secret, role string, made, expires time.Time) string {
 	t.Helper()
-	r := tokenRecord{Hash: hashToken(secret), Name: secret, Role: role, Made: made, Expires: expires}
+	r := tokenRecord{Hash: hashToken(secret), Name: secret, Role: role, Created: made, Expires: expires}
 	c, err := addToken(&s.Settings, r, made)
 	s.apply(t, c, err)
 	return tokenID(r.Hash)

@@ -13,7 +13,6 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/retry"
-	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -189,30 +188,27 @@ func replaced(ms paxos.Members, s *journal.Settings, who string) (paxos.NodeID, 
 	return 0, api.BadRequest("ambiguous_member", fmt.Sprintf("several members have the name %q", who), "specify the member by its ID")
 }
 
-// retire records in the log that the given members have left the cluster, and reports whether it
-// succeeded. From then on, their IDs cannot be reused, and the cluster secret counts as
-// compromised, because they still know it. A failure is only logged, and does not prevent the
-// removal of the members.
-func (s *Service) retire(ctx context.Context, gone ...paxos.NodeID) bool {
+// retire records in the log that the given members have left the cluster, or are about to. From
+// then on, their IDs cannot be reused, and the cluster secret counts as compromised, because they
+// still know it.
+func (s *Service) retire(ctx context.Context, gone ...paxos.NodeID) error {
 	_, err := s.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
-		used := retired(now)
-		known := len(used)
+		ms, former := s.o.Group.Leader().Members, retired(now)
+		known := len(former)
 		for _, id := range gone {
-			if id != 0 {
-				used[id] = true
-			}
+			former[id] = true
 		}
-		if len(used) == known {
+		// If an earlier removal of a member failed, the member is already recorded, but it may have
+		// received a new secret since. The secrets are therefore always recorded for a current member.
+		leaving := slices.ContainsFunc(ms.List, func(m paxos.Member) bool { return slices.Contains(gone, m.ID) })
+		if len(former) == known && !leaving {
 			return entry.Change{}, nil
 		}
-		c, err := RetiredKey.Change("", used.text())
+		c, err := RetiredKey.Change("", former.text())
 		if err == nil {
-			err = trustOf(now).markCompromised(now, &c, s.o.Group.Leader().Members, used, s.o.Keys.acceptedSecrets())
+			err = trustOf(now).markCompromised(now, &c, ms, former, s.o.Keys.acceptedSecrets())
 		}
 		return c, err
 	})
-	if err != nil {
-		s.o.Logger.Warn("IDs of former members not recorded", telemetry.KeyMembers, fmt.Sprint(gone), telemetry.KeyError, err)
-	}
-	return err == nil
+	return err
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -124,7 +123,9 @@ func (s *Service) withNew(ctx context.Context, ms paxos.Members, req api.AddRequ
 	}
 	list := slices.Clone(ms.List)
 	if n.dead {
-		s.retire(ctx, n.replace)
+		if err := s.recordRemoval(ctx, n.replace); err != nil {
+			return nil, err
+		}
 		list = slices.DeleteFunc(list, func(m paxos.Member) bool { return m.ID == n.replace })
 	}
 	return append(list, paxos.Member{ID: req.ID, Role: paxos.Learner, Log: ans.Log, Addr: req.Peer, Name: cmp.Or(req.Name, ans.Name)}), nil
@@ -145,9 +146,7 @@ func (s *Service) invite(ctx context.Context, ms paxos.Members, req api.AddReque
 		if _, ok := errors.AsType[*api.Error](err); ok {
 			return ans, err
 		}
-		return ans, api.Unavailable("member_unreachable",
-			fmt.Sprintf("node %d at %s does not respond: %s", req.ID, req.Peer, strings.ReplaceAll(err.Error(), "\n", "; ")),
-			"it must be running with this cluster's secret; check that the members can reach its peer address").Because(err)
+		return ans, unreachable(req.ID, req.Peer, err, "it must be running with this cluster's secret; check that the members can reach its peer address")
 	}
 	if ans.Cluster != "" && ans.Cluster != ms.Cluster {
 		return ans, api.Refused("other_cluster", fmt.Sprintf("node %d belongs to cluster %s", req.ID, ans.Cluster),
@@ -182,7 +181,9 @@ func (s *Service) onPromote(ctx context.Context, _ paxos.NodeID, req promoteRequ
 		if err := s.checkMajority(ctx, list, false); err != nil {
 			return nil, err
 		}
-		s.retire(ctx, req.Replace)
+		if err := s.recordRemoval(ctx, req.Replace); err != nil {
+			return nil, err
+		}
 		s.lingerConnection(ms, req.Replace)
 		return list, nil
 	})
@@ -198,7 +199,9 @@ func (s *Service) onRemove(ctx context.Context, _ paxos.NodeID, req removeReques
 		if err := s.checkMajority(ctx, list, req.Force); err != nil {
 			return nil, err
 		}
-		s.retire(ctx, req.ID)
+		if err := s.recordRemoval(ctx, req.ID); err != nil {
+			return nil, err
+		}
 		s.lingerConnection(ms, req.ID) // the removed member may be the caller, and must receive the response
 		return list, nil
 	})

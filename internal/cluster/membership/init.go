@@ -56,10 +56,10 @@ const joinTimeout = 10 * time.Second
 // Init creates a cluster from blank nodes. It contacts every node first, and writes nothing unless
 // all are running, blank and ready.
 func (s *Service) Init(ctx context.Context, req api.InitRequest) (api.InitResult, error) {
-	if !s.founding.TryLock() {
+	if !s.initializing.TryLock() {
 		return api.InitResult{}, api.Refused("busy", "another init is in progress", "wait until it has finished")
 	}
-	defer s.founding.Unlock()
+	defer s.initializing.Unlock()
 	members := slices.Clone(req.Members)
 	slices.SortFunc(members, func(x, y api.InitMember) int { return cmp.Compare(x.ID, y.ID) })
 	if ms := s.o.Group.Leader().Members; !ms.Blank() {
@@ -77,8 +77,8 @@ func (s *Service) Init(ctx context.Context, req api.InitRequest) (api.InitResult
 
 // CreateAlone makes this blank node the only member of a new cluster.
 func (s *Service) CreateAlone(ctx context.Context) error {
-	s.founding.Lock()
-	defer s.founding.Unlock()
+	s.initializing.Lock()
+	defer s.initializing.Unlock()
 	_, err := s.create(ctx, []api.InitMember{{ID: s.o.Self, Peer: s.o.Peer}})
 	return err
 }
@@ -185,14 +185,18 @@ func (s *Service) callNew(ctx context.Context, id paxos.NodeID, req joinRequest,
 	return s.o.Peers.Call(ctx, id, callJoin, req, ans)
 }
 
+// unreachable returns the error for a new node that has not responded to a join request.
+func unreachable(id paxos.NodeID, addr string, cause error, hint string) error {
+	reason := fmt.Sprintf("node %d at %s does not respond: %s", id, addr, strings.ReplaceAll(cause.Error(), "\n", "; "))
+	return api.Unavailable("member_unreachable", reason, hint).Because(cause)
+}
+
 func (s *Service) askToJoin(ctx context.Context, m api.InitMember, members []api.InitMember) (joinAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	var ans joinAnswer
 	if err := s.callNew(ctx, m.ID, joinRequest{Members: members}, &ans); err != nil {
-		return ans, api.Unavailable("member_unreachable",
-			fmt.Sprintf("node %d at %s does not respond: %s", m.ID, m.Peer, strings.ReplaceAll(err.Error(), "\n", "; ")),
-			"start it with 'phxsql server' and the same secret file, and check its peer address").Because(err)
+		return ans, unreachable(m.ID, m.Peer, err, "start it with 'phxsql server' and the same secret file, and check its peer address")
 	}
 	if ans.Cluster != "" {
 		return ans, api.Refused("member_not_blank", fmt.Sprintf("node %d already belongs to cluster %s", m.ID, ans.Cluster),

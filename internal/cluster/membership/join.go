@@ -23,9 +23,10 @@ const joinRetryInterval = 10 * time.Second
 // It also commits address changes, and records lost members as former members. It runs until ctx
 // ends. Each step is idempotent.
 func (s *Service) RunJoin(ctx context.Context) {
-	settled := false
 	for range retry.Every(ctx, joinPollInterval) {
-		settled = settled || s.retireLost(ctx)
+		if err := s.retireLost(ctx); err != nil && ctx.Err() == nil {
+			s.o.Logger.Debug("IDs of former members not recorded yet", telemetry.KeyError, err)
+		}
 		s.commitMove(ctx)
 		w, ok := s.o.PendingJoin.Get()
 		if !ok {

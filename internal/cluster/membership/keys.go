@@ -52,7 +52,8 @@ type Keys struct {
 	change api.Problem // why the secret rotation is blocked
 
 	storing sync.Mutex
-	stored  string // the content last written to the trust file
+	content string // the content that the trust file should have
+	written bool   // the file has that content
 }
 
 // trustFileName is the file that caches the trust settings across restarts. The cache is needed
@@ -107,6 +108,9 @@ func (k *Keys) current() *trust {
 	return k.trust
 }
 
+// storeRetryInterval is the interval at which Follow checks that the trust file has been written.
+const storeRetryInterval = 10 * time.Second
+
 // Follow applies key changes from the log and persists them for the next start, until ctx ends. It
 // invokes the callback whenever the trust state has changed.
 func (k *Keys) Follow(ctx context.Context, changed func()) {
@@ -117,6 +121,7 @@ func (k *Keys) Follow(ctx context.Context, changed func()) {
 		}
 		select {
 		case <-more:
+		case <-time.After(storeRetryInterval):
 		case <-ctx.Done():
 			return
 		}
@@ -124,20 +129,22 @@ func (k *Keys) Follow(ctx context.Context, changed func()) {
 }
 
 // store saves the members' keys and the compromised secrets in the trust file, and reports whether
-// they have changed. Authentication can proceed while the file is being written.
+// they have changed. If the write fails, the next call repeats it. Authentication can proceed while
+// the file is being written.
 func (k *Keys) store() bool {
 	k.storing.Lock()
 	defer k.storing.Unlock()
 	k.current()
 	text := k.text()
-	if text == k.stored {
-		return false
+	changed := text != k.content
+	if changed || !k.written {
+		err := datadir.WriteFile(filepath.Join(k.o.Dir, trustFileName), []byte(text+"\n"))
+		if err != nil && changed {
+			k.o.Logger.Warn("member keys not stored", telemetry.KeyError, err, telemetry.KeyHint, "retried automatically")
+		}
+		k.content, k.written = text, err == nil
 	}
-	if err := datadir.WriteFile(filepath.Join(k.o.Dir, trustFileName), []byte(text+"\n")); err != nil {
-		k.o.Logger.Warn("member keys not stored", telemetry.KeyError, err)
-	}
-	k.stored = text
-	return true
+	return changed
 }
 
 // text returns the content of the trust file.

@@ -41,8 +41,17 @@ func TestFormerMemberStaysRejectedAfterRestart(t *testing.T) {
 		}
 		return k
 	}
-	if k := open("A", now); !k.store() || k.store() {
-		t.Error("the file was not written exactly once")
+	// The first write fails because the directory is missing. The second call must repeat it.
+	k := open("A", now)
+	if err := os.RemoveAll(dir); err != nil {
+		t.Fatal(err)
+	}
+	first := k.store()
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if second := k.store(); !first || second {
+		t.Error("the change was not reported exactly once")
 	}
 	late := &journal.Settings{At: 5, Values: map[string]journal.Setting{nodeKeyName(1): now.Values[nodeKeyName(1)]}}
 	for name, c := range map[string]struct {

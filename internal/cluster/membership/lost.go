@@ -3,32 +3,96 @@ package membership
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// lostFileName is the file that lists permanently lost members. The file is needed because the
-// cluster had no quorum with which to record their removal in the log; see package quorumloss.
+// lostFileName is the file that lists removed members that the log does not record as former
+// members yet. Either the cluster had no quorum (see package quorumloss), or the settings change
+// failed when they were removed.
 const lostFileName = "lost-members.json"
 
-// WriteLost stores the IDs of lost members in a stopped node's data directory. When the node later
-// becomes the leader, it records those members in the log as former members.
+// WriteLost stores the IDs of lost members in a node's data directory, in addition to those already
+// stored. When the node is the leader, it records those members in the log as former members. Other
+// packages may call WriteLost only while the node is stopped.
 func WriteLost(dir string, ids []paxos.NodeID) error {
-	return datadir.Save(filepath.Join(dir, lostFileName), ids)
+	return updateLost(dir, func(lost []paxos.NodeID) []paxos.NodeID {
+		return slices.Compact(slices.Sorted(slices.Values(append(lost, ids...))))
+	})
 }
 
-// retireLost records in the log that the members listed by WriteLost are former members. It returns
-// false if it must be called again.
-func (s *Service) retireLost(ctx context.Context) bool {
-	path := filepath.Join(s.o.PendingJoin.dir, lostFileName)
-	lost, found, err := datadir.Load[[]paxos.NodeID](path)
-	if err == nil && !found || errors.Is(err, datadir.ErrCorrupt) {
-		return true // a corrupt file is ignored
+// readLost returns the IDs that WriteLost has stored. A corrupt file is ignored.
+func readLost(dir string) ([]paxos.NodeID, error) {
+	lost, _, err := datadir.Load[[]paxos.NodeID](filepath.Join(dir, lostFileName))
+	if errors.Is(err, datadir.ErrCorrupt) {
+		return nil, nil
 	}
-	if err != nil || !s.o.Group.Leader().Ready || !s.retire(ctx, lost...) {
-		return false
+	return lost, err
+}
+
+// updateLost replaces the stored IDs with the result of edit. It removes the file if none remain.
+func updateLost(dir string, edit func([]paxos.NodeID) []paxos.NodeID) error {
+	lost, err := readLost(dir)
+	if err != nil {
+		return err
 	}
-	return datadir.Remove(path) == nil
+	path := filepath.Join(dir, lostFileName)
+	if lost = edit(lost); len(lost) == 0 {
+		return datadir.Remove(path)
+	}
+	return datadir.Save(path, lost)
+}
+
+// recordRemoval retires a member that is about to be removed. It does nothing if id is 0.
+//
+// A failed settings change does not prevent the removal, because the member itself can be the
+// cause, for example if it runs an older release. The ID is then stored in a file, and retireLost
+// records it later. If recordRemoval returns an error, the member must not be removed.
+func (s *Service) recordRemoval(ctx context.Context, id paxos.NodeID) error {
+	if id == 0 {
+		return nil
+	}
+	err := s.retire(ctx, id)
+	if err == nil {
+		return nil
+	}
+	s.o.Logger.Warn("IDs of former members not recorded", telemetry.KeyMember, uint64(id), telemetry.KeyError, err,
+		telemetry.KeyHint, "retried automatically while this node is the leader")
+	s.lostFile.Lock()
+	defer s.lostFile.Unlock()
+	if err := WriteLost(s.o.PendingJoin.dir, []paxos.NodeID{id}); err != nil {
+		return fmt.Errorf("record the removal of member %d: %w", id, err)
+	}
+	return nil
+}
+
+// retireLost records in the log that the members listed by WriteLost are former members. It does
+// nothing unless this node is the leader. It skips current members, whose removal has failed or is
+// still in progress.
+func (s *Service) retireLost(ctx context.Context) error {
+	v := s.o.Group.Leader()
+	if !v.Ready {
+		return nil
+	}
+	gone, err := readLost(s.o.PendingJoin.dir)
+	gone = slices.DeleteFunc(gone, func(id paxos.NodeID) bool {
+		_, member := v.Members.Find(id)
+		return member
+	})
+	if err != nil || len(gone) == 0 {
+		return err
+	}
+	if err := s.retire(ctx, gone...); err != nil {
+		return err
+	}
+	s.lostFile.Lock()
+	defer s.lostFile.Unlock()
+	return updateLost(s.o.PendingJoin.dir, func(lost []paxos.NodeID) []paxos.NodeID {
+		return slices.DeleteFunc(lost, func(id paxos.NodeID) bool { return slices.Contains(gone, id) })
+	})
 }

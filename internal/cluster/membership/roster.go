@@ -75,7 +75,7 @@ func (r *Roster) Hello() transport.Hello {
 func (r *Roster) Admit(h transport.Hello) error {
 	w, joins := r.o.PendingJoin.Get()
 	r.mu.Lock()
-	_, guest := r.invited[h.Node]
+	_, invited := r.invited[h.Node]
 	r.mu.Unlock()
 	view := r.o.Group.Leader()
 	if err := conflictWith(view, h.Node); err != nil {
@@ -85,7 +85,7 @@ func (r *Roster) Admit(h transport.Hello) error {
 	if joins && ms.Cluster != w.Cluster {
 		ms = paxos.Members{} // the log has not yet reached this cluster's membership
 	}
-	if err := checkHello(ms, guest, joins, h); err != nil {
+	if err := checkHello(ms, invited, joins, h); err != nil {
 		return err
 	}
 	m, ok := ms.Find(h.Node)
@@ -97,10 +97,10 @@ func (r *Roster) Admit(h transport.Hello) error {
 	return checkAddress(r.latest(m), h)
 }
 
-// checkHello implements the membership checks of Admit. The parameter guest is true if this node
+// checkHello implements the membership checks of Admit. The parameter invited is true if this node
 // has invited the peer, and joins is true if this node is itself joining.
-func checkHello(ms paxos.Members, guest, joins bool, h transport.Hello) error {
-	if ms.Blank() || guest && (h.Cluster == "" || h.Cluster == ms.Cluster) {
+func checkHello(ms paxos.Members, invited, joins bool, h transport.Hello) error {
+	if ms.Blank() || invited && (h.Cluster == "" || h.Cluster == ms.Cluster) {
 		return nil
 	}
 	if h.Cluster != "" && h.Cluster != ms.Cluster {

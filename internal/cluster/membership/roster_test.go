@@ -15,10 +15,10 @@ func TestClusterSecretAloneDoesNotAdmitPeer(t *testing.T) {
 		return transport.Hello{Node: node, Cluster: cluster, Log: log}
 	}
 	for name, c := range map[string]struct {
-		ms           paxos.Members
-		guest, joins bool
-		h            transport.Hello
-		want         error
+		ms             paxos.Members
+		invited, joins bool
+		h              transport.Hello
+		want           error
 	}{
 		"a member":                              {ms: ms, h: hello(2, "A", "two")},
 		"a member that does not know it yet":    {ms: ms, h: hello(2, "", "two")},
@@ -27,13 +27,13 @@ func TestClusterSecretAloneDoesNotAdmitPeer(t *testing.T) {
 		"a member with another's log":           {ms: ms, h: hello(2, "A", "one"), want: transport.ErrWrongLog},
 		"somebody unknown":                      {ms: ms, h: hello(3, "", "three"), want: transport.ErrNotMember},
 		"somebody who was removed":              {ms: ms, h: hello(3, "A", "three"), want: transport.ErrNotMember},
-		"a guest":                               {ms: ms, guest: true, h: hello(3, "", "three")},
-		"a guest of another cluster":            {ms: ms, guest: true, h: hello(3, "B", "three"), want: transport.ErrWrongCluster},
+		"an invited node":                       {ms: ms, invited: true, h: hello(3, "", "three")},
+		"an invited node of another cluster":    {ms: ms, invited: true, h: hello(3, "B", "three"), want: transport.ErrWrongCluster},
 		"anybody, to a blank node":              {h: hello(3, "B", "three")},
 		"somebody new, to a node on its way":    {ms: ms, joins: true, h: hello(3, "A", "three")},
 		"another cluster, to a node on its way": {ms: ms, joins: true, h: hello(3, "B", "three"), want: transport.ErrWrongCluster},
 	} {
-		if err := checkHello(c.ms, c.guest, c.joins, c.h); !errors.Is(err, c.want) || (err == nil) != (c.want == nil) {
+		if err := checkHello(c.ms, c.invited, c.joins, c.h); !errors.Is(err, c.want) || (err == nil) != (c.want == nil) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
 	}

@@ -76,10 +76,11 @@ type Options struct {
 // Service handles membership requests from operators and other nodes, and joins this node to its
 // cluster. It is safe for concurrent use.
 type Service struct {
-	o        Options
-	changing sync.Mutex // serializes membership changes
-	founding sync.Mutex // serializes attempts to create a cluster
-	asked    time.Time  // time of the last join request; used only by RunJoin
+	o            Options
+	changing     sync.Mutex // serializes membership changes
+	initializing sync.Mutex // serializes attempts to create a cluster
+	lostFile     sync.Mutex // serializes updates of the file lostFileName
+	asked        time.Time  // time of the last join request; used only by RunJoin
 }
 
 // New returns a Service and registers its RPC handlers.

@@ -25,10 +25,10 @@ const (
 	maxLifetime   = 7 * 24 * time.Hour
 	maxTokens     = 100 // maximum number of valid tokens
 	// tokenRetention is how long a token's record is kept after the token becomes invalid, so that
-	// a rejection can be explained. maxSpent limits the records of used, revoked and expired
+	// a rejection can be explained. maxInvalid limits the records of used, revoked and expired
 	// tokens; the newest are kept.
 	tokenRetention = 7 * 24 * time.Hour
-	maxSpent       = 100
+	maxInvalid     = 100
 )
 
 // Token RPCs to the leader.
@@ -55,7 +55,7 @@ type tokenRecord struct {
 	Hash    string    `json:"hash"`           // SHA-256 of the token's secret; the first characters are the token's ID
 	Role    string    `json:"role,omitempty"` // the role that the token grants; empty means any role
 	Name    string    `json:"name,omitempty"` // admin API tokens only
-	Made    time.Time `json:"made"`
+	Created time.Time `json:"made"`
 	By      string    `json:"by,omitempty"`
 	Expires time.Time `json:"expires,omitzero"` // zero if the token never expires
 	Used    time.Time `json:"used,omitzero"`
@@ -118,7 +118,7 @@ func (r tokenRecord) refusal(now time.Time) error {
 
 // info returns the user-visible description of the token.
 func (r tokenRecord) info(now time.Time) api.TokenInfo {
-	t := api.TokenInfo{ID: tokenID(r.Hash), Role: r.Role, Name: r.Name, State: r.state(now), Created: r.Made.UTC(), By: r.By, Expires: r.Expires.UTC()}
+	t := api.TokenInfo{ID: tokenID(r.Hash), Role: r.Role, Name: r.Name, State: r.state(now), Created: r.Created.UTC(), By: r.By, Expires: r.Expires.UTC()}
 	switch t.State {
 	case api.TokenUsed:
 		t.Ended = &r.Used
@@ -146,7 +146,7 @@ func recordsOf(s *journal.Settings, prefix journal.Prefix[tokenRecord]) []tokenR
 			list = append(list, r)
 		}
 	}
-	slices.SortFunc(list, func(x, y tokenRecord) int { return cmp.Or(x.Made.Compare(y.Made), cmp.Compare(x.Hash, y.Hash)) })
+	slices.SortFunc(list, func(x, y tokenRecord) int { return cmp.Or(x.Created.Compare(y.Created), cmp.Compare(x.Hash, y.Hash)) })
 	return list
 }
 
@@ -154,22 +154,22 @@ func recordsOf(s *journal.Settings, prefix journal.Prefix[tokenRecord]) []tokenR
 func addToken(s *journal.Settings, r tokenRecord, now time.Time) (entry.Change, error) {
 	c := entry.Change{By: r.By}
 	list := recordsOf(s, r.prefix())
-	spent := 0
+	invalid := 0
 	for _, t := range list {
 		if t.state(now) != api.TokenValid {
-			spent++
+			invalid++
 		}
 	}
-	if valid := len(list) - spent; valid >= maxTokens {
+	if valid := len(list) - invalid; valid >= maxTokens {
 		return c, api.Refused("too_many_tokens", fmt.Sprintf("%d tokens are valid", valid), "revoke some, or wait until they have expired: phxsql token list")
 	}
 	for _, t := range list {
 		if t.state(now) == api.TokenValid {
 			continue
 		}
-		if spent >= maxSpent || now.After(t.retainUntil()) {
+		if invalid >= maxInvalid || now.After(t.retainUntil()) {
 			t.prefix().Key(tokenID(t.Hash)).Unset(&c, s)
-			spent--
+			invalid--
 		}
 	}
 	if id := tokenID(r.Hash); TokenKey.Key(id).IsSet(s) || AccessKey.Key(id).IsSet(s) {
@@ -230,7 +230,7 @@ func DescribeToken(value string) string {
 	}
 	switch {
 	case r.Role == "":
-		return "made"
+		return "created"
 	case r.prefix() == AccessKey:
 		return fmt.Sprintf("%s created with the role %s", r.Name, r.Role)
 	}

@@ -53,7 +53,7 @@ func (s *testSettings) apply(t *testing.T, c entry.Change, err error) {
 
 func (s *testSettings) add(t *testing.T, secret, role string, now time.Time) string {
 	t.Helper()
-	r := tokenRecord{Hash: hashToken(secret), Role: role, Made: now, Expires: now.Add(time.Hour)}
+	r := tokenRecord{Hash: hashToken(secret), Role: role, Created: now, Expires: now.Add(time.Hour)}
 	c, err := addToken(&s.Settings, r, now)
 	s.apply(t, c, err)
 	return tokenID(r.Hash)
@@ -105,7 +105,7 @@ func TestJoinTokenIsSingleUse(t *testing.T) {
 func TestNumberOfStoredJoinTokensIsBounded(t *testing.T) {
 	var s testSettings
 	now := time.Now()
-	for i := range maxSpent + 10 {
+	for i := range maxInvalid + 10 {
 		made := now.Add(time.Duration(i) * time.Millisecond)
 		s.add(t, fmt.Sprint(i), "voter", made)
 		if got := s.use(t, fmt.Sprint(i), made); got != "" {
@@ -119,14 +119,14 @@ func TestNumberOfStoredJoinTokensIsBounded(t *testing.T) {
 	if _, err := addToken(&s.Settings, tokenRecord{Hash: hashToken("more")}, later); refusedBy(err).Name != "too_many_tokens" {
 		t.Errorf("there are more valid tokens than the limit: %v", err)
 	}
-	if n := len(tokensOf(&s.Settings)); n > maxSpent+maxTokens {
+	if n := len(tokensOf(&s.Settings)); n > maxInvalid+maxTokens {
 		t.Errorf("%d tokens are remembered", n)
 	}
 	if got := s.use(t, "0", later); got != "unknown_token" {
-		t.Errorf("the oldest spent one: %q", got)
+		t.Errorf("the oldest invalid token: %q", got)
 	}
-	if got := s.use(t, fmt.Sprint(maxSpent+9), later); got != "token_used" {
-		t.Errorf("the newest spent one: %q", got)
+	if got := s.use(t, fmt.Sprint(maxInvalid+9), later); got != "token_used" {
+		t.Errorf("the newest invalid token: %q", got)
 	}
 }
 

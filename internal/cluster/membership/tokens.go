@@ -81,7 +81,7 @@ func (t *TokenService) CreateToken(ctx context.Context, req api.TokenRequest) (a
 
 func (t *TokenService) onAddToken(ctx context.Context, _ paxos.NodeID, req addTokenRequest) (tokenRecord, error) {
 	now := time.Now().UTC().Truncate(time.Second)
-	r := tokenRecord{Hash: req.Hash, Role: req.Role, Made: now, By: req.By, Expires: now.Add(time.Duration(req.Lifetime))}
+	r := tokenRecord{Hash: req.Hash, Role: req.Role, Created: now, By: req.By, Expires: now.Add(time.Duration(req.Lifetime))}
 	_, err := t.o.Change(ctx, func(s *journal.Settings) (entry.Change, error) { return addToken(s, r, now) })
 	return r, err
 }

@@ -47,21 +47,13 @@ func isTrust(name string) bool {
 }
 
 // markCompromised adds an update to the settings change c, which records that former members know
-// the given cluster secrets. It adds nothing if all former members are already recorded, or if a
-// current member has no registered key yet.
+// the given cluster secrets. It adds nothing if a current member has no registered key yet.
 func (t *trust) markCompromised(now *journal.Settings, c *entry.Change, ms paxos.Members, former idSet, secrets []string) error {
 	r := CompromisedKey.Get(now)
-	changed := false
 	for _, m := range ms.List {
 		if t.keys[m.ID] == "" && c.Set[nodeKeyName(m.ID)] == "" && !former[m.ID] {
 			return nil // wait until all members have a key; see the top of this file
 		}
-	}
-	for id := range former {
-		changed = changed || !slices.Contains(r.Former, id)
-	}
-	if !changed {
-		return nil
 	}
 	r.Former = slices.Sorted(maps.Keys(former))
 	for _, s := range secrets {
@@ -123,8 +115,14 @@ func (t *trust) missing(now *journal.Settings, ms paxos.Members, announced map[p
 	for id, key := range announced {
 		t.register(&c, id, key)
 	}
-	err := t.markCompromised(now, &c, ms, t.former, secrets)
-	return c, err
+	recorded := CompromisedKey.Get(now).Former
+	for id := range t.former {
+		if !slices.Contains(recorded, id) {
+			err := t.markCompromised(now, &c, ms, t.former, secrets)
+			return c, err
+		}
+	}
+	return c, nil
 }
 
 // register adds a node's key to the settings change c. It does nothing if the key is already
