@@ -147,7 +147,7 @@ func accountLine(table string, r row) (Line, bool) {
 	return l, true
 }
 
-func beyondASCII(v sql.NullString) bool {
+func hasNonASCII(v sql.NullString) bool {
 	return strings.ContainsFunc(v.String, func(c rune) bool { return c >= utf8.RuneSelf })
 }
 

@@ -39,7 +39,7 @@ type comparison struct {
 // finish ends the comparison's current pass, and reports the differences that the pass has found.
 func (c *comparison) finish() {
 	if c.pass != nil {
-		c.pass.verdicts()
+		c.pass.reportVerdicts()
 	}
 	c.pass, c.members, c.stalled = nil, nil, time.Time{}
 }
@@ -201,9 +201,9 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 		c.pass.tables, c.pass.noRetry = c.tables, true
 	}
 	p, began := c.pass, time.Now()
-	rate, proveRate := a.pacer.rates(a.o.Settings())
+	rate, verifyRate := a.pacer.rates(a.o.Settings())
 	if p.rate = rate; urgent {
-		p.rate = max(rate, proveRate)
+		p.rate = max(rate, verifyRate)
 	}
 	status, progressed := c.step(ctx, first || a.altered.awaited())
 	pause = p.pause(began)

@@ -41,6 +41,20 @@ func TestChecksumComparisonScenarios(t *testing.T) {
 	})
 }
 
+// Followers with the same rows agree with each other even if they run different MySQL versions.
+func TestFollowersOfDifferentVersionsOutvoteMaster(t *testing.T) {
+	for computed, want := range map[string]bool{"8.4.3/unquoted 02": true, "8.0.40/unquoted 01": true, "8.0.40/unquoted 02": false} {
+		got := Judge(1, []Result{
+			{Node: 1, Sums: []Sum{{Add: "1", Computed: "8.0.40/unquoted 01"}}},
+			{Node: 2, Sums: []Sum{{Add: "2", Computed: "8.0.40/unquoted 01"}}},
+			{Node: 3, Sums: []Sum{{Add: "2", Computed: computed}}},
+		}, 1)
+		if len(got) != 1 || got[0].Outvoted != want {
+			t.Errorf("%s: %+v, want outvoted: %v", computed, got, want)
+		}
+	}
+}
+
 var outvoted = map[bool]string{true: ", outvoted"}
 
 func orNothing(s string) string {

@@ -245,7 +245,7 @@ func (a *Auditor) due(ctx context.Context, s *schedule, now time.Time) (*checkpo
 func (a *Auditor) Now(ctx context.Context, req api.AuditRequest) (api.AuditResult, error) {
 	leader := a.o.Membership.Leadership().Leader
 	if leader == 0 {
-		return api.AuditResult{}, notMaster()
+		return api.AuditResult{}, peers.NotMaster()
 	}
 	var res api.AuditResult
 	err := a.o.Peers.Call(ctx, leader, callNow, req, &res)
@@ -254,7 +254,7 @@ func (a *Auditor) Now(ctx context.Context, req api.AuditRequest) (api.AuditResul
 
 func (a *Auditor) onNow(ctx context.Context, _ paxos.NodeID, req api.AuditRequest) (api.AuditResult, error) {
 	if !a.o.State().Master {
-		return api.AuditResult{}, notMaster()
+		return api.AuditResult{}, peers.NotMaster()
 	}
 	out := make(chan outcome, 1)
 	select {
@@ -271,10 +271,6 @@ func (a *Auditor) onNow(ctx context.Context, _ paxos.NodeID, req api.AuditReques
 	case <-a.running.Done():
 		return api.AuditResult{}, context.Cause(a.running)
 	}
-}
-
-func notMaster() *api.Error {
-	return api.Unavailable("not_master", "this node is not the master", "retry when 'phxsql status' shows a master")
 }
 
 func errOldMembers() *api.Error {

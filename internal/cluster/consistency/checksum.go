@@ -30,12 +30,7 @@ type extent struct {
 // rule. If the rows cannot be read, for example because the table is missing, it returns a nonzero
 // Sum. The caller uses that Sum as the chunk's result.
 func extentOf(ctx context.Context, s Session, p Chunk) (extent, Sum, error) {
-	d, err := describe(ctx, s, p.Table)
-	if err != nil {
-		return extent{}, Sum{}, err
-	}
-	e, sum := extentIn(d, p)
-	return e, sum, nil
+	return (&reader{Session: s}).extent(ctx, p)
 }
 
 // extentIn combines a chunk with the already loaded definition of its table. If the chunk's rows

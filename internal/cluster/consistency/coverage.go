@@ -56,7 +56,7 @@ func merge(results, later []Result, at []int) {
 // the chunk is requested again. In a pass that does not verify new data, it returns nil.
 func (p *pass) requireIdle(chunks []Chunk, results []Result) error {
 	for _, r := range results {
-		if i := slices.IndexFunc(r.Sums, Sum.busy); i >= 0 && p.only != 0 {
+		if i := slices.IndexFunc(r.Sums, Sum.busy); i >= 0 && p.verifying != 0 {
 			return fmt.Errorf("compare %v on node %d: %s", chunks[i].Table, r.Node, r.Sums[i].Unknown)
 		}
 	}

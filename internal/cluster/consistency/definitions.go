@@ -42,11 +42,11 @@ func definitionLine(r row) (Line, bool) {
 	kind, foreign := "trigger", !strings.HasPrefix(r.value(clientCharset), "utf8")
 	if k := r.value("routine_type"); k != "" {
 		kind = strings.ToLower(k)
-		if foreign && beyondASCII(r.values[slices.Index(r.columns, "routine_name")]) {
+		if foreign && hasNonASCII(r.values[slices.Index(r.columns, "routine_name")]) {
 			return Line{}, false
 		}
 	}
-	if foreign && beyondASCII(r.values[slices.Index(r.columns, "definer")]) {
+	if foreign && hasNonASCII(r.values[slices.Index(r.columns, "definer")]) {
 		return Line{}, false
 	}
 	for i, c := range r.columns {

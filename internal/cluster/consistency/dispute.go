@@ -29,10 +29,10 @@ func (e *Eligibility) Problem() (api.Problem, bool) {
 	}, true
 }
 
-// concede resolves this member's disputed tables in favor of the followers, once another member has
+// resolveDisputes resolves this member's disputed tables in favor of the followers, once another member has
 // become the master. It marks those tables as differing and takes this member out of service, so
 // that the member is repaired.
-func (e *Eligibility) concede(ctx context.Context) {
+func (e *Eligibility) resolveDisputes(ctx context.Context) {
 	list := e.findings.where(disputed)
 	if len(list) == 0 {
 		return
@@ -59,7 +59,7 @@ func (p *pass) accepts(t Table) bool {
 // agree with each other and differ from the master. This is the case, for example, if the operator
 // has accepted the master's rows, or if recent DDL accounts for the difference.
 func (p *pass) explained(t Table) bool {
-	return p.accepts(t) || p.a.altered.explains(t) || slices.Contains(p.yielded, t) || slices.Contains(p.yielded, allTables)
+	return p.accepts(t) || p.a.altered.explains(t) || slices.Contains(p.explainedTables, t) || slices.Contains(p.explainedTables, allTables)
 }
 
 // undisputed returns the differences that may be repaired. The arguments first and second are the
@@ -88,7 +88,7 @@ func (p *pass) undisputed(chunks []Chunk, first, second []Difference) ([]Differe
 		p.next, p.from = p.next+1, Cursor{}
 	}
 	for t := range stopped {
-		if p.only != 0 || p.rechecks != 0 {
+		if p.verifying != 0 || p.rechecks != 0 {
 			return nil, fmt.Errorf("repair %v: followers agree against the master, and an operator must decide; see master_outvoted in 'phxsql status'", t)
 		}
 	}

@@ -73,7 +73,7 @@ func TestFollowersThatAgreeAgainstMasterAreRepairedOnlyIfCauseIsKnown(t *testing
 		"one misses a round":       {func(*pass) {}, both, one, false},
 		"DDL":                      {ddl, both, both, true},
 		"a pending repair":         {func(p *pass) { p.a.altered.retry([]Table{items}, time.Now()) }, both, both, false},
-		"DDL under another master": {func(p *pass) { p.yielded = []Table{items} }, both, both, true},
+		"DDL under another master": {func(p *pass) { p.explainedTables = []Table{items} }, both, both, true},
 		"accepted":                 {func(p *pass) { p.accept = []string{"s.items"} }, both, both, true},
 		"another table accepted":   {func(p *pass) { p.accept = []string{"s.other"} }, both, both, false},
 		"DDL after a dispute":      {func(p *pass) { p.dispute(chunks[0], &both[0]); ddl(p) }, one, one, false},

@@ -106,7 +106,7 @@ func TestRepairWithEachChecksumVersion(t *testing.T) {
 		}
 	}
 	old := Chunk{Table: Table{"one", "t"}}
-	sums, sumErr := SumEach(t.Context(), master, old)
+	sums, sumErr := RowChecksums(t.Context(), master, old)
 	rows, err := Rows(t.Context(), master, old, decodeSums(sums.Each, old.Checksum), false)
 	if sumErr != nil || err != nil || len(sums.Each) != 4 || string(rows) != string(sums.Each)+"\x07[1.50]" {
 		t.Errorf("an older member receives %q: %v, %v", rows, sumErr, err)

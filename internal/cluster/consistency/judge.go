@@ -36,7 +36,7 @@ func Judge(chunks int, results []Result, master paxos.NodeID) []Difference {
 			continue
 		}
 		d := Difference{Chunk: p}
-		others := map[Sum]int{}
+		var others []Sum
 		for _, r := range results {
 			switch {
 			case p >= len(r.Sums) || r.Sums[p].Unknown != "":
@@ -44,7 +44,7 @@ func Judge(chunks int, results []Result, master paxos.NodeID) []Difference {
 				d.Right = append(d.Right, r.Node)
 			default:
 				d.Wrong = append(d.Wrong, r.Node)
-				others[r.Sums[p]]++
+				others = append(others, r.Sums[p])
 			}
 		}
 		if len(d.Wrong) == 0 {
@@ -52,13 +52,26 @@ func Judge(chunks int, results []Result, master paxos.NodeID) []Difference {
 		}
 		slices.Sort(d.Wrong)
 		slices.Sort(d.Right)
-		for _, n := range others {
-			d.Outvoted = d.Outvoted || n >= max(2, len(d.Right))
-		}
+		d.Outvoted = mostAgreeing(others) >= max(2, len(d.Right))
 		d.name(results)
 		all = append(all, d)
 	}
 	return all
+}
+
+// mostAgreeing returns the largest number of checksums that match one of the given checksums.
+// Matching checksums need not be identical, for example if the MySQL versions differ; see Sum.same.
+func mostAgreeing(sums []Sum) (most int) {
+	for _, a := range sums {
+		n := 0
+		for _, b := range sums {
+			if b.same(a) {
+				n++
+			}
+		}
+		most = max(most, n)
+	}
+	return most
 }
 
 // name fills in which accounts or schema objects differ, for a chunk that covers those instead of

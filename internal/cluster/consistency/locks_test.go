@@ -209,14 +209,14 @@ func swapIsNoticed(t *testing.T, h testDatabase) {
 	run(t, conn, "CREATE TABLE live SELECT 1 v")
 	run(t, conn, "CREATE TABLE staged SELECT 2 v")
 	var m roundTracker
-	local := m.arm(t.Context(), request{ID: "round"})
+	local := m.register(t.Context(), request{ID: "round"})
 	local.source.open(h.snapshot(t), []Chunk{wholeTable("live"), wholeTable("unrelated")})
 	const swap = "RENAME TABLE live TO spare, staged TO live"
 	m.observe(queryevent.Query{Schema: "s", Text: swap})
 	run(t, conn, swap)
 	for chunk, want := range []error{errChanged, nil} {
 		err := local.readChunk(t.Context(), chunk, func(s Session, p Chunk) error {
-			_, err := SumEach(t.Context(), s, p)
+			_, err := RowChecksums(t.Context(), s, p)
 			return err
 		})
 		if !errors.Is(err, want) {

@@ -91,7 +91,7 @@ func (a *Auditor) onPrepare(_ context.Context, _ paxos.NodeID, req request) (rea
 	if s.Unable != "" {
 		return ready{Reason: s.Unable}, nil
 	}
-	a.rounds.arm(a.running, req)
+	a.rounds.register(a.running, req)
 	var explained []Table
 	for _, f := range a.Eligibility.findings.where(func(f finding) bool { return f.Explained }) {
 		explained = append(explained, f.Table)
@@ -99,9 +99,9 @@ func (a *Auditor) onPrepare(_ context.Context, _ paxos.NodeID, req request) (rea
 	return ready{Able: true, Explained: explained, Checksum: table.LatestChecksum, Extended: true}, nil
 }
 
-// arm registers a round that the master has announced. The round fails if it does not appear in the
+// register records a round that the master has announced. The round fails if it does not appear in the
 // log in time.
-func (m *roundTracker) arm(ctx context.Context, req request) *localRound {
+func (m *roundTracker) register(ctx context.Context, req request) *localRound {
 	t := &localRound{id: req.ID, done: make(chan struct{})}
 	t.ctx, t.end = context.WithTimeout(ctx, roundLimit(req.Large))
 	time.AfterFunc(roundArrivalTimeout, func() {
@@ -277,6 +277,6 @@ func (a *Auditor) finished(ctx context.Context, id string) (*localRound, error) 
 	case <-t.done: // the context was canceled because the round completed
 		return t, nil
 	default:
-		return nil, fmt.Errorf("read sums: %w", t.ctx.Err())
+		return nil, fmt.Errorf("read checksums: %w", t.ctx.Err())
 	}
 }

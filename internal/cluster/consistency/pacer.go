@@ -88,7 +88,7 @@ func (p *pacer) endStep(began, now time.Time, work int) {
 
 // rates returns the effective values of audit.rate and audit.prove_rate, which the pacer may have
 // raised. A rate that is configured below its default is never raised.
-func (p *pacer) rates(c config.Audit) (rate, proveRate int) {
+func (p *pacer) rates(c config.Audit) (rate, verifyRate int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	raise := func(configured, standard int) int {

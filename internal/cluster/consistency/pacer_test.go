@@ -16,8 +16,8 @@ func TestPacerAdaptsRateToCommitLatencyAndLag(t *testing.T) {
 			now = now.Add(time.Second)
 			p.adapt(now, commit, lagging, c.MaxRate)
 		}
-		if rate, proveRate := p.rates(c); rate != want || proveRate != max(want, c.VerifyRate) {
-			t.Errorf("%s: got %d and %d, want %d", what, rate, proveRate, want)
+		if rate, verifyRate := p.rates(c); rate != want || verifyRate != max(want, c.VerifyRate) {
+			t.Errorf("%s: got %d and %d, want %d", what, rate, verifyRate, want)
 		}
 	}
 	const usual = 2 * time.Millisecond
@@ -26,8 +26,8 @@ func TestPacerAdaptsRateToCommitLatencyAndLag(t *testing.T) {
 	expect("no commits", paceSteps, 0, false, c.MaxRate)
 	expect("the first commits", 1, usual, false, c.Rate)
 	expect("fast commits", paceSteps, usual, false, c.MaxRate)
-	if rate, proveRate := p.rates(config.Audit{Rate: 100, VerifyRate: 2 * c.MaxRate, MaxRate: c.MaxRate}); rate != 100 || proveRate != 2*c.MaxRate {
-		t.Errorf("configured rates became %d and %d", rate, proveRate)
+	if rate, verifyRate := p.rates(config.Audit{Rate: 100, VerifyRate: 2 * c.MaxRate, MaxRate: c.MaxRate}); rate != 100 || verifyRate != 2*c.MaxRate {
+		t.Errorf("configured rates became %d and %d", rate, verifyRate)
 	}
 	expect("slow commits", 10, 2*usual, false, c.Rate)
 	expect("they are slow without the check too", 100, 2*usual, false, c.MaxRate)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -33,23 +34,23 @@ const (
 // pass is one comparison of a list of tables: either all tables, or some altered tables.
 type pass struct {
 	position
-	a        *Auditor
-	n        uint64
-	leader   paxos.Leadership
-	began    time.Time // start time of the pass, adjusted to include the time that earlier masters spent on it
-	res      api.AuditResult
-	missed   int                  // number of entries at the start of res.Skipped that were added by pass.miss
-	rounds   int                  // number of rounds that compared chunks
-	nodes    map[paxos.NodeID]int // number of rounds that each member took part in
-	tables   []Table
-	session  *reader // open during a step
-	found    map[paxos.NodeID]*Verdict
-	failures int
-	only     paxos.NodeID // the member whose new data is being verified; 0 means all verified members
-	rechecks paxos.NodeID // the member whose differing table is being compared again; 0 if this is not a recheck
-	accept   []string     // see api.AuditRequest.AcceptMaster
-	yielded  []Table      // tables in which the followers have reported that the master's rows are correct; see ready.Explained
-	rate     int          // rows per second that each member reads
+	a               *Auditor
+	n               uint64
+	leader          paxos.Leadership
+	began           time.Time // start time of the pass, adjusted to include the time that earlier masters spent on it
+	res             api.AuditResult
+	missed          int                  // number of entries at the start of res.Skipped that were added by pass.miss
+	rounds          int                  // number of rounds that compared chunks
+	nodes           map[paxos.NodeID]int // number of rounds that each member took part in
+	tables          []Table
+	session         *reader // open during a step
+	found           map[paxos.NodeID]*Verdict
+	failures        int
+	verifying       paxos.NodeID // the member whose new data is being verified; 0 means all verified members
+	rechecks        paxos.NodeID // the member whose differing table is being compared again; 0 if this is not a recheck
+	accept          []string     // see api.AuditRequest.AcceptMaster
+	explainedTables []Table      // tables in which the followers have reported that the master's rows are correct; see ready.Explained
+	rate            int          // rows per second that each member reads
 	// noRetry makes a failed comparison round fail the whole step, instead of being retried. It is
 	// set if the caller repeats the step itself.
 	noRetry bool
@@ -59,9 +60,9 @@ type pass struct {
 
 // position is the point at which the next step of a pass starts.
 type position struct {
-	ruled []Chunk // accounts and definitions, still to be compared
-	next  int     // index of the current table in pass.tables
-	from  Cursor  // position within the current table
+	ruleChunks []Chunk // accounts and definitions, still to be compared
+	next       int     // index of the current table in pass.tables
+	from       Cursor  // position within the current table
 }
 
 // stepResult describes one step of a pass.
@@ -96,7 +97,7 @@ func (a *Auditor) runPass(ctx context.Context, from *checkpoint, req api.AuditRe
 	began := p.began
 	p.noteMembers(a.withData())
 	p.res.Took = api.Seconds(time.Since(began))
-	p.verdicts()
+	p.reportVerdicts()
 	if err == nil && from == nil {
 		p.dropResolved()
 	}
@@ -143,9 +144,9 @@ func (p *pass) list(ctx context.Context) error {
 		return err
 	}
 	p.res.Tables = len(p.tables)
-	p.ruled, err = RuleChunks(ctx, session)
-	for i := range p.ruled {
-		p.ruled[i].Large = p.ruled[i].Rule == objectRule && len(p.tables) > manyTables
+	p.ruleChunks, err = RuleChunks(ctx, session)
+	for i := range p.ruleChunks {
+		p.ruleChunks[i].Large = p.ruleChunks[i].Rule == objectRule && len(p.tables) > manyTables
 	}
 	return err
 }
@@ -181,7 +182,7 @@ func (p *pass) run(ctx context.Context, from *checkpoint) error {
 	return err
 }
 
-func (p *pass) done() bool { return len(p.ruled) == 0 && p.next == len(p.tables) }
+func (p *pass) done() bool { return len(p.ruleChunks) == 0 && p.next == len(p.tables) }
 
 // step compares the next chunks of rows, and repairs those that differ. Several passes (runs over a
 // list of tables) can be in progress at once, but only one of them executes a step at a time.
@@ -204,7 +205,7 @@ func (p *pass) step(ctx context.Context) error {
 	began := time.Now()
 	first, _ := p.current()
 	defer func() { p.a.claims.update(p, first, p.pause(began), time.Now()) }()
-	c := &roundBuilder{pass: p, maxWork: p.a.pacer.beginStep(), extended: p.a.prepareRound(ctx, request{}, p.only).extended()}
+	c := &roundBuilder{pass: p, maxWork: p.a.pacer.beginStep(), extended: p.a.prepareRound(ctx, request{}, p.verifying).extended()}
 	// Skip the indexes when comparing tables after DDL. In that case, only the row values are in
 	// doubt, and a switchover may be waiting for the result.
 	c.indexes = !p.noRetry || p.rechecks != 0
@@ -240,7 +241,7 @@ func (p *pass) compareLarge(ctx context.Context, chunks []Chunk) error {
 	go func() {
 		for retry.Sleep(ctx, urgentRetry) == nil {
 			if !p.leads() {
-				cancel(notMaster())
+				cancel(peers.NotMaster())
 			} else if !p.noRetry && p.a.altered.awaited() {
 				cancel(errPreempted)
 			}
@@ -307,7 +308,7 @@ func (p *pass) compare(ctx context.Context, chunks []Chunk) error {
 	}
 	err = p.repair(ctx, verdicts)
 	for _, v := range verdicts {
-		if !p.noRetry && p.only == 0 && v.Failed == "" {
+		if !p.noRetry && p.verifying == 0 && v.Failed == "" {
 			p.a.altered.retry(v.deferred, time.Now())
 		}
 		if f := p.found[v.Node]; f != nil {
@@ -327,7 +328,7 @@ func (p *pass) compareOnce(ctx context.Context, chunks []Chunk, check bool) ([]D
 	if err != nil {
 		return nil, err
 	}
-	for range proveFailures {
+	for range verifyRetries {
 		at := unknown(chunks, results)
 		if len(at) == 0 || p.noRetry {
 			break
@@ -378,14 +379,14 @@ func (p *pass) roundWithRetries(ctx context.Context, r Round) ([]Result, error) 
 // failed records a failed round, and returns an error if the pass must be aborted.
 func (p *pass) failed(ctx context.Context, err error) error {
 	if !p.leads() {
-		return notMaster()
+		return peers.NotMaster()
 	}
 	if p.noRetry {
 		return err
 	}
 	limit := passFailures
-	if p.only != 0 {
-		limit = proveFailures + 1
+	if p.verifying != 0 {
+		limit = verifyRetries + 1
 	}
 	if p.failures++; p.failures >= limit {
 		return fmt.Errorf("audit: a round failed %d times: %w", p.failures, err)
@@ -399,7 +400,7 @@ func (p *pass) failed(ctx context.Context, err error) error {
 // against which other members are compared.
 func (p *pass) leads() bool {
 	s := p.a.o.State()
-	return p.a.o.Membership.Leadership().Term == p.leader.Term && (s.Master || s.Proves && (p.only != 0 || p.rechecks != 0))
+	return p.a.o.Membership.Leadership().Term == p.leader.Term && (s.Master || s.Proves && (p.verifying != 0 || p.rechecks != 0))
 }
 
 // advise reports an advisory difference: a difference for which no member is repaired or rebuilt.

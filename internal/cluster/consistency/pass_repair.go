@@ -56,7 +56,7 @@ func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 		if err != nil {
 			return err
 		}
-		again, why, err := p.repaired(ctx, batch, results, by)
+		again, why, err := p.recordRepairs(ctx, batch, results, by)
 		if err != nil {
 			return err
 		}
@@ -101,9 +101,9 @@ func (p Chunk) is(o Chunk) bool {
 		table.FormatBound(p.After) == table.FormatBound(o.After) && table.FormatBound(p.Through) == table.FormatBound(o.Through)
 }
 
-// repaired records the members' results of one attempt to repair a batch of chunks. It returns the
+// recordRepairs records the members' results of one attempt to repair a batch of chunks. It returns the
 // chunks that need another attempt, and the reason why one of them was not repaired.
-func (p *pass) repaired(ctx context.Context, batch []Chunk, results []Result, by map[paxos.NodeID]*Verdict) (again []Chunk, why string, err error) {
+func (p *pass) recordRepairs(ctx context.Context, batch []Chunk, results []Result, by map[paxos.NodeID]*Verdict) (again []Chunk, why string, err error) {
 	differ := Judge(len(batch), results, p.a.o.Self)
 	for i, chunk := range batch {
 		later, large := false, false
@@ -212,21 +212,22 @@ func (a *Auditor) repair(ctx context.Context, r *Round, set *gtid.Set) (res Resu
 		return allLater(r.Chunks, "it was catching up"), nil
 	}
 	until := time.Now().Add(repairBudget)
-	err = a.o.Server.Repair(ctx, func(s *sql.Conn, promise func([]string) error) error {
+	err = a.o.Server.Repair(ctx, func(s *sql.Conn, storeRecovery func([]string) error) error {
 		if err := table.Exec(ctx, s, markAsOwn, Settings, RepairSettings); err != nil {
 			return fmt.Errorf("prepare repair: %w", err)
 		}
 		begin := func(t Table) error {
 			return a.Eligibility.withdraw(ctx, finding{Table: t, Reason: "its repair has begun"})
 		}
-		res, err = Repair(ctx, s, r.Chunks, remote{a, r}, until, Safeguards{Begin: begin, Keep: a.Eligibility.overwritten.keep, Promise: promise})
+		guards := Safeguards{Begin: begin, Keep: a.Eligibility.overwritten.keep, StoreRecovery: storeRecovery}
+		res, err = Repair(ctx, s, r.Chunks, remote{a, r}, until, guards)
 		res.Kept = a.Eligibility.overwritten.file()
 		return err
 	})
 	if errors.Is(err, sqladmin.ErrBusy) && res.Sums == nil {
 		return allLater(r.Chunks, err.Error()), nil
 	}
-	if errors.Is(err, errLong) {
+	if errors.Is(err, errTimeout) {
 		err = nil
 	}
 	for i, done := range res.Repaired {
@@ -252,9 +253,9 @@ func allLater(chunks []Chunk, why string) Result {
 	return res
 }
 
-// verdicts reports the outcome of the pass for each member whose rows differed. If a member was
+// reportVerdicts reports the outcome of the pass for each member whose rows differed. If a member was
 // repaired or must be rebuilt, an event is recorded, which all members receive through the log.
-func (p *pass) verdicts() {
+func (p *pass) reportVerdicts() {
 	for _, v := range p.found {
 		p.report(v)
 	}

@@ -22,7 +22,7 @@ func TestFailedRepairIsRetriedOrCausesRebuild(t *testing.T) {
 	batch := []Chunk{{Table: Table{"s", "t"}}}
 	good, bad := Sum{Add: "1"}, Sum{Add: "2"}
 	by := map[paxos.NodeID]*Verdict{2: {Node: 2}, 3: {Node: 3}, 4: {Node: 4}, 5: {Node: 5}}
-	again, why, err := p.repaired(t.Context(), batch, []Result{
+	again, why, err := p.recordRepairs(t.Context(), batch, []Result{
 		{Node: 1, Sums: []Sum{good}},
 		{Node: 2, Sums: []Sum{good}, Repaired: map[int]Repaired{0: {Rows: 7}}},
 		{Node: 3, Sums: []Sum{bad}, Repaired: map[int]Repaired{0: {Failed: "its columns are others"}}},
@@ -62,12 +62,12 @@ func TestRefusedOrMissedRepairIsPostponed(t *testing.T) {
 	results[1].Node, results[2].Node = 2, 3
 	by := map[paxos.NodeID]*Verdict{2: {Node: 2, Where: batch}, 4: {Node: 4, Where: batch}}
 	p := pass{a: a, found: maps.Clone(by), last: stepResult{agreed: []paxos.NodeID{1, 2, 3, 4}}}
-	again, why, err := p.repaired(t.Context(), batch, results, by)
+	again, why, err := p.recordRepairs(t.Context(), batch, results, by)
 	if err != nil || len(again) != 1 {
 		t.Fatalf("again %v, %v", again, err)
 	}
 	p.postpone(batch, results, by, why)
-	p.verdicts() // must record no event; Options.Record is nil and would panic
+	p.reportVerdicts() // must record no event; Options.Record is nil and would panic
 	if !slices.Equal(p.last.agreed, []paxos.NodeID{1, 3}) || len(p.res.Diverged) != 2 || !p.res.Diverged[0].Undecided || !p.res.Diverged[1].Undecided {
 		t.Errorf("agreed %v, reported %+v", p.last.agreed, p.res.Diverged)
 	}

@@ -81,7 +81,7 @@ func TestOnlyChunksWithUnknownChecksumAreRetried(t *testing.T) {
 	if len(at) != 1 || at[0] != 1 {
 		t.Fatalf("got %v", at)
 	}
-	if (&pass{only: 2}).requireIdle(chunks, results) == nil {
+	if (&pass{verifying: 2}).requireIdle(chunks, results) == nil {
 		t.Error("new data count as verified although a table was locked")
 	}
 	// The table has grown by the next round, which node 3 misses.
@@ -97,7 +97,7 @@ func TestOnlyChunksWithUnknownChecksumAreRetried(t *testing.T) {
 func TestRoundFailsIfLogPositionIsNeverReached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var m roundTracker
-		local := m.arm(t.Context(), request{ID: "x"})
+		local := m.register(t.Context(), request{ID: "x"})
 		<-local.done
 		if local.begin() || local.err == nil || m.of("y") != nil {
 			t.Errorf("the round is still waiting: %v", local.err)

@@ -78,7 +78,7 @@ func TestRepairFetchesRowChecksumsInSeveralMessages(t *testing.T) {
 		"SELECT a.i * 630 + b.i n FROM n a, n b",
 		"CREATE TABLE two.t SELECT * FROM one.t", "UPDATE two.t SET n = -1 LIMIT 1")
 	a := loopbackAuditor(t)
-	local := a.rounds.arm(t.Context(), request{ID: "round"})
+	local := a.rounds.register(t.Context(), request{ID: "round"})
 	local.begin()
 	local.source.open(&reader{Session: master}, []Chunk{{Table: Table{"one", "t"}, Checksum: table.LatestChecksum}})
 	close(local.done)

@@ -102,9 +102,9 @@ func (p *pass) checkpoint() (checkpoint, bool) {
 // resume positions the pass at a checkpoint. Accounts and object definitions are compared again
 // regardless of the checkpoint.
 func (p *pass) resume(c *checkpoint) {
-	ruled := p.ruled
+	ruleChunks := p.ruleChunks
 	p.seek(*c.From)
-	p.ruled, p.rounds, p.began = ruled, c.Rounds, p.began.Add(-time.Duration(c.Result.Took))
+	p.ruleChunks, p.rounds, p.began = ruleChunks, c.Rounds, p.began.Add(-time.Duration(c.Result.Took))
 	p.res.Rows, p.res.Incomplete, p.res.Skipped = c.Result.Rows, c.Result.Incomplete || len(c.Result.Skipped) > 0, c.Result.Skipped
 	maps.Copy(p.nodes, c.Nodes)
 }

@@ -48,7 +48,7 @@ func TestInterruptedCheckIsResumed(t *testing.T) {
 		}
 		newPass := func() *pass {
 			return &pass{
-				tables: []Table{{"s", "a"}, {"s", "b"}}, position: position{ruled: []Chunk{{Rule: "x"}}},
+				tables: []Table{{"s", "a"}, {"s", "b"}}, position: position{ruleChunks: []Chunk{{Rule: "x"}}},
 				nodes: map[paxos.NodeID]int{}, began: time.Now(),
 			}
 		}
@@ -56,7 +56,7 @@ func TestInterruptedCheckIsResumed(t *testing.T) {
 			t.Error("a pass is due without a checkpoint")
 		}
 		old := newPass()
-		old.position = position{ruled: old.ruled, next: 1, from: Cursor{Key: []string{"id"}, After: ints("7")}}
+		old.position = position{ruleChunks: old.ruleChunks, next: 1, from: Cursor{Key: []string{"id"}, After: ints("7")}}
 		old.res.Rows, old.res.Incomplete, old.rounds, old.nodes[2], old.began = 100, true, 3, 2, time.Now().Add(-time.Minute)
 		c, _ := old.checkpoint()
 		a.exchange(t.Context(), callStore, c)
@@ -66,7 +66,7 @@ func TestInterruptedCheckIsResumed(t *testing.T) {
 		}
 		p := newPass()
 		p.resume(from)
-		if p.next != 1 || table.FormatBound(p.from.After) != "7" || len(p.ruled) != 1 || !p.res.Incomplete || p.rounds != 3 || p.nodes[2] != 2 {
+		if p.next != 1 || table.FormatBound(p.from.After) != "7" || len(p.ruleChunks) != 1 || !p.res.Incomplete || p.rounds != 3 || p.nodes[2] != 2 {
 			t.Errorf("resumed as %+v", p)
 		}
 		if got := p.progress(400); got.Table != "s.b" || got.Rows != 100 || got.Tables != 1 || got.TablesTotal != 2 || got.Remaining == 0 {

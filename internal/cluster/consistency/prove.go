@@ -25,16 +25,16 @@ import (
 // A cluster that replicates from an external server has no master. The leader then verifies new
 // data, and the full check follows once the leader serves as the master.
 
-// proveFailures is how many times the master retries a failed round while it handles one request to
+// verifyRetries is how many times the master retries a failed round while it handles one request to
 // verify new data. In a full check, it also limits the retries of a chunk whose checksum is
 // unknown.
-const proveFailures = 3
+const verifyRetries = 3
 
-// proveLimit returns the timeout for one request to verify part of a member's new data. The request
+// verifyLimit returns the timeout for one request to verify part of a member's new data. The request
 // covers a comparison, a second comparison of any chunks that differ, and their repair. Two kinds
 // of request get a longer timeout: one for a large chunk, and the first one, which compares all
 // object definitions.
-func proveLimit(from *Cursor) time.Duration { return 2 * roundLimit(from == nil || from.Large) }
+func verifyLimit(from *Cursor) time.Duration { return 2 * roundLimit(from == nil || from.Large) }
 
 // ProveRequest asks the master to compare the next rows of the requesting member with its own rows.
 type ProveRequest struct {
@@ -72,7 +72,7 @@ func (a *Auditor) Prove(ctx context.Context, master paxos.NodeID, from *Cursor) 
 
 func prove(ctx context.Context, members *peers.Peers, master paxos.NodeID, req ProveRequest) (ProveAnswer, error) {
 	from := req.From
-	ctx, cancel := context.WithTimeout(ctx, proveLimit(from))
+	ctx, cancel := context.WithTimeout(ctx, verifyLimit(from))
 	defer cancel()
 	go func() { // cancel the call if the master is lost, instead of waiting for it to return
 		for retry.Sleep(ctx, urgentRetry) == nil {
@@ -94,20 +94,20 @@ func (a *Auditor) onProve(ctx context.Context, from paxos.NodeID, req ProveReque
 	ans := ProveAnswer{Extended: true}
 	switch {
 	case !a.o.State().Proves:
-		return ans, notMaster()
+		return ans, peers.NotMaster()
 	case from == a.o.Self:
 		return ans, api.BadRequest("prove_self", "a member's data cannot be compared with itself", "")
 	case !a.o.Readable():
 		return ans, errOldMembers()
 	}
-	ctx, cancel := context.WithTimeout(ctx, proveLimit(req.From))
+	ctx, cancel := context.WithTimeout(ctx, verifyLimit(req.From))
 	defer cancel()
 	if req.Recheck != nil {
-		return a.newPass(0).answer(ctx, from, req)
+		return a.newPass(0).recheckStep(ctx, from, req)
 	}
 	p := a.newPass(0)
 	_, p.rate = a.pacer.rates(a.o.Settings())
-	p.only = from
+	p.verifying = from
 	err := p.listToVerify(ctx, req.From)
 	if err == nil && req.From == nil {
 		ans.About, err = estimate(ctx, a.o.Server)
@@ -163,7 +163,7 @@ func (p *pass) listToVerify(ctx context.Context, from *Cursor) error {
 	} else {
 		p.a.listed.Store(&tableList{p.tables, time.Now().Add(listReuse * time.Since(began))})
 	}
-	if p.ruled = slices.DeleteFunc(p.ruled, Chunk.Advisory); from != nil {
+	if p.ruleChunks = slices.DeleteFunc(p.ruleChunks, Chunk.Advisory); from != nil {
 		p.seek(*from)
 	}
 	return nil
@@ -173,7 +173,7 @@ func (p *pass) listToVerify(ctx context.Context, from *Cursor) error {
 // with the next table.
 func (p *pass) seek(from Cursor) {
 	next, found := slices.BinarySearchFunc(p.tables, from.Table, Table.Compare)
-	p.ruled, p.next, p.from = nil, next, Cursor{} // accounts and definitions are compared before all tables, so they are already done
+	p.ruleChunks, p.next, p.from = nil, next, Cursor{} // accounts and definitions are compared before all tables, so they are already done
 	if found {
 		p.from = from
 	}

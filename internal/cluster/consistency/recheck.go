@@ -44,7 +44,7 @@ func (e *Eligibility) serveRechecks(ctx context.Context) {
 	backoff := retry.Backoff{Min: recheckPoll, Max: recheckRetryMax}
 	for pause := time.Duration(0); retry.Sleep(ctx, pause) == nil; {
 		pause = recheckPoll
-		e.concede(ctx)
+		e.resolveDisputes(ctx)
 		if e.findings.save() != nil { // save the findings here, because some callers that change them must not block on the disk
 			pause = recheckRetryMax
 		}
@@ -129,9 +129,9 @@ func (e *Eligibility) rechecked(f finding) {
 	_ = e.a.o.Enforce(e.a.running) // fails only if the node is stopping
 }
 
-// answer compares the next part of a table that has differed on the requesting member, and returns
+// recheckStep compares the next part of a table that has differed on the requesting member, and returns
 // the response for that member.
-func (p *pass) answer(ctx context.Context, from paxos.NodeID, req ProveRequest) (ProveAnswer, error) {
+func (p *pass) recheckStep(ctx context.Context, from paxos.NodeID, req ProveRequest) (ProveAnswer, error) {
 	a, ans := p.a, ProveAnswer{Extended: true}
 	_, p.rate = a.pacer.rates(a.o.Settings())
 	p.rechecks, p.noRetry = from, true
@@ -178,7 +178,7 @@ func (s *stepResult) why() string {
 func (p *pass) listToRecheck(ctx context.Context, t Table, from *Cursor) error {
 	if t == allTables {
 		err := p.listToVerify(ctx, from)
-		p.ruled = nil // differences in accounts and definitions are recorded as separate findings
+		p.ruleChunks = nil // differences in accounts and definitions are recorded as separate findings
 		return err
 	}
 	if from != nil && from.After != nil {
@@ -191,7 +191,7 @@ func (p *pass) listToRecheck(ctx context.Context, t Table, from *Cursor) error {
 		return err
 	}
 	p.tables = slices.DeleteFunc(p.tables, func(o Table) bool { return o != t })
-	p.ruled = slices.DeleteFunc(p.ruled, func(chunk Chunk) bool { return chunk.Table != t || chunk.Advisory() })
+	p.ruleChunks = slices.DeleteFunc(p.ruleChunks, func(chunk Chunk) bool { return chunk.Table != t || chunk.Advisory() })
 	if from != nil {
 		p.from = *from
 	}
@@ -268,7 +268,7 @@ func (c *claims) update(p *pass, began Table, pause time.Duration, now time.Time
 			c.members[node] = until
 		}
 	}
-	if within && p.only == 0 && (repairs || slices.Contains(p.last.agreed, p.rechecks)) {
+	if within && p.verifying == 0 && (repairs || slices.Contains(p.last.agreed, p.rechecks)) {
 		c.tables[t] = claim{p.rechecks, until}
 	}
 }

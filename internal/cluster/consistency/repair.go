@@ -23,7 +23,7 @@ const RepairSettings = `SET SESSION foreign_key_checks = OFF, unique_checks = ON
 
 // Master provides the master's rows for a round. Chunks are identified by their index in the round.
 type Master interface {
-	// Sums returns the master's checksum for each row of a chunk; see SumEach.
+	// Sums returns the master's checksum for each row of a chunk; see RowChecksums.
 	Sums(ctx context.Context, chunk int) (RowSums, error)
 	// Rows returns the master's encoded rows that have the given checksums; see the function Rows.
 	Rows(ctx context.Context, chunk int, sums []uint64) ([]byte, error)
@@ -34,8 +34,8 @@ type Master interface {
 // done by the deadline are postponed.
 //
 // An error means that the session is lost and its open transaction is rolled back. The caller must
-// then execute the recovery statements that Repair last stored with Safeguards.Promise. If the
-// error is errLong (the repair took too long), the returned Result is still valid.
+// then execute the recovery statements that Repair last stored with Safeguards.StoreRecovery. If the
+// error is errTimeout (the repair took too long), the returned Result is still valid.
 func Repair(ctx context.Context, s Session, chunks []Chunk, from Master, until time.Time, guards Safeguards) (Result, error) {
 	res := Result{Sums: make([]Sum, len(chunks)), Repaired: map[int]Repaired{}}
 	var lost error
@@ -52,11 +52,11 @@ func Repair(ctx context.Context, s Session, chunks []Chunk, from Master, until t
 		}
 		sum, done, err := r.run(ctx)
 		if err != nil && ctx.Err() != nil {
-			if sum = (Sum{Unknown: errLong.Error()}); done == (Repaired{}) {
-				done = Repaired{Later: errLong.Error(), Large: true}
+			if sum = (Sum{Unknown: errTimeout.Error()}); done == (Repaired{}) {
+				done = Repaired{Later: errTimeout.Error(), Large: true}
 			}
 			until, err = time.Time{}, nil // the session is lost, so the remaining chunks are postponed
-			lost = errLong
+			lost = errTimeout
 		}
 		if err != nil {
 			return res, err
@@ -69,8 +69,8 @@ func Repair(ctx context.Context, s Session, chunks []Chunk, from Master, until t
 	return res, lost
 }
 
-// errLong means that a repair was aborted and should be retried with smaller chunks.
-var errLong = errors.New("it takes longer than replication may be paused")
+// errTimeout means that a repair was aborted and should be retried with smaller chunks.
+var errTimeout = errors.New("it takes longer than replication may be paused")
 
 // repair is the state of the repair of one chunk.
 type repair struct {
@@ -93,16 +93,19 @@ func (r *repair) run(ctx context.Context) (Sum, Repaired, error) {
 	}
 	redefined, err := r.redefine(ctx, master)
 	if err != nil && ctx.Err() != nil {
-		return Sum{}, Repaired{Failed: "ALTER TABLE with the master's expressions: " + errLong.Error()}, err
+		return Sum{}, Repaired{Failed: "ALTER TABLE with the master's expressions: " + errTimeout.Error()}, err
 	}
 	if err != nil {
 		return r.outcome(Sum{}, err)
 	}
-	own, err := SumEach(ctx, r.s, r.chunk)
+	own, err := RowChecksums(ctx, r.s, r.chunk)
 	if err != nil {
 		return Sum{}, Repaired{}, err
 	}
 	switch {
+	case own.Sum.Unknown+master.Sum.Unknown == tooManyRows:
+		// Exactly one member has too many rows, so the chunk differs, and a retry would fail again.
+		return own.Sum, Repaired{Later: tooManyRows, Large: true}, nil
 	case own.Sum.Unknown != "" || master.Sum.Unknown != "":
 		return own.Sum, Repaired{Later: cmp.Or(own.Sum.Unknown, master.Sum.Unknown)}, nil
 	case redefined && own.Sum.same(master.Sum):
@@ -327,7 +330,7 @@ func (r *repair) insert(ctx context.Context, own map[uint64]int, groups []table.
 			return nil, fmt.Errorf("repair %v: %w", r.chunk.Table, err)
 		}
 	}
-	now, err := SumEach(ctx, r.s, r.chunk)
+	now, err := RowChecksums(ctx, r.s, r.chunk)
 	return r.count(now), err
 }
 

@@ -17,8 +17,8 @@ type Safeguards struct {
 	Begin func(Table) error
 	// Keep durably stores SQL text that describes what is about to be overwritten.
 	Keep func(statements []byte) error
-	// Promise stores recovery statements; see Server.Repair.
-	Promise func(statements []string) error
+	// StoreRecovery stores recovery statements; see Server.Repair.
+	StoreRecovery func(statements []string) error
 }
 
 const (

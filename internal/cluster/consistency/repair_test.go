@@ -25,7 +25,7 @@ func (m localMaster) chunk(n int) Chunk {
 }
 
 func (m localMaster) Sums(ctx context.Context, n int) (sums RowSums, err error) {
-	if sums, err = SumEach(ctx, m.conn, m.chunk(n)); err == nil {
+	if sums, err = RowChecksums(ctx, m.conn, m.chunk(n)); err == nil {
 		sums.Columns, err = definitionsOf(ctx, m.conn, m.chunk(n).Table)
 	}
 	return sums, err
@@ -143,9 +143,11 @@ func total1(t *testing.T, conn *sql.Conn, table Table) Sum {
 }
 
 // unguarded is a set of Safeguards that do nothing.
-var unguarded = Safeguards{Begin: func(Table) error { return nil }, Keep: func([]byte) error { return nil }, Promise: func([]string) error { return nil }}
+var unguarded = Safeguards{
+	Begin: func(Table) error { return nil }, Keep: func([]byte) error { return nil }, StoreRecovery: func([]string) error { return nil },
+}
 
-// promised holds the recovery statements most recently passed to Safeguards.Promise.
+// promised holds the recovery statements most recently passed to Safeguards.StoreRecovery.
 var promised []string
 
 // repairAll repairs the schema "two" from the schema "one".
@@ -171,7 +173,7 @@ func repairAll(t *testing.T, conn, other *sql.Conn) ([]Chunk, Result) {
 		}
 	}
 	guards := unguarded
-	guards.Promise = func(statements []string) error {
+	guards.StoreRecovery = func(statements []string) error {
 		promised = statements
 		return nil
 	}
@@ -251,5 +253,16 @@ func TestFailedRepairChangesNothing(t *testing.T) {
 	run(t, other, "ROLLBACK")
 	if chunks, res = repairAll(t, conn, other); res.Repaired[1].Rows != 1 {
 		t.Errorf("%v after the lock is released: %+v", chunks[1].Table, res.Repaired[1])
+	}
+
+	// The follower has missed a large DELETE. The chunk must be split, and not retried as it is.
+	run(t, conn, "CREATE TABLE one.emptied (id INT PRIMARY KEY)")
+	run(t, conn, "CREATE TABLE two.emptied (id INT PRIMARY KEY)")
+	run(t, conn, fmt.Sprint("INSERT INTO two.emptied WITH RECURSIVE n AS (SELECT 0 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 899) ",
+		"SELECT a.i * 900 + b.i FROM n a, n b ORDER BY 1 LIMIT ", maxSums+1))
+	chunks = []Chunk{{Table: Table{"two", "emptied"}}}
+	res, err := Repair(t.Context(), conn, chunks, localMaster{other, chunks}, time.Now().Add(time.Minute), unguarded)
+	if err != nil || res.Repaired[0] != (Repaired{Later: tooManyRows, Large: true}) {
+		t.Errorf("a chunk with too many rows: %+v, %v", res.Repaired[0], err)
 	}
 }

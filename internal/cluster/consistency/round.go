@@ -27,16 +27,16 @@ const (
 func (p *pass) round(ctx context.Context, r Round) ([]Result, error) {
 	a := p.a
 	if !p.leads() {
-		return nil, notMaster()
+		return nil, peers.NotMaster()
 	}
 	req := request{ID: rand.Text(), Large: anyLarge(r.Chunks)}
 	ctx, cancel := context.WithTimeout(ctx, roundLimit(req.Large))
 	defer cancel()
 	r.ID, r.Pass, r.Rate, r.Master = req.ID, p.n, p.rate, a.o.Self
-	able := a.prepareRound(ctx, req, p.only)
-	p.yielded = nil
+	able := a.prepareRound(ctx, req, p.verifying)
+	p.explainedTables = nil
 	for _, is := range able.ready {
-		p.yielded = append(p.yielded, is.Explained...)
+		p.explainedTables = append(p.explainedTables, is.Explained...)
 	}
 	others, checksum := able.toRead(r.Chunks)
 	if len(others) == 0 {
@@ -49,7 +49,7 @@ func (p *pass) round(ctx context.Context, r Round) ([]Result, error) {
 	for i := range r.Chunks {
 		r.Chunks[i].Checksum = checksum
 	}
-	own := a.rounds.arm(a.running, req)
+	own := a.rounds.register(a.running, req)
 	defer own.end()
 	if err := a.appendRound(ctx, own, &r); err != nil {
 		return nil, err
@@ -155,7 +155,7 @@ func (a *Auditor) appendRound(ctx context.Context, own *localRound, r *Round) er
 	defer cancel()
 	executed, open, err := a.o.Log.Hold(ctx)
 	if err != nil {
-		return fmt.Errorf("hold commits: %w", err)
+		return fmt.Errorf("pause commits: %w", err)
 	}
 	defer open()
 	r.Executed = executed.String()
@@ -168,7 +168,7 @@ func (a *Auditor) appendRound(ctx context.Context, own *localRound, r *Round) er
 	}
 	if err := a.o.Log.Place(ctx, text); err != nil {
 		own.fail(err)
-		return fmt.Errorf("place round: %w", err)
+		return fmt.Errorf("append round: %w", err)
 	}
 	a.runLocalRound(ctx, own, r)
 	select {

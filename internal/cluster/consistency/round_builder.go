@@ -43,8 +43,8 @@ type roundBuilder struct {
 // build returns the chunks of the next round. A large chunk needs a round of its own. When build
 // reaches a large chunk, it sets Cursor.Large and stops, and the next call returns only that chunk.
 func (c *roundBuilder) build(ctx context.Context) ([]Chunk, error) {
-	chunks := c.ruled
-	if c.ruled = nil; !c.extended && slices.ContainsFunc(chunks, Chunk.extended) {
+	chunks := c.ruleChunks
+	if c.ruleChunks = nil; !c.extended && slices.ContainsFunc(chunks, Chunk.extended) {
 		c.skip("definitions: a member runs an earlier release")
 		chunks = slices.DeleteFunc(slices.Clone(chunks), Chunk.extended)
 	}
@@ -131,7 +131,7 @@ func (c *roundBuilder) nextChunk(ctx context.Context) (chunk Chunk, rows int, er
 		if !rejected && !errors.Is(err, errLocked) {
 			break
 		}
-		if c.table = nil; c.noRetry || c.only != 0 && try == proveFailures {
+		if c.table = nil; c.noRetry || c.verifying != 0 && try == verifyRetries {
 			return Chunk{}, 0, fmt.Errorf("read %v: %w", t, err)
 		}
 		if try == boundsAttempts {

@@ -25,6 +25,9 @@ const (
 	maxSums = 700_000
 )
 
+// tooManyRows explains an unknown checksum: the chunk has more than maxSums rows.
+var tooManyRows = fmt.Sprintf("it has more than %d rows", maxSums)
+
 // RowSums holds the checksum of each row of a chunk, in no particular order.
 type RowSums struct {
 	Sum  Sum    `json:"sum"`
@@ -56,9 +59,9 @@ func decodeSum(encoded []byte) uint64 {
 	return binary.LittleEndian.Uint64(padded[:])
 }
 
-// SumEach returns the checksum of each row of a chunk. It also returns the checksum of the whole
+// RowChecksums returns the checksum of each row of a chunk. It also returns the checksum of the whole
 // chunk, as SumUp computes it.
-func SumEach(ctx context.Context, s Session, p Chunk) (RowSums, error) {
+func RowChecksums(ctx context.Context, s Session, p Chunk) (RowSums, error) {
 	e, sum, err := extentOf(ctx, s, p)
 	if err != nil || sum != (Sum{}) {
 		return RowSums{Sum: sum}, err
@@ -82,7 +85,7 @@ func SumEach(ctx context.Context, s Session, p Chunk) (RowSums, error) {
 	case err != nil:
 		return out, fmt.Errorf("compute the row checksums of %v: %w", p.Table, err)
 	case out.Sum.Rows > maxSums:
-		return RowSums{Sum: Sum{Unknown: fmt.Sprintf("it has more than %d rows", maxSums)}}, nil
+		return RowSums{Sum: Sum{Unknown: tooManyRows}}, nil
 	}
 	return out, nil
 }

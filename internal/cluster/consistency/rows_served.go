@@ -86,7 +86,7 @@ func (a *Auditor) onRowSums(ctx context.Context, from paxos.NodeID, req rowsRequ
 	defer t.source.mu.Unlock()
 	var sums RowSums
 	err = t.readChunk(ctx, req.Chunk, func(s Session, p Chunk) (err error) {
-		if sums, err = SumEach(ctx, s, p); err == nil && sums.Sum.Computed != "" {
+		if sums, err = RowChecksums(ctx, s, p); err == nil && sums.Sum.Computed != "" {
 			sums.Columns, err = definitionsOf(ctx, s, p.Table)
 		}
 		return err

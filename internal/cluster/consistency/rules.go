@@ -98,7 +98,7 @@ func (r row) value(column string) string {
 	return ""
 }
 
-func (r row) ascii() bool { return !slices.ContainsFunc(r.values, beyondASCII) }
+func (r row) ascii() bool { return !slices.ContainsFunc(r.values, hasNonASCII) }
 
 // text formats the row, omitting NULL columns.
 func (r row) text() string {

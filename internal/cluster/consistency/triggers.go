@@ -27,7 +27,7 @@ func (r *repair) triggers(ctx context.Context) (list []catalog.Object, err error
 		t, err := catalog.Read(ctx, r.s, e.ID)
 		// Refuse a trigger with non-ASCII text in a character set other than UTF-8. The recovery
 		// statements are stored as UTF-8, so they could not recreate that trigger.
-		if beyondASCII(sql.NullString{String: t.Text, Valid: true}) && !strings.HasPrefix(t.Client, "utf8") {
+		if hasNonASCII(sql.NullString{String: t.Text, Valid: true}) && !strings.HasPrefix(t.Client, "utf8") {
 			return nil, fmt.Errorf("trigger %s was written in %s: %w", t.Name, t.Client, errStillDiffers)
 		}
 		if err != nil {
@@ -55,7 +55,7 @@ func (r *repair) withoutTriggers(ctx context.Context, f func() error) (err error
 	if err := r.exec(ctx, "LOCK TABLES "+name(r.chunk.Table)+" WRITE"); err != nil {
 		return err
 	}
-	if err := r.guards.Promise(again); err != nil {
+	if err := r.guards.StoreRecovery(again); err != nil {
 		return errors.Join(err, r.exec(ctx, "UNLOCK TABLES"))
 	}
 	for _, q := range drop {
@@ -69,7 +69,7 @@ func (r *repair) withoutTriggers(ctx context.Context, f func() error) (err error
 			return &lostError{errors.Join(err, failed)}
 		}
 	}
-	if failed := errors.Join(table.Exec(ctx, r.s, Settings, RepairSettings), r.guards.Promise(nil), r.exec(ctx, "UNLOCK TABLES")); failed != nil {
+	if failed := errors.Join(table.Exec(ctx, r.s, Settings, RepairSettings), r.guards.StoreRecovery(nil), r.exec(ctx, "UNLOCK TABLES")); failed != nil {
 		return &lostError{errors.Join(err, failed)}
 	}
 	return err
