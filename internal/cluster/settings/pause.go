@@ -31,9 +31,9 @@ const pauseKey journal.Key[pause] = "switchover.pause"
 const maxPause = 4 * time.Hour
 
 const (
-	callPause  = "pause"  // sent to the leader; takes an api.PauseRequest and returns an api.PauseResult
-	callHeard  = "heard"  // waits until a member has read the log through the given paxos.Instance; returns a bool
-	callResume = "resume" // tells a member to disregard the pause stored at the given paxos.Instance; returns a bool
+	callPause     = "pause"  // sent to the leader; takes an api.PauseRequest and returns an api.PauseResult
+	callAwaitRead = "heard"  // waits until a member has read the log through the given paxos.Instance; returns a bool
+	callResume    = "resume" // tells a member to disregard the pause stored at the given paxos.Instance; returns a bool
 )
 
 // pause describes a failover pause, as it is stored in the log.
@@ -60,15 +60,20 @@ func (sh *Shared) Held() bool {
 
 // Paused reports whether failover is paused. Unlike Held, it also returns true on the master.
 func (sh *Shared) Paused() bool {
+	_, ok := sh.activePause()
+	return ok
+}
+
+// activePause returns the pause in effect, unless this node has been told to disregard it.
+func (sh *Shared) activePause() (pause, bool) {
 	s, _ := sh.o.Journal.Settings()
-	_, at, ok := pauseOf(s, time.Now())
-	return ok && uint64(at) > sh.resumedAt.Load()
+	p, at, ok := pauseOf(s, time.Now())
+	return p, ok && uint64(at) > sh.resumedAt.Load()
 }
 
 func (sh *Shared) heldBy() (pause, bool) {
-	s, _ := sh.o.Journal.Settings()
-	p, at, ok := pauseOf(s, time.Now())
-	if !ok || p.Master == sh.o.Self || uint64(at) <= sh.resumedAt.Load() {
+	p, ok := sh.activePause()
+	if !ok || p.Master == sh.o.Self {
 		return p, false
 	}
 	_, member := sh.o.Group.Leader().Members.Find(p.Master)
@@ -107,7 +112,7 @@ func (sh *Shared) onResume(_ context.Context, from paxos.NodeID, at paxos.Instan
 	return true, nil
 }
 
-func (sh *Shared) onHeard(ctx context.Context, _ paxos.NodeID, at paxos.Instance) (bool, error) {
+func (sh *Shared) onAwaitRead(ctx context.Context, _ paxos.NodeID, at paxos.Instance) (bool, error) {
 	return true, sh.o.Journal.WaitThrough(ctx, at)
 }
 
@@ -135,7 +140,7 @@ func (sh *Shared) onPause(ctx context.Context, _ paxos.NodeID, req api.PauseRequ
 	if err == nil && length != 0 {
 		// Wait until the other members have read the pause from the log. They learn of a chosen
 		// value with a delay, and would still take over if the master failed during that delay.
-		peers.AskOthers[bool](ctx, sh.o.Peers, callHeard, pauseKey.ChangedAt(s))
+		peers.AskOthers[bool](ctx, sh.o.Peers, callAwaitRead, pauseKey.ChangedAt(s))
 	}
 	return res, err
 }

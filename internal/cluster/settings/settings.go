@@ -95,7 +95,7 @@ func New(o Options) *Shared {
 	s.reload()
 	peers.Handle(o.Peers, callSettings, s.onSettings)
 	peers.Handle(o.Peers, callPause, s.onPause)
-	peers.Handle(o.Peers, callHeard, s.onHeard)
+	peers.Handle(o.Peers, callAwaitRead, s.onAwaitRead)
 	peers.Handle(o.Peers, callResume, s.onResume)
 	return s
 }
@@ -113,7 +113,7 @@ func (sh *Shared) Run(ctx context.Context, loop *control.Control, follow func(*c
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	if loop != nil {
-		wg.Go(func() { zoneKeeper{sh, loop}.run(ctx) })
+		wg.Go(func() { (&zoneKeeper{Shared: sh, loop: loop}).run(ctx) })
 		wg.Go(func() { optionKeeper{sh, loop}.run(ctx) })
 	}
 	for {
@@ -151,10 +151,9 @@ func (sh *Shared) reload() <-chan struct{} {
 	sh.loading.Lock()
 	defer sh.loading.Unlock()
 	s, changed := sh.o.Journal.Settings()
-	c, err := sh.o.File.WithCommon(CommonKey.Get(s)).Overlay(sharedValues(s))
+	c, err := Resolve(*sh.o.File, s)
 	if err != nil {
 		sh.o.Logger.Warn("settings conflict with this node's configuration file", telemetry.KeyError, err)
-		c = reconciled(c)
 	}
 	sh.now.Store(&effective{c, s})
 	zone := c.Engine.TimeZone

@@ -35,9 +35,9 @@ func Recorded(at journal.Point) (mysqld.Startup, bool) {
 	return RunningKey.Lookup(at.Settings)
 }
 
-// inForce returns the startup options with which the transactions at a log position must be
+// effectiveStartup returns the startup options with which the transactions at a log position must be
 // applied.
-func (sh *Shared) inForce(at journal.Point) mysqld.Startup {
+func (sh *Shared) effectiveStartup(at journal.Point) mysqld.Startup {
 	if recorded, ok := Recorded(at); ok {
 		return recorded
 	}
@@ -55,7 +55,7 @@ func (sh *Shared) configured(s *journal.Settings) mysqld.Startup {
 // awaitsPromotion reports whether a change of the startup options has yet to take effect.
 func (sh *Shared) awaitsPromotion() bool {
 	at := sh.o.Journal.Point()
-	return !maps.Equal(sh.inForce(at), sh.configured(at.Settings))
+	return !maps.Equal(sh.effectiveStartup(at), sh.configured(at.Settings))
 }
 
 // keepRunning keeps the current startup options of mysqld in force if the change c would alter
@@ -67,9 +67,9 @@ func (sh *Shared) keepRunning(c *entry.Change) error {
 		return nil
 	}
 	at := sh.o.Journal.Point()
-	running := sh.inForce(at)
+	running := sh.effectiveStartup(at)
 	at.Instance++
-	if at.Settings = at.Settings.After(at.Instance, *c); maps.Equal(running, sh.inForce(at)) {
+	if at.Settings = at.Settings.After(at.Instance, *c); maps.Equal(running, sh.effectiveStartup(at)) {
 		return nil
 	}
 	return RunningKey.Set(c, running)
@@ -81,7 +81,7 @@ func (sh *Shared) keepRunning(c *entry.Change) error {
 // Call it before the master's first transaction.
 func (sh *Shared) RecordRunning(ctx context.Context) error {
 	running := sh.o.Server.Options.Running()
-	if maps.Equal(running, sh.inForce(sh.o.Journal.Point())) {
+	if maps.Equal(running, sh.effectiveStartup(sh.o.Journal.Point())) {
 		return nil
 	}
 	_, err := RunningKey.Store(ctx, sh.Change, "", running)
@@ -115,9 +115,9 @@ func (sh *Shared) pinForStart() {
 	r.settings, r.since, r.requested = nil, at.Instance, journal.Point{}
 	switch {
 	case at.Instance != 0:
-		sh.o.Server.Options.Pin(sh.inForce(at))
+		sh.o.Server.Options.Pin(sh.effectiveStartup(at))
 	case len(sh.o.Group.Leader().Members.List) > 1:
-		sh.o.Server.Options.Pin(sh.inForce(sh.o.Journal.Point()))
+		sh.o.Server.Options.Pin(sh.effectiveStartup(sh.o.Journal.Point()))
 	default:
 		sh.o.Server.Options.Pin(nil)
 	}
@@ -132,7 +132,7 @@ func (sh *Shared) Differ(_ context.Context, at journal.Point) (bool, error) {
 	if at.Settings == r.settings && at.Epoch == r.epoch || at.Instance < r.since {
 		return false, nil
 	}
-	if !maps.Equal(sh.inForce(at), sh.o.Server.Options.Running()) {
+	if !maps.Equal(sh.effectiveStartup(at), sh.o.Server.Options.Running()) {
 		return true, nil
 	}
 	r.epoch, r.settings = at.Epoch, at.Settings

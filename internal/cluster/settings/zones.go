@@ -32,17 +32,20 @@ const (
 type zoneKeeper struct {
 	*Shared
 	loop *control.Control
+	// loaded is the release of the time zone data that this node has loaded since it became the
+	// master, or empty.
+	loaded string
 }
 
 // run keeps the tables up to date until ctx is canceled.
-func (k zoneKeeper) run(ctx context.Context) {
+func (k *zoneKeeper) run(ctx context.Context) {
 	if os.Getenv(EnvSkipTimeZones) != "" {
 		return
 	}
 	var next time.Time
 	for range retry.Every(ctx, zonesEvery) {
 		if s := k.loop.Last(); s == nil || !s.InMode(false) {
-			next = time.Time{}
+			next, k.loaded = time.Time{}, ""
 			continue
 		}
 		if time.Now().Before(next) {
@@ -57,7 +60,7 @@ func (k zoneKeeper) run(ctx context.Context) {
 	}
 }
 
-func (k zoneKeeper) fill(ctx context.Context) error {
+func (k *zoneKeeper) fill(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, zonesTimeout)
 	defer cancel()
 	some, err := k.o.Server.Zones.Known(ctx)
@@ -68,14 +71,31 @@ func (k zoneKeeper) fill(ctx context.Context) error {
 	if s, _ := k.o.Journal.Settings(); some && zonesKey.Get(s) >= release {
 		return nil
 	}
-	db, err := zoneinfo.Load()
-	if err != nil {
-		return err
+	if err := k.o.Peers.Require(readsSettings); err != nil {
+		return err // the release could not be recorded
 	}
-	// Record the release of the time zone data before loading the tables. In the opposite order,
-	// the tables would be reloaded over and over if recording the release failed.
-	if _, err := zonesKey.Store(ctx, k.Change, "", release); err != nil {
-		return err
+	if !some {
+		k.loaded = ""
 	}
-	return k.o.Server.Zones.Fill(ctx, db)
+	load := func() error {
+		db, err := zoneinfo.Load()
+		if err != nil {
+			return err
+		}
+		return k.o.Server.Zones.Fill(ctx, db)
+	}
+	return k.update(ctx, release, load, k.Change)
+}
+
+// update loads the tables and then records their release in the log, so that a failed load is
+// retried. If only the recording fails, the next call does not load the tables again.
+func (k *zoneKeeper) update(ctx context.Context, release string, load func() error, change journal.ChangeFunc) error {
+	if k.loaded == "" || k.loaded != release {
+		if err := load(); err != nil {
+			return err
+		}
+		k.loaded = release
+	}
+	_, err := zonesKey.Store(ctx, change, "", release)
+	return err
 }
