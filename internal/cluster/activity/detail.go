@@ -28,7 +28,7 @@ func (r *Recorder) Statement(ctx context.Context, req api.StatementQuery) (api.S
 	if len(found) == 0 { // the statement may have run outside the time range
 		found, _ = r.search(ctx, q.Digest)
 	}
-	if _, err := only(q.Digest, found, incomplete); err != nil {
+	if _, err := uniqueStatement(q.Digest, found, incomplete); err != nil {
 		return api.StatementDetail{}, err
 	}
 	s, otherSchemas := choose(found, req.Schema)

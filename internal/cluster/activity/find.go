@@ -21,7 +21,7 @@ func (r *Recorder) FindStatement(ctx context.Context, prefix string) (api.Statem
 		return api.Statement{}, badDigest(prefix)
 	}
 	all, incomplete := r.search(ctx, prefix)
-	return only(prefix, all, incomplete)
+	return uniqueStatement(prefix, all, incomplete)
 }
 
 // search returns the statements in the whole history whose digest begins with a prefix. The
@@ -52,9 +52,9 @@ func badDigest(prefix string) error {
 	return api.BadRequest("bad_digest", fmt.Sprintf("%.70q is not a statement digest", prefix), "give 4 to 64 hexadecimal digits, as 'phxsql top' shows them")
 }
 
-// only merges the statements that were found for a digest prefix into one. It returns an error
+// uniqueStatement merges the statements that were found for a digest prefix into one. It returns an error
 // unless they all have the same digest.
-func only(prefix string, found []api.Statement, incomplete []string) (api.Statement, error) {
+func uniqueStatement(prefix string, found []api.Statement, incomplete []string) (api.Statement, error) {
 	if len(found) == 0 {
 		reason := strings.Join(append([]string{"no recorded statement has the digest " + prefix}, incomplete...), "; ")
 		return api.Statement{}, api.NotFound("unknown_digest", reason, "'phxsql top --last 24h' lists the statements")

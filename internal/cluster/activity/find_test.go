@@ -23,7 +23,7 @@ func TestDigestPrefixMustSelectOneDigest(t *testing.T) {
 		for _, x := range list {
 			found = append(found, x.Statement)
 		}
-		return only(prefix, found, nil)
+		return uniqueStatement(prefix, found, nil)
 	}
 	if got, err := find("abcd01"); err != nil || got != (api.Statement{Digest: "abcd01", Text: "SELECT ?"}) {
 		t.Errorf("a statement of two databases: %+v, %v", got, err)

@@ -55,10 +55,10 @@ func (s series[T]) within(r resolution, span api.TimeRange) series[T] {
 	return s[index(span.From.Truncate(r.step)):index(span.To)]
 }
 
-// tidied converts time steps from a file or from another member into a valid series. It drops the
+// normalized converts time steps from a file or from another member into a valid series. It drops the
 // steps that are outside the retention period. If several steps have the same start time, it keeps
 // the first.
-func (s series[T]) tidied(r resolution, now time.Time) series[T] {
+func (s series[T]) normalized(r resolution, now time.Time) series[T] {
 	s = slices.DeleteFunc(s, func(x slot[T]) bool {
 		return now.Sub(x.Start) > r.length+2*r.step || x.Start.After(now.Add(sampleEvery)) || !x.Start.Equal(x.Start.Truncate(r.step))
 	})
@@ -107,7 +107,7 @@ func (h *history) extend(other *history, now time.Time) {
 	for i, r := range loadResolutions {
 		all := slices.Concat(h[i], other[i])
 		slices.SortStableFunc(all, func(a, b slot[[]meanLoad]) int { return cmp.Compare(len(b.Value), len(a.Value)) })
-		h[i] = all.tidied(r, now)
+		h[i] = all.normalized(r, now)
 	}
 }
 

@@ -301,7 +301,7 @@ func (r *Recorder) ActiveSessions(ctx context.Context, q api.SessionQuery) api.A
 		res.Sessions, res.Incomplete = append(res.Sessions, a.Sessions...), append(res.Incomplete, a.Incomplete...)
 		res.Total, res.Running, res.Waiting = res.Total+a.Total, res.Running+a.Running, res.Waiting+a.Waiting
 	}
-	slices.SortFunc(res.Sessions, byNotability)
+	slices.SortFunc(res.Sessions, byImportance)
 	res.Sessions = res.Sessions[:min(len(res.Sessions), q.Limit)]
 	return res
 }

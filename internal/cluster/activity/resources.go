@@ -126,44 +126,44 @@ func resourcesBetween(before, now resourceSample, limits proc.Limits) *api.Resou
 
 func thousandths(x float64) float64 { return math.Round(x*1000) / 1000 }
 
-const resourceFigures = 9
+const resourceMetrics = 9
 
-// figures lists the fields of r. The order is part of the format of the history, which members
-// exchange: add new figures at the end.
-func figures(r *api.Resources) [resourceFigures]**float64 {
+// metrics lists the fields of r. The order is part of the format of the history, which members
+// exchange: add new metrics at the end.
+func metrics(r *api.Resources) [resourceMetrics]**float64 {
 	return [...]**float64{
 		&r.CPUs, &r.CPULimit, &r.Memory, &r.MemoryLimit, &r.DiskRead, &r.DiskWritten, &r.BufferPoolUsed, &r.BufferPoolSize, &r.BufferPoolMisses,
 	}
 }
 
-// meanResources holds the mean of each figure over the samples in which that figure was known. It is
+// meanResources holds the mean of each metric over the samples in which that metric was known. It is
 // compact, because the history of all members must fit into one call between members.
 type meanResources struct {
-	Means   [resourceFigures]float32 `json:"mean"`
-	Samples [resourceFigures]uint8   `json:"n"`
+	Means   [resourceMetrics]float32 `json:"mean"`
+	Samples [resourceMetrics]uint8   `json:"n"`
 }
 
 func (m *meanResources) add(r *api.Resources) {
 	if r == nil {
 		return
 	}
-	for i, figure := range figures(r) {
-		if *figure != nil && m.Samples[i] < math.MaxUint8 {
+	for i, metric := range metrics(r) {
+		if *metric != nil && m.Samples[i] < math.MaxUint8 {
 			m.Samples[i]++
-			m.Means[i] += (float32(**figure) - m.Means[i]) / float32(m.Samples[i])
+			m.Means[i] += (float32(**metric) - m.Means[i]) / float32(m.Samples[i])
 		}
 	}
 }
 
-// get returns the mean values, or nil if no figure is known.
+// get returns the mean values, or nil if no metric is known.
 func (m *meanResources) get() *api.Resources {
 	if *m == (meanResources{}) {
 		return nil
 	}
 	r := new(api.Resources)
-	for i, figure := range figures(r) {
+	for i, metric := range metrics(r) {
 		if m.Samples[i] > 0 {
-			*figure = new(thousandths(float64(m.Means[i])))
+			*metric = new(thousandths(float64(m.Means[i])))
 		}
 	}
 	return r

@@ -161,8 +161,8 @@ func TestHistoryOfNineMembersFitsIntoOneCall(t *testing.T) {
 	members := make([]api.MemberLoad, 9)
 	for i := range members {
 		r := new(api.Resources)
-		for _, figure := range figures(r) {
-			*figure = new(math.Ldexp(1+rng.Float64(), 38))
+		for _, metric := range metrics(r) {
+			*metric = new(math.Ldexp(1+rng.Float64(), 38))
 		}
 		members[i] = api.MemberLoad{ID: paxos.NodeID(1000 + i), Lag: api.Seconds(time.Hour), DiskFree: 1 << 44,
 			Load: api.Load{Queries: 1e5 / 3, Connections: 4000, CommitMS: 100.0 / 3, Resources: r}}

@@ -100,7 +100,7 @@ func (c *sessionCache) read(ctx context.Context) (res api.ActiveSessions, err er
 		}
 	}
 	count(&res)
-	slices.SortFunc(res.Sessions, byNotability)
+	slices.SortFunc(res.Sessions, byImportance)
 	return res, c.addStatements(ctx, res.Sessions[:min(len(res.Sessions), api.MaxActiveSessions)])
 }
 
@@ -173,7 +173,7 @@ func class(s api.ActiveSession) int {
 	return classIdle
 }
 
-func byNotability(a, b api.ActiveSession) int {
+func byImportance(a, b api.ActiveSession) int {
 	age := func(s api.ActiveSession) int64 {
 		if s.Transaction != nil && class(s) != classRunning {
 			return max(*s.Transaction, s.Seconds)

@@ -90,7 +90,7 @@ func readRing[T any](dir string, r ring, node paxos.NodeID, now time.Time) (all 
 			all = append(all, saved.Steps...)
 		}
 	}
-	return all.tidied(r.resolution, now), skipped
+	return all.normalized(r.resolution, now), skipped
 }
 
 func readFile(path string, into any) error {

@@ -64,14 +64,14 @@ const (
 	// capacityTTL is how long a follower's measured maximum apply rate stays valid after the
 	// follower is no longer saturated.
 	capacityTTL = 10 * time.Second
-	// Lag is computed from periodic samples of the log's position and size; see mark. A sample is
-	// taken at most every (lag limit / flowMarks), and is kept for (lag limit * flowPast). A
+	// Lag is computed from periodic samples of the log's position and size. A sample is
+	// taken at most every (lag limit / flowSamples), and is kept for (lag limit * flowPast). A
 	// follower's measured lag cannot exceed that retention period.
-	flowMarks, flowPast = 32, 12
+	flowSamples, flowPast = 32, 12
 )
 
-// mark is a sample of the log's last position and total size at a point in time.
-type mark struct {
+// sample records the log's last position and total size at a point in time.
+type sample struct {
 	at      time.Time
 	through paxos.Instance
 	bytes   int64 // cumulative size of the values up to that log position, from an arbitrary origin
@@ -100,9 +100,9 @@ type flow struct {
 	pace pace         // a second, temporary limit; see Intake.Approach
 
 	mu           sync.Mutex
-	newest       mark // the current end of the log; the field at is not set
-	marks        []mark
-	dropped      bool // the first samples (marks) of this term have expired and been dropped
+	newest       sample // the current end of the log; the field at is not set
+	samples      []sample
+	dropped      bool // the first samples of this term have expired and been dropped
 	followers    map[paxos.NodeID]*follower
 	ahead        time.Time     // the time at which the bytes admitted so far would all be written, at the rate limit
 	lag          time.Duration // the lag of the best follower
@@ -154,14 +154,14 @@ func (f *flow) reset() {
 	f.rate.Store(0)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.newest, f.marks, f.dropped, f.followers, f.lag, f.throttledFor, f.held, f.ahead = mark{}, nil, false, nil, 0, 0, time.Time{}, time.Time{}
+	f.newest, f.samples, f.dropped, f.followers, f.lag, f.throttledFor, f.held, f.ahead = sample{}, nil, false, nil, 0, 0, time.Time{}, time.Time{}
 }
 
 // update evaluates the followers' progress and sets the rate limit.
 func (f *flow) update(now time.Time, limit time.Duration, list []progress) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.addMark(now, limit)
+	f.addSample(now, limit)
 	f.updateFollowers(limit, list)
 	best := f.leastLagged(func(m *follower) bool { return m.able && m.near && m.at.Sub(m.moved) <= flowStuck })
 	next := f.leastLagged(func(m *follower) bool { return m.arriving && m.at.Sub(m.moved) <= arrivingStuck })
@@ -189,21 +189,21 @@ func (m *follower) allowedRate(limit time.Duration, slow float64) int64 {
 	return max(minRate, int64(m.rate*min(maxRateFactor, max(slow, targetLagRatio/part))))
 }
 
-// addMark records the log's current position and size with the time, if such a sample (a mark) is
+// addSample records the log's current position and size with the time, if a sample is
 // due. It also drops expired samples. The caller holds mu.
-func (f *flow) addMark(now time.Time, limit time.Duration) {
-	last := len(f.marks) - 1
-	m := mark{now, f.newest.through, f.newest.bytes}
+func (f *flow) addSample(now time.Time, limit time.Duration) {
+	last := len(f.samples) - 1
+	m := sample{now, f.newest.through, f.newest.bytes}
 	switch {
 	case m.through == 0: // nothing was chosen yet
-	case last >= 0 && f.marks[last].through == m.through:
-		f.marks[last].at = now // the log has not grown, so advance the mark's time; idle time must not count as lag
-	case last < 0 || now.Sub(f.marks[last].at) >= limit/flowMarks:
-		f.marks = append(f.marks, m)
+	case last >= 0 && f.samples[last].through == m.through:
+		f.samples[last].at = now // the log has not grown, so advance the sample's time; idle time must not count as lag
+	case last < 0 || now.Sub(f.samples[last].at) >= limit/flowSamples:
+		f.samples = append(f.samples, m)
 	}
 	old := now.Add(-flowPast * limit)
-	if k := slices.IndexFunc(f.marks, func(m mark) bool { return !m.at.Before(old) }); k > 0 {
-		f.marks, f.dropped = slices.Delete(f.marks, 0, k), true
+	if k := slices.IndexFunc(f.samples, func(m sample) bool { return !m.at.Before(old) }); k > 0 {
+		f.samples, f.dropped = slices.Delete(f.samples, 0, k), true
 	}
 }
 
@@ -236,7 +236,7 @@ func (f *flow) leastLagged(suits func(*follower) bool) *follower {
 
 // updateFollower updates one follower's rate and lag from its announced progress. mu is held.
 func (f *flow) updateFollower(m *follower, s progress, limit time.Duration) {
-	if len(f.marks) == 0 {
+	if len(f.samples) == 0 {
 		m.progress, m.from, m.moved = s, s, s.at
 		return
 	}
@@ -278,18 +278,18 @@ func (f *flow) updateFollower(m *follower, s progress, limit time.Duration) {
 	// A follower counts as caught up once it has applied the log up to the oldest retained sample,
 	// and its lag is within the limit. Early in this master's term, before any sample has expired,
 	// the first condition is sufficient.
-	m.near = m.near || s.applied >= f.marks[0].through && (!f.dropped || m.lag <= limit)
+	m.near = m.near || s.applied >= f.samples[0].through && (!f.dropped || m.lag <= limit)
 }
 
 // bytesAt returns the cumulative size of the log through the given position. For a position before
-// the first mark, it extrapolates from the average size of later entries. The caller holds mu, and
-// there must be at least one mark.
+// the first sample, it extrapolates from the average size of later entries. The caller holds mu, and
+// there must be at least one sample.
 func (f *flow) bytesAt(i paxos.Instance) float64 {
-	if first, last := f.marks[0], f.marks[len(f.marks)-1]; i < first.through && first.through < last.through {
+	if first, last := f.samples[0], f.samples[len(f.samples)-1]; i < first.through && first.through < last.through {
 		each := float64(last.bytes-first.bytes) / float64(last.through-first.through)
 		return float64(first.bytes) - each*float64(first.through-i)
 	}
-	k, _ := slices.BinarySearchFunc(f.marks, i, func(m mark, i paxos.Instance) int { return cmp.Compare(m.through, i) })
+	k, _ := slices.BinarySearchFunc(f.samples, i, func(m sample, i paxos.Instance) int { return cmp.Compare(m.through, i) })
 	a, b := f.around(k)
 	if i <= a.through || b.through == a.through {
 		return float64(a.bytes)
@@ -298,9 +298,9 @@ func (f *flow) bytesAt(i paxos.Instance) float64 {
 }
 
 // timeAt returns the time at which the log reached the given position. The caller holds mu, and
-// there must be at least one mark.
+// there must be at least one sample.
 func (f *flow) timeAt(i paxos.Instance) time.Time {
-	k, _ := slices.BinarySearchFunc(f.marks, i, func(m mark, i paxos.Instance) int { return cmp.Compare(m.through, i) })
+	k, _ := slices.BinarySearchFunc(f.samples, i, func(m sample, i paxos.Instance) int { return cmp.Compare(m.through, i) })
 	a, b := f.around(k)
 	if i <= a.through || b.through == a.through {
 		return a.at
@@ -309,9 +309,9 @@ func (f *flow) timeAt(i paxos.Instance) time.Time {
 }
 
 // bytesBy estimates how many bytes had been written to the log by the given time, by interpolating
-// between samples. The caller holds mu, and f.marks must not be empty.
+// between samples. The caller holds mu, and f.samples must not be empty.
 func (f *flow) bytesBy(at time.Time) float64 {
-	k, _ := slices.BinarySearchFunc(f.marks, at, func(m mark, at time.Time) int { return m.at.Compare(at) })
+	k, _ := slices.BinarySearchFunc(f.samples, at, func(m sample, at time.Time) int { return m.at.Compare(at) })
 	a, b := f.around(k)
 	if !at.After(a.at) || !b.at.After(a.at) {
 		return float64(a.bytes)
@@ -321,12 +321,12 @@ func (f *flow) bytesBy(at time.Time) float64 {
 
 // around returns the two samples of the log's size at indexes k-1 and k. An index that is out of
 // range selects the first or last sample.
-func (f *flow) around(k int) (a, b mark) {
-	last := len(f.marks) - 1
-	return f.marks[min(max(k-1, 0), last)], f.marks[min(k, last)]
+func (f *flow) around(k int) (a, b sample) {
+	last := len(f.samples) - 1
+	return f.samples[min(max(k-1, 0), last)], f.samples[min(k, last)]
 }
 
-func interpolate(a, b mark, part float64) float64 {
+func interpolate(a, b sample, part float64) float64 {
 	return float64(a.bytes) + min(1, part)*float64(b.bytes-a.bytes)
 }
 

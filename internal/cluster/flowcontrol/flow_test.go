@@ -175,7 +175,7 @@ func TestThrottlingLetsClonedMemberCatchUp(t *testing.T) {
 	}{
 		"like the follower":      {4e6, 4e6, 20e6, time.Minute, 3e6},
 		"a little slower":        {4e6, 3e6, 20e6, time.Minute, 2.2e6},
-		"beyond all marks":       {4e6, 4e6, 20e6, 3 * time.Minute, 3e6},
+		"beyond all samples":     {4e6, 4e6, 20e6, 3 * time.Minute, 3e6},
 		"the first follower":     {0, 3e6, 10e6, time.Minute, 2.2e6},
 		"all keep up but for it": {10e6, 5e6, 6e6, time.Minute, 3.6e6},
 	} {
@@ -484,7 +484,7 @@ func TestStepDownAndShutdownBypassThrottling(t *testing.T) {
 		if total < 9*time.Second || total > 10*time.Second {
 			t.Errorf("10 MB at 1 MB/s took %v", total)
 		}
-		if f.newest != (mark{through: 101, bytes: 101 * 100 << 10}) {
+		if f.newest != (sample{through: 101, bytes: 101 * 100 << 10}) {
 			t.Errorf("counted %+v", f.newest)
 		}
 		f.rate.Store(minRate)
