@@ -132,9 +132,6 @@ func (g *group) assemble(e paxos.Entry, through paxos.Instance) (value []byte, o
 // proposeChunks proposes a value in chunks. While this member leads, no other value comes between
 // the chunks. The value counts as proposed only once its last chunk is queued.
 func (g *group) proposeChunks(ctx context.Context, value []byte, count uint32) outcome {
-	if !g.leads() {
-		return outcome{err: ErrNotLeader}
-	}
 	if err := g.gate.Acquire(ctx, gateWidth); err != nil {
 		return outcome{err: fmt.Errorf("%w: %w", ErrOverload, err)}
 	}
@@ -142,7 +139,6 @@ func (g *group) proposeChunks(ctx context.Context, value []byte, count uint32) o
 	binary.LittleEndian.PutUint64(p.value[:], rand.Uint64())
 	binary.LittleEndian.PutUint64(p.value[8:], rand.Uint64())
 	lost := make(chan error, 1)
-chunks:
 	for ; ; p.index++ {
 		from := int(p.index) * chunkSize
 		p.data = value[from:min(from+chunkSize, len(value))]
@@ -153,7 +149,7 @@ chunks:
 		default:
 		}
 		if p.last() {
-			break chunks
+			break
 		}
 		if err := g.proposeChunk(ctx, &p, lost); err != nil {
 			g.gate.Release(gateWidth)

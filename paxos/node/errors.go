@@ -16,7 +16,7 @@ var (
 	ErrUnknown = errors.New("outcome unknown: the value may be chosen now, later or never")
 	// ErrOverload means that the value was not proposed, because the group's pending proposals
 	// stayed at the Options.MaxInFlight limit until the context ended.
-	ErrOverload = errors.New("too much in flight, not proposed")
+	ErrOverload = errors.New("too many pending proposals; the value was not proposed")
 	// ErrDiskFull means that the value was not proposed, because this node's log disk is full.
 	// Reads still work. Free up space, or move leadership with Transfer.
 	ErrDiskFull = host.ErrDiskFull

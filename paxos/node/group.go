@@ -241,22 +241,22 @@ func (g *group) advanced(i paxos.Instance) {
 	g.queue = append(g.queue, g.newlyChosen...)
 	g.target = i
 	over := g.applierDone
-	alone := len(g.queue) == 1 && len(g.newlyChosen) == 1 && !over
-	g.mu.Unlock()
-	if alone {
-		if c := g.newlyChosen[0].call; c.state.CompareAndSwap(pending, applyRequested) {
-			c.done <- outcome{apply: true}
-			g.newlyChosen = g.newlyChosen[:0]
-			return
-		}
+	// A single proposer is asked to apply its value itself. The request must be sent before mu is
+	// released: afterward, the applier can answer the call, and the call can be reused. The send
+	// does not block, because the call has no outcome yet.
+	delegated := len(g.queue) == 1 && len(g.newlyChosen) == 1 && !over && g.queue[0].call.state.CompareAndSwap(pending, applyRequested)
+	if delegated {
+		g.queue[0].call.done <- outcome{apply: true}
 	}
+	g.mu.Unlock()
 	clear(g.newlyChosen)
 	g.newlyChosen = g.newlyChosen[:0]
-	if over {
+	switch {
+	case over:
 		g.abandon(nil)
-		return
+	case !delegated:
+		g.signal()
 	}
-	g.signal()
 }
 
 func (g *group) raise(i paxos.Instance) {

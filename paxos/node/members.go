@@ -61,7 +61,7 @@ func (g *group) followMembers() {
 func (g *group) bootstrap() {
 	n := g.node
 	list := n.opt.Members
-	k := slices.IndexFunc(list, func(m paxos.Member) bool { return m.Votes() })
+	k := slices.IndexFunc(list, func(m paxos.Member) bool { return m.Role == paxos.Voter })
 	if k < 0 || list[k].ID != n.opt.ID {
 		return
 	}

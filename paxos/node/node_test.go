@@ -66,6 +66,7 @@ type cluster struct {
 	keep      int
 	lease     time.Duration
 	segment   int64
+	witness   paxos.NodeID                               // the member that is a witness, or 0
 	machine   func(paxos.NodeID, *recorder) StateMachine // builds each node's state machine; if nil, the recorder is the state machine
 }
 
@@ -94,6 +95,9 @@ func newCluster(t *testing.T, edit func(*cluster)) *cluster {
 		l := listen(t, netlab.Loopback()+":0")
 		ls = append(ls, l)
 		c.members = append(c.members, paxos.Member{ID: id, Role: paxos.Voter, Addr: l.Addr().String()})
+	}
+	if c.witness != 0 {
+		c.members[c.witness-1].Role = paxos.Witness
 	}
 	for i, m := range c.members {
 		c.start(m.ID, ls[i])
@@ -447,4 +451,25 @@ func TestOpenReportsAllInvalidOptionsAtOnce(t *testing.T) {
 			t.Errorf("the error does not name %s: %v", want, err)
 		}
 	}
+}
+
+// A witness cannot campaign, so it must not be the member that bootstraps the group.
+func TestGroupFormsIfLowestIDIsWitness(t *testing.T) {
+	newCluster(t, func(c *cluster) { c.witness = 1 }).propose(0, 1, 1)
+}
+
+// The applier must not see a call before its proposer has been asked to apply the value. Otherwise,
+// the request could arrive after the result, and reach the next user of the pooled call.
+func TestApplyRequestPrecedesResult(t *testing.T) {
+	c := &call{done: make(chan outcome)} // unbuffered, so that advanced stops at the send
+	g := &group{newlyChosen: []chosenCall{{1, c}}}
+	var wg sync.WaitGroup
+	wg.Go(func() { g.advanced(1) })
+	testenv.Eventually(t, "the request to apply", func() bool { return c.state.Load() == applyRequested })
+	if g.mu.TryLock() {
+		t.Error("the applier can take the call before the request is sent")
+		g.mu.Unlock()
+	}
+	<-c.done
+	wg.Wait()
 }

@@ -44,7 +44,7 @@ func (p *peers) admit(h transport.Hello) error {
 	for id, ms := range p.groups {
 		m, ok := ms.Find(h.Node)
 		if ok && m.Log != "" && m.Log != h.Log {
-			return fmt.Errorf("member %d of group %d joined with log %s and comes with %s (hint: remove it and add it under another id): %w",
+			return fmt.Errorf("member %d of group %d joined with log %s but now has log %s (hint: remove it and add it under another id): %w",
 				h.Node, id, m.Log, h.Log, transport.ErrWrongLog)
 		}
 		known = known || ok || ms.Blank()
