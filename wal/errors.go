@@ -15,7 +15,7 @@ var (
 	// is lost: the records stay in memory, and Sync may be called again.
 	ErrNoSpace = errors.New("no space left for the next log segment")
 	// ErrBacklog is returned by Append when too many bytes are waiting for Sync.
-	ErrBacklog = errors.New("too many bytes wait to be synced")
+	ErrBacklog = errors.New("too much unsynced data")
 	// ErrNotFound is returned by Read for an index that the log does not hold.
 	ErrNotFound = errors.New("entry not in log")
 	// ErrTrimmed is returned for an index that TrimBelow has removed.

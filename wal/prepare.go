@@ -209,13 +209,21 @@ func (p *preparer) step(next func() (uint64, float64)) bool {
 	return err == nil
 }
 
-// zero fills the next chunk of the spare segment with zeros. The file remains valid after an error.
-func (p *preparer) zero() error {
+// writeZeros fills the next chunk of the spare segment with zeros, without a sync.
+func (p *preparer) writeZeros() error {
 	n := min(zeroChunk, p.size-p.zeroed)
 	if _, err := p.file.WriteAt(zeros[:n], p.zeroed); err != nil {
 		return fmt.Errorf("fill segment %d with zeros: %w", p.number, err)
 	}
 	p.zeroed += n
+	return nil
+}
+
+// zero fills the next chunk of the spare segment with zeros. The file remains valid after an error.
+func (p *preparer) zero() error {
+	if err := p.writeZeros(); err != nil {
+		return err
+	}
 	if err := p.file.Sync(); err != nil {
 		return fmt.Errorf("fill segment %d with zeros: %w", p.number, err)
 	}
@@ -241,11 +249,9 @@ func (p *preparer) setIdentity(id identity) { p.id = id }
 
 func (p *preparer) fill() error {
 	for p.zeroed < p.size {
-		n := min(zeroChunk, p.size-p.zeroed)
-		if _, err := p.file.WriteAt(zeros[:n], p.zeroed); err != nil {
-			return fmt.Errorf("fill segment %d with zeros: %w", p.number, err)
+		if err := p.writeZeros(); err != nil {
+			return err
 		}
-		p.zeroed += n
 	}
 	return p.file.Sync()
 }

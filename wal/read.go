@@ -83,7 +83,7 @@ func (s *segment) read(dir string, group Group, index uint64, at location) ([]by
 	case !ok:
 		return nil, bad("record header does not match its checksum", nil)
 	case h.kind != KindEntry || h.group != group || h.index != index || h.length != int(at.length):
-		return nil, bad("another record is in this place", nil)
+		return nil, bad("unexpected record at this offset", nil)
 	}
 	payload := buf[recordHeader:]
 	if crc32.Checksum(payload, castagnoli) != h.crc {

@@ -101,7 +101,7 @@ func (r *recovery) recover(numbers []uint64) ([]Damage, error) {
 	r.opt.Logger.Info("log opened", "dir", r.opt.Dir, "identity", r.appender.id.String(), "segments", len(segments), "bytes", r.bytes, "damages", len(damages))
 	if len(damages) > 0 && !r.opt.Salvage {
 		err := damages[0].CorruptError
-		err.Hint = fmt.Sprintf("%d pieces are damaged; fetch them from other members or rebuild this node; check the disk", len(damages))
+		err.Hint = fmt.Sprintf("%d ranges are damaged; fetch them from other members or rebuild this node; check the disk", len(damages))
 		return nil, &err
 	}
 	if err := r.requireStates(); err != nil {
@@ -394,7 +394,7 @@ func (r *recovery) lastNumber() uint64 {
 
 func (r *recovery) cut(seg *segment, off int64, cause string) {
 	seg.end = off
-	r.opt.Logger.Info("torn tail of the log cut", "file", segmentName(r.opt.Dir, seg.number), "offset", off, "cause", cause)
+	r.opt.Logger.Info("truncated an incomplete write at the end of the log", "file", segmentName(r.opt.Dir, seg.number), "offset", off, "cause", cause)
 }
 
 // rewrite writes the last batch of a segment again, byte for byte, so that the caller's next sync

@@ -29,7 +29,7 @@ func recoverVotes(log Reader, group wal.Group, chosen paxos.Instance) ([]paxos.E
 	var votes []paxos.Entry
 	_, last := log.Bounds(group)
 	for i := uint64(chosen) + 1; i <= last; i++ {
-		e, err := readEntry(log, group, paxos.Instance(i))
+		e, err := ReadEntry(log, group, paxos.Instance(i))
 		if errors.Is(err, wal.ErrNotFound) {
 			continue
 		}
@@ -116,7 +116,8 @@ func readMembers(log Reader, group wal.Group, key uint8) (paxos.Instance, paxos.
 	return paxos.Instance(binary.LittleEndian.Uint64(b)), ms, nil
 }
 
-func readEntry(log Reader, group wal.Group, i paxos.Instance) (paxos.Entry, error) {
+// ReadEntry reads an entry of a group from its log. It does not need a running Replica.
+func ReadEntry(log Reader, group wal.Group, i paxos.Instance) (paxos.Entry, error) {
 	b, err := log.Read(group, uint64(i))
 	if err != nil {
 		return paxos.Entry{}, fmt.Errorf("read instance %d: %w", i, err)
@@ -219,7 +220,7 @@ func (r *Replica) Install(log SyncedLog, cfg paxos.Config, through paxos.Instanc
 func (r *Replica) rewriteVotes(through paxos.Instance) error {
 	_, last := r.log.Bounds(r.group)
 	for i := through + 1; uint64(i) <= last; i++ {
-		_, err := readEntry(r.log, r.group, i)
+		_, err := ReadEntry(r.log, r.group, i)
 		if bad := new(wal.CorruptError); !errors.As(err, &bad) {
 			continue
 		}

@@ -381,7 +381,7 @@ func (r *Replica) fetch(now paxos.Time, f paxos.Fetch) {
 	m := paxos.Message{Kind: paxos.MsgLearn, From: r.self, To: f.To, First: f.First, Chosen: r.core.Chosen()}
 	size, oldest := int64(0), paxos.Instance(0)
 	for i := f.First; i <= f.Through && size < f.Limit; i++ {
-		e, err := readEntry(r.log, r.group, i)
+		e, err := ReadEntry(r.log, r.group, i)
 		if err != nil {
 			if bad := new(wal.CorruptError); errors.As(err, &bad) {
 				r.Repair(now, i)
@@ -404,9 +404,4 @@ func (r *Replica) fetch(now paxos.Time, f paxos.Fetch) {
 }
 
 // Read returns a chosen entry from the log.
-func (r *Replica) Read(i paxos.Instance) (paxos.Entry, error) { return readEntry(r.log, r.group, i) }
-
-// ReadEntry reads an entry of a group from its log, without a running Replica.
-func ReadEntry(log Reader, group wal.Group, i paxos.Instance) (paxos.Entry, error) {
-	return readEntry(log, group, i)
-}
+func (r *Replica) Read(i paxos.Instance) (paxos.Entry, error) { return ReadEntry(r.log, r.group, i) }
