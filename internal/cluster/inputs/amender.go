@@ -49,13 +49,13 @@ var (
 // binary log (relay.Tail) may call it.
 type Amender struct {
 	m *Master
-	// The keys of traits come from tableKey. The keys of unwritten are the same in lowercase.
-	traits    map[string]traits
-	unwritten map[string]bool      // tables that were created in this epoch, and have never had a row
-	sessions  map[uint32]variables // each session's variables as last read, by connection ID
-	conflicts map[uint32]uint64    // by connection ID: the server's count of lock conflicts when the session last ran a foreign key cascade
-	key       []byte
-	scanner   *rowevent.Scanner // reads the current transaction for a systemCheck; nil unless the transaction is large
+	// The keys of traits come from tableKey. The keys of emptyTables are the same in lowercase.
+	traits      map[string]traits
+	emptyTables map[string]bool      // tables that were created in this epoch, and have never had a row
+	sessions    map[uint32]variables // each session's variables as last read, by connection ID
+	conflicts   map[uint32]uint64    // by connection ID: the server's count of lock conflicts when the session last ran a foreign key cascade
+	key         []byte
+	scanner     *rowevent.Scanner // reads the current transaction for a systemCheck; nil unless the transaction is large
 
 	mu      sync.Mutex
 	globals variables
@@ -79,7 +79,7 @@ func tableKey(b []byte, schema, name []byte) []byte {
 func (a *Amender) amend(ctx context.Context, logged, events []byte, whole bool) (relay.Amendment, error) {
 	first, ok := queryevent.First(events)
 	if !ok {
-		clear(a.unwritten)
+		clear(a.emptyTables)
 		return relay.Amendment{}, nil
 	}
 	rest := events[len(first):]
@@ -100,7 +100,7 @@ func (a *Amender) amend(ctx context.Context, logged, events []byte, whole bool) 
 	case queryevent.Begins(first):
 		amended = a.withSession(ctx, first)
 		clear(a.traits)
-		clear(a.unwritten)
+		clear(a.emptyTables)
 	default:
 		amended, err = a.statement(ctx, first, len(rest) > 0)
 	}
@@ -143,15 +143,15 @@ func withValues(event []byte, values variables) []byte {
 // Without a logged zone, a replica would reuse the zone of the previously applied transaction.
 func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []byte {
 	var tables []table.Name
-	needed := !queryevent.HasTimeZone(begin) || a.m.wasRezoned(queryevent.Connection(begin))
+	needed := !queryevent.HasTimeZone(begin) || a.m.hasChangedTimeZone(queryevent.Connection(begin))
 	for event := range binlog.LeadingEvents(rest) {
 		m, ok := rowevent.ReadMapHead(event)
 		if !ok {
 			continue
 		}
 		a.key = tableKey(a.key, m.Schema, m.Name)
-		if len(a.unwritten) > 0 {
-			delete(a.unwritten, string(bytes.ToLower(a.key)))
+		if len(a.emptyTables) > 0 {
+			delete(a.emptyTables, string(bytes.ToLower(a.key)))
 		}
 		if needed && a.traitsOf(ctx, m.Schema, m.Name).zoned {
 			if name := (table.Name{Schema: string(m.Schema), Name: string(m.Name)}); !slices.Contains(tables, name) {
@@ -160,7 +160,7 @@ func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []by
 		}
 	}
 	if !whole {
-		clear(a.unwritten)
+		clear(a.emptyTables)
 	}
 	if !needed || whole && len(tables) == 0 {
 		return nil
@@ -214,7 +214,7 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 	}
 	if d.Unknown {
 		clear(a.traits)
-		clear(a.unwritten)
+		clear(a.emptyTables)
 	}
 	subject, ok := subjectOf(d)
 	if !ok {
@@ -232,13 +232,13 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 		}
 		interrupt(ctx)
 	}
-	w, key := a.m.watchOf(connection), strings.ToLower(subject.Schema+"\x00"+subject.Name)
-	prepared, empty := w.commits(ctx, subject), a.unwritten[key]
+	w, key := a.m.watchOf(connection), qualifiedKey(subject.Schema, subject.Name)
+	prepared, empty := w.beforeCommit(ctx, subject), a.emptyTables[key]
 	switch {
-	case len(d.Renames) > 0, d.Has(ddl.ExchangePartition, ddl.TransferTablespace), len(a.unwritten) == maxCached:
-		clear(a.unwritten)
+	case len(d.Renames) > 0, d.Has(ddl.ExchangePartition, ddl.TransferTablespace), len(a.emptyTables) == maxCached:
+		clear(a.emptyTables)
 	case d.Is(ddl.Create, ddl.Table) && !d.Unknown && !d.Temporary && !d.Conditional && !fills:
-		a.unwritten[key] = true
+		a.emptyTables[key] = true
 	}
 	if d.Verb == ddl.Rename || d.Is(ddl.Drop, ddl.Table) {
 		return nil, nil

@@ -46,7 +46,7 @@ func (a announcement) expired() bool {
 type running struct {
 	connection uint32
 	text       string
-	assigned   map[string]string
+	assigned   map[string]assignment
 }
 
 // track lists a command as running until the returned function is called, or until the command's
@@ -174,14 +174,12 @@ func (m *Master) conflicts(ctx context.Context, r *running, name table.Name, a a
 			if err != nil {
 				return false, err
 			}
-			values := r.assigned
-			if _, assigns := values[p.Name]; !assigns {
-				if values, err = server.SessionVariables(ctx, r.connection, p.Name); err != nil {
-					return false, err
-				}
-			}
-			if differsFromGlobal(p.Name, values, global) {
-				return true, nil
+			differs, err := r.assigned[p.Name].differs(global[p.Name], func() (bool, error) {
+				session, err := server.SessionVariables(ctx, r.connection, p.Name)
+				return differsFromGlobal(p.Name, session, global), err
+			})
+			if differs || err != nil {
+				return differs, err
 			}
 		}
 		return false, nil

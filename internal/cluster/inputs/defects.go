@@ -36,8 +36,8 @@ var errDeadlock = wire.Error{
 	Message: "Deadlock found when trying to get lock; try restarting transaction (phxsql: in a foreign key action; the connection is closed)",
 }
 
-// examination checks one transaction for the two defects of MySQL that this file detects.
-type examination struct {
+// defectCheck checks one transaction for the two defects of MySQL that this file detects.
+type defectCheck struct {
 	a        *Amender
 	begin    []byte       // the transaction's first event
 	tables   []table.Name // the transaction's tables; set only if MySQL may have discarded a deadlock error
@@ -49,7 +49,7 @@ type examination struct {
 // examine checks a row-based transaction for known defects of MySQL, and adds its corrections to
 // amendment. The parameter begin is the first event.
 func (a *Amender) examine(ctx context.Context, amendment relay.Amendment, logged, begin, rest []byte, whole bool) (relay.Amendment, error) {
-	e := examination{a: a, begin: begin, received: !whole}
+	e := defectCheck{a: a, begin: begin, received: !whole}
 	h := binlog.Event(begin).Header()
 	recursive := func(m rowevent.MapHead) bool { return a.traitsOf(ctx, m.Schema, m.Name).recursive }
 	if h.ServerID == a.m.o.Server.ServerID() && rowevent.MayCascade(rest, whole, recursive) && a.mayHaveDeadlocked(ctx, begin) {
@@ -123,7 +123,7 @@ func (a *Amender) updatesFullText(ctx context.Context, events []byte, whole bool
 	return fullText && (updates || !whole)
 }
 
-func (e *examination) write(part []byte) {
+func (e *defectCheck) write(part []byte) {
 	if e.failed == nil {
 		e.failed = e.writes.Write(part)
 	}
@@ -132,7 +132,7 @@ func (e *examination) write(part []byte) {
 // finish checks whether MySQL has discarded a deadlock error in the transaction. It is called after
 // the last event. It returns true if InnoDB has rolled back all of the transaction's changes. It
 // returns an error if InnoDB has rolled back only some of the changes.
-func (e *examination) finish(ctx context.Context) (empty bool, err error) {
+func (e *defectCheck) finish(ctx context.Context) (empty bool, err error) {
 	o, connection := &e.a.m.o, queryevent.Connection(e.begin)
 	e.writes.Close()
 	for _, t := range e.writes.Unindexed {

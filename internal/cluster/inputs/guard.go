@@ -44,8 +44,8 @@ func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(
 	if m.Concerns([]byte(c.Text)) {
 		s = readScript(c.Text)
 	}
-	for _, value := range s.assigned { // ignore DEFAULT, which is the global value; a session migration assigns it
-		c.Session.Watched = c.Session.Watched || value != "default"
+	for _, a := range s.assigned { // ignore DEFAULT, which is the global value; a session migration assigns it
+		c.Session.Watched = c.Session.Watched || slices.ContainsFunc(a.values, func(v string) bool { return v != "default" })
 	}
 	if s.quotesNumbering {
 		notes := c.Session.Notes
@@ -178,7 +178,8 @@ func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s scri
 	// If the command may run ALTER TABLE indirectly, through EXECUTE or CALL, allow only one read
 	// thread. A parallel table rebuild would number the rows in an unpredictable order.
 	// ALGORITHM=COPY would prevent that too, but the proxy cannot add the clause to a statement
-	// that is run indirectly.
+	// that is run indirectly. The session keeps the value, because a statement that restored it would
+	// reset the command's ROW_COUNT() and warnings.
 	if len(hidden) > 0 {
 		if _, err := c.Query("SET SESSION " + sqladmin.ReadThreads + " = 1"); err != nil {
 			return nil, err

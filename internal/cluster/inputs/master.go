@@ -35,13 +35,13 @@ type Master struct {
 	dependents    dependentsCache
 	preparing     chan struct{} // semaphore for XA PREPARE; see serializeXA
 
-	mu         sync.Mutex
-	watches    map[uint32]*watch      // the commands being monitored, by connection ID
-	scratches  map[string]target      // the real table behind each scratch table, by scratch table name
-	rezoned    map[uint32]bool        // connections that may have changed their time zone within a transaction
-	created    uint64                 // number of scratch tables created
-	procedures *[]sqladmin.ObjectText // cached procedures that may execute DDL; nil if they must be read again
-	changes    uint64                 // number of times that the cached procedures have been invalidated
+	mu              sync.Mutex
+	watches         map[uint32]*watch      // the commands being monitored, by connection ID
+	scratches       map[string]target      // the real table behind each scratch table, by scratch table name
+	changedTimeZone map[uint32]bool        // connections that may have changed their time zone within a transaction
+	created         uint64                 // number of scratch tables created
+	procedures      *[]sqladmin.ObjectText // cached procedures that may execute DDL; nil if they must be read again
+	changes         uint64                 // number of times that the cached procedures have been invalidated
 }
 
 // target describes a table that an ALTER TABLE is changing. The node logs that table's row order
@@ -57,7 +57,7 @@ func New(o Options) *Master {
 	return &Master{
 		o: o, scratchPrefix: sqladmin.ScratchPrefix + strings.ToLower(rand.Text()[:8]) + "_",
 		dependents: dependentsCache{pending: map[table.Name]announcement{}, running: map[*running]bool{}},
-		preparing:  make(chan struct{}, 1), watches: map[uint32]*watch{}, scratches: map[string]target{}, rezoned: map[uint32]bool{},
+		preparing:  make(chan struct{}, 1), watches: map[uint32]*watch{}, scratches: map[string]target{}, changedTimeZone: map[uint32]bool{},
 	}
 }
 
@@ -66,7 +66,7 @@ func New(o Options) *Master {
 func (m *Master) NewAmender(ctx context.Context) *Amender {
 	m.forgetProcedures()
 	a := &Amender{
-		m: m, traits: map[string]traits{}, unwritten: map[string]bool{}, sessions: map[uint32]variables{}, conflicts: map[uint32]uint64{},
+		m: m, traits: map[string]traits{}, emptyTables: map[string]bool{}, sessions: map[uint32]variables{}, conflicts: map[uint32]uint64{},
 	}
 	go func() {
 		err := m.o.Server.Connect(ctx)

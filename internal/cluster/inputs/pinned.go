@@ -23,10 +23,29 @@ import (
 // expressions depend on it.
 var pinned = table.PinnedVariables
 
-// differsFromGlobal reports whether a session's current or assigned value of a variable differs
-// from the global value.
+// assignment describes what a command assigns to a pinned variable. The zero value means that the
+// command leaves the variable unchanged.
+type assignment struct {
+	values []string // all assigned values, in lowercase
+	first  bool     // the session's earlier value is replaced before the command can open a table
+}
+
+// differs reports whether any statement of the command could run with a value other than the global
+// one. If the session's own value matters, differs calls session, which reports whether that value
+// differs from the global one.
+func (a assignment) differs(global string, session func() (bool, error)) (bool, error) {
+	switch {
+	case slices.ContainsFunc(a.values, func(v string) bool { return v != "default" && !strings.EqualFold(v, global) }):
+		return true, nil
+	case a.first:
+		return false, nil
+	}
+	return session()
+}
+
+// differsFromGlobal reports whether a session's value of a variable differs from the global value.
 func differsFromGlobal(name string, session, global variables) bool {
-	return session[name] != "default" && !strings.EqualFold(session[name], global[name])
+	return !strings.EqualFold(session[name], global[name])
 }
 
 // affectedBy reports, for each pinned variable, whether SQL text defines an expression that depends
@@ -245,12 +264,12 @@ func (m *Master) checkPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 		if err != nil {
 			return refusal(err.Error())
 		}
-		differs := differsFromGlobal(p.Name, s.assigned, global)
-		if _, assigns := s.assigned[p.Name]; !assigns {
+		differs, err := s.assigned[p.Name].differs(global[p.Name], func() (bool, error) {
 			rows, err := c.Query("SELECT 1 FROM DUAL WHERE @@SESSION." + p.Name + " <> @@GLOBAL." + p.Name + " LIMIT 1")
-			if differs = rows > 0; err != nil {
-				return err
-			}
+			return rows > 0, err
+		})
+		if err != nil {
+			return err
 		}
 		if differs {
 			return refusal(fmt.Sprintf("%s must have its global value, %s, for this statement: %s has expressions that depend on it, and followers "+

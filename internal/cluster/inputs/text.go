@@ -32,12 +32,12 @@ type script struct {
 	calls            []string            // names of the called procedures, in lowercase
 	definesProcedure bool
 	setsInsertID     bool
-	indexes          bool              // the command defines an index
-	zone             string            // the time zone that the command sets, in lowercase
-	quotesNumbering  bool              // a string literal may become part of a statement that assigns AUTO_INCREMENT values
-	assigned         map[string]string // the pinned variables that the command sets, and their values in lowercase
-	quotedDDL        []string          // string literals with DDL whose expressions depend on a pinned variable
-	expressions      []sqltext.Tokens  // expressions defined for stored generated columns, indexes or constraints
+	indexes          bool                  // the command defines an index
+	zone             string                // the time zone that the command sets, in lowercase
+	quotesNumbering  bool                  // a string literal may become part of a statement that assigns AUTO_INCREMENT values
+	assigned         map[string]assignment // the pinned variables that the command sets
+	quotedDDL        []string              // string literals with DDL whose expressions depend on a pinned variable
+	expressions      []sqltext.Tokens      // expressions defined for stored generated columns, indexes or constraints
 }
 
 var setVar = regexp.MustCompile(`set_var\s*\(\s*(\w+)\s*=\s*['"]?([\w-]*)`)
@@ -47,16 +47,17 @@ func readScript(text string) script {
 	var schema string
 	statements := statementsOf(text)
 	s.single = len(statements) == 1
-	s.onlySets = !slices.ContainsFunc(statements, func(t sqltext.Tokens) bool { return !t.Is(0, "set") || t.Find(0, "(") >= 0 })
+	s.onlySets = true
 	if strings.Contains(text, "/*+") {
 		for _, hint := range setVar.FindAllStringSubmatch(strings.ToLower(text), -1) {
 			if hint[1] != timeZone {
-				s.assign(hint[1], hint[2])
+				s.assign(hint[1], hint[2], s.single)
 			}
 		}
 	}
 	inProgram := false // true once the following statements may be part of a stored program's body
 	for _, t := range statements {
+		s.onlySets = s.onlySets && t.Is(0, "set") && t.Find(0, "(") < 0
 		switch d := ddl.Parse(t); {
 		case t.DefinesProgram():
 			inProgram, s.definesProcedure = true, s.definesProcedure || d.Kind == ddl.Procedure
@@ -68,7 +69,7 @@ func readScript(text string) script {
 			_, name, _ := t.QualifiedName(1)
 			s.calls = append(s.calls, strings.ToLower(name))
 		case t.Is(0, "set"):
-			s.readSet(t)
+			s.readSet(t, s.onlySets)
 		case d.Is(ddl.Create, ddl.Table, ddl.Index) && !d.Temporary, d.Is(ddl.Alter, ddl.Table):
 			s.expressions, s.indexes = append(s.expressions, storedExpressions(t)...), s.indexes || definesIndex(t)
 			if n, ok := rewrite.NumberingOf(statementText(t), ansi); ok {
@@ -124,7 +125,7 @@ const maxTokens = 1 << 18
 
 // statementsOf splits SQL text into statements at its semicolons. To save memory, it keeps only the
 // first keyword of an INSERT, REPLACE, UPDATE or DELETE statement. After the first two statements,
-// it omits such statements entirely.
+// it keeps only the first of several such statements in a row.
 func statementsOf(text string) (statements []sqltext.Tokens) {
 	lexer, kept := sqltext.NewLexer(text, ansi), 0
 	var current sqltext.Tokens
@@ -132,7 +133,7 @@ func statementsOf(text string) (statements []sqltext.Tokens) {
 		t := lexer.Next()
 		switch {
 		case t.Kind == sqltext.End || t.Is(";"):
-			if len(current) > 0 && (len(statements) < 2 || !changesRows(current)) {
+			if len(current) > 0 && (len(statements) < 2 || !changesRows(current) || !changesRows(statements[len(statements)-1])) {
 				statements = append(statements, current)
 			}
 			if current = nil; t.Kind == sqltext.End {
@@ -159,30 +160,36 @@ func isQuoted(t sqltext.Token) bool {
 	return t.Kind == sqltext.String || t.Kind == sqltext.Quoted && t.Text[0] == '"'
 }
 
-func (s *script) readSet(t sqltext.Tokens) {
+// readSet records the assignments of a SET statement. The parameter first is true if neither this
+// statement nor an earlier one in the command can open a table.
+func (s *script) readSet(t sqltext.Tokens, first bool) {
+	first = first && !containsAny(statementText(t), "global", "persist") // a scope can also apply to the assignments that follow it
 	for _, a := range t.From(1).Split(",") {
 		if at := a.Find(0, "=", ":="); !a.Is(0, "@", "global", "persist") {
-			s.assign(a.At(at-1).Lower(), a.At(at+1).Lower())
+			value := a.At(at + 1).Lower()
+			if len(a) > at+2 { // the value of an expression is unknown, and its text never equals the global value
+				value = strings.ToLower(statementText(a.From(at + 1)))
+			}
+			s.assign(a.At(at-1).Lower(), value, first)
 		}
 	}
 }
 
-// assign records that the command assigns a value to a session variable. If the same command later
-// resets the variable to DEFAULT, the earlier value stays recorded, because the statements in
-// between run with that value.
-func (s *script) assign(name, value string) {
+// assign records that the command assigns a value to a session variable. The parameter first is
+// true if the assignment takes effect before the command can open a table.
+func (s *script) assign(name, value string, first bool) {
 	if name == timeZone {
 		s.zone = value
 	}
 	s.setsInsertID = s.setsInsertID || name == "insert_id"
-	if _, assigned := s.assigned[name]; assigned && value == "default" ||
-		!slices.ContainsFunc(pinned[:], func(p table.PinnedVariable) bool { return p.Name == name }) {
+	if !slices.ContainsFunc(pinned[:], func(p table.PinnedVariable) bool { return p.Name == name }) {
 		return
 	}
 	if s.assigned == nil {
-		s.assigned = map[string]string{}
+		s.assigned = map[string]assignment{}
 	}
-	s.assigned[name] = value
+	a := s.assigned[name]
+	s.assigned[name] = assignment{values: append(a.values, value), first: a.first || first}
 }
 
 // definesIndex reports whether a statement defines an index or a CHECK constraint. Indexes and

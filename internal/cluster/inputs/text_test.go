@@ -3,6 +3,7 @@ package inputs
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -55,5 +56,36 @@ func TestAutoIncrementAndStoredExpressionsAreFoundInCommands(t *testing.T) {
 	const dynamic = `SET @s = IF(@n, 'DO 1', "ALTER TABLE s.t ADD i SERIAL")`
 	if got := fmt.Sprint(alteredTables(dynamic), readScript(dynamic).quotesNumbering); got != "[s.t] true" {
 		t.Errorf("got %s", got)
+	}
+}
+
+// Every value with which a statement of a command can run is compared with the global value, 4.
+func TestAllValuesOfPinnedVariableInCommandAreChecked(t *testing.T) {
+	const insert = "INSERT INTO t (a) VALUES (1)"
+	for _, c := range []struct {
+		text                 string // $ stands for the variable
+		sessionDiffers, want bool
+	}{
+		{insert, false, false},
+		{insert, true, true},
+		{insert + "; SET $ = DEFAULT", false, false},
+		{insert + "; SET $ = DEFAULT", true, true},
+		{"SET @a = 1; SET @b = 2; " + insert + "; SET $ = 4", true, true},
+		{"SET @a = 1; SET $ = 8; " + insert, false, true},
+		{"SET $ = 8; " + insert + "; SET $ = 4", false, true},
+		{"SET $ = 4 + 4; " + insert, false, true},
+		{"SET $ = DEFAULT, @b = (SELECT b FROM t)", true, true},
+		{"SET @@GLOBAL.$ = 4; " + insert, true, true},
+		{"SET NAMES utf8mb4; SET $ = DEFAULT; " + insert, true, false},
+		{"SET @@$ = 4; " + insert, true, false},
+		{"SELECT /*+ SET_VAR($ = 4) */ * FROM t", true, false},
+		{"SELECT /*+ SET_VAR($ = 4) */ 1; " + insert, true, true},
+	} {
+		const name = "div_precision_increment"
+		s := readScript(strings.ReplaceAll(c.text, "$", name))
+		got, err := s.assigned[name].differs("4", func() (bool, error) { return c.sessionDiffers, nil })
+		if got != c.want || err != nil || s.onlySets {
+			t.Errorf("%s, session differs %v: got %v, %v; only SET statements: %v", c.text, c.sessionDiffers, got, err, s.onlySets)
+		}
 	}
 }

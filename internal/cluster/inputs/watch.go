@@ -11,7 +11,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -24,7 +23,7 @@ const (
 	// limit, the statement is refused when it commits.
 	maxHeld = 32
 	// holdTimeout limits how long the commit of a DDL statement is delayed so that the node can
-	// lock the table that it creates; see watch.commits.
+	// lock the table that it creates; see watch.beforeCommit.
 	holdTimeout = time.Second
 	// idleTimeout is how long a connection may be idle before the watch on its command ends. The
 	// timeout ends the watch even if the command's response was lost.
@@ -75,12 +74,12 @@ func (w *watch) isPrepared(t table.Name) bool {
 	return w.prepared[foldedName(t)]
 }
 
-// commits reports whether the row order and AUTO_INCREMENT counter of table t have been logged for
-// followers. The binary log reader (relay.Tail) calls it when the monitored command is about to
-// commit DDL on t. That DDL may create a table that the command alters next, so commits first
+// beforeCommit reports whether the row order and AUTO_INCREMENT counter of table t have been logged
+// for followers. The binary log reader (relay.Tail) calls it when the monitored command is about to
+// commit DDL on t. That DDL may create a table that the command alters next, so beforeCommit first
 // waits, for at most holdTimeout, until the watch has requested a lock on it. The receiver may be
 // nil.
-func (w *watch) commits(ctx context.Context, t table.Name) (prepared bool) {
+func (w *watch) beforeCommit(ctx context.Context, t table.Name) (prepared bool) {
 	if w == nil {
 		return false
 	}
@@ -209,7 +208,7 @@ func (w *watch) step(ctx context.Context, t table.Name) error {
 // the existing rows of table t. The statement comes from the process list, so it is parsed without
 // knowing its sql_mode.
 func numberingOn(t table.Name, statement string) (rewrite.Numbering, bool) {
-	n, ok := rewrite.NumberingOf(statement, sqltext.Mode{ANSIQuotes: true})
+	n, ok := rewrite.NumberingOf(statement, ansi)
 	return n, ok && (strings.EqualFold(n.Table, t.Name) || !charset.IsASCII(t.Name))
 }
 

@@ -13,7 +13,7 @@ import (
 // written to a table whose expressions depend on the zone.
 //
 // Otherwise the change is allowed. MySQL may then have logged an outdated zone for the transaction,
-// so admitZone records the connection in Master.rezoned.
+// so admitZone records the connection in Master.changedTimeZone.
 func (m *Master) admitZone(ctx context.Context, c *proxy.GuardedCommand, s script) error {
 	if s.zone == "" || !m.o.Server.Enabled() {
 		return nil
@@ -39,17 +39,18 @@ func (m *Master) admitZone(ctx context.Context, c *proxy.GuardedCommand, s scrip
 	if len(written) > 0 || !s.onlySets {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		if len(m.rezoned) == maxCached {
-			clear(m.rezoned)
+		if len(m.changedTimeZone) == maxCached {
+			clear(m.changedTimeZone)
 		}
-		m.rezoned[c.Connection] = true
+		m.changedTimeZone[c.Connection] = true
 	}
 	return nil
 }
 
-// wasRezoned reports whether a connection may have changed its time zone within a transaction.
-func (m *Master) wasRezoned(connection uint32) bool {
+// hasChangedTimeZone reports whether a connection may have changed its time zone within a
+// transaction.
+func (m *Master) hasChangedTimeZone(connection uint32) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.rezoned[connection]
+	return m.changedTimeZone[connection]
 }
