@@ -69,7 +69,7 @@ func (p *verifier) note(ans consistency.ProveAnswer) (v verification, store bool
 	defer p.mu.Unlock()
 	p.From, p.Rows, p.Took = ans.Next, p.Rows+ans.Rows, time.Since(p.began)
 	p.Skipped = append(p.Skipped, ans.Skipped...)
-	p.About, p.tables, p.tablesTotal = max(p.About, ans.About, int64(p.Rows)), ans.Tables, ans.TablesTotal
+	p.EstimatedRows, p.tables, p.tablesTotal = max(p.EstimatedRows, ans.About, int64(p.Rows)), ans.Tables, ans.TablesTotal
 	if store = time.Since(p.stored) >= verificationSaveInterval; store {
 		p.stored = time.Now()
 	}
@@ -107,6 +107,19 @@ func (p *verifier) done() (rows uint64, skipped []string) {
 	return p.Rows, p.Skipped
 }
 
+// abandonIfObsolete ends a running verification that no longer applies to the node's data, and
+// reports whether it did. A verification is obsolete if the data has been accepted without it, as in
+// a promotion, or if the data is being replaced or has been replaced.
+func (p *verifier) abandonIfObsolete(n State) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.began.IsZero() || n.Unverified && n.Whole && n.Data == p.data {
+		return false
+	}
+	p.began = time.Time{}
+	return true
+}
+
 // status adds the progress of the running verification to the rebuild progress c, and returns the
 // result. If no verification is running, it returns c unchanged.
 func (p *verifier) status(c *api.RebuildProgress) *api.RebuildProgress {
@@ -119,7 +132,7 @@ func (p *verifier) status(c *api.RebuildProgress) *api.RebuildProgress {
 	if c != nil {
 		s = *c
 	}
-	s.Phase, s.Rate, s.Rows, s.RowsTotal, s.Tables, s.TablesTotal = copyVerifying, 0, p.Rows, p.About, p.tables, p.tablesTotal
+	s.Phase, s.Rate, s.Rows, s.RowsTotal, s.Tables, s.TablesTotal = copyVerifying, 0, p.Rows, p.EstimatedRows, p.tables, p.tablesTotal
 	s.Remaining = consistency.TimeLeft(s.Verification(), time.Since(p.began))
 	return &s
 }
@@ -135,7 +148,14 @@ func (s *Rebuilder) runVerification(ctx context.Context) {
 		case <-t.C:
 		}
 		pause := verifyInterval
-		if n, _ := s.o.Node.State(); n.Unverified && n.Followed && n.Whole && n.State != api.StateMaster {
+		n, _ := s.o.Node.State()
+		if s.verifier.abandonIfObsolete(n) && !n.Unverified {
+			s.verifier.done()
+			if err := s.o.Verification.remove(); err != nil {
+				s.o.Logger.Warn("progress of the verification not removed", telemetry.KeyError, err)
+			}
+		}
+		if n.Unverified && n.Followed && n.Whole && n.State != api.StateMaster {
 			more, err := s.verifyStep(ctx, n.Data)
 			s.reportVerifyError(err)
 			switch {

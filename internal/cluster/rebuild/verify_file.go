@@ -15,12 +15,12 @@ const verificationSaveInterval = 5 * time.Second
 type verification struct {
 	// Server is the server_uuid, which identifies the data: every clone and every new data
 	// directory gets a new server_uuid.
-	Server  string              `json:"server_uuid"`
-	From    *consistency.Cursor `json:"from"`
-	Rows    uint64              `json:"rows"`
-	About   int64               `json:"about"`
-	Skipped []string            `json:"skipped,omitempty"`
-	Took    time.Duration       `json:"took_ns"`
+	Server        string              `json:"server_uuid"`
+	From          *consistency.Cursor `json:"from"`
+	Rows          uint64              `json:"rows"`
+	EstimatedRows int64               `json:"about"`
+	Skipped       []string            `json:"skipped,omitempty"`
+	Took          time.Duration       `json:"took_ns"`
 }
 
 // VerificationFile is the path of the file that stores the progress of a verification, so that the

@@ -40,6 +40,22 @@ func TestCloneVerificationResumesAtSavedCursor(t *testing.T) {
 	}
 }
 
+// A verification that can no longer finish, for example after a promotion, leaves the status.
+func TestObsoleteVerificationIsAbandoned(t *testing.T) {
+	for n, running := range map[State]bool{
+		{Data: 1, Whole: true, Unverified: true}: true,
+		{Data: 1, Whole: true}:                   false,
+		{Data: 1, Unverified: true}:              false,
+		{Data: 2, Whole: true, Unverified: true}: false,
+	} {
+		var p verifier
+		p.begin(1, verification{})
+		if abandoned := p.abandonIfObsolete(n); abandoned == running || (p.status(nil) != nil) != running {
+			t.Errorf("%+v: abandoned %v, status %+v", n, abandoned, p.status(nil))
+		}
+	}
+}
+
 // A stored verification position is valid only for the data directory that was being verified.
 func TestProgressOfVerificationIsTiedToDataDirectory(t *testing.T) {
 	file := VerificationFile(filepath.Join(t.TempDir(), "verification.json"))
