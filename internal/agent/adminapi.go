@@ -59,7 +59,7 @@ func (a *Agent) adminHandlers() []apiserver.Handler {
 		apiserver.Handle(api.Promote, a.switchovers.Promote),
 		apiserver.Handle(api.Pause, a.settings.Pause),
 		apiserver.Handle(api.SetReadOnly, a.readOnly.SetReadOnly),
-		apiserver.Handle(api.RunAudit, a.AuditNow),
+		apiserver.Handle(api.RunAudit, a.auditor.Now),
 
 		apiserver.Handle(api.InitCluster, a.members.Init),
 		apiserver.Handle(api.AddMember, a.members.AddMember),

@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
+	"github.com/phxsql/phxsql/internal/cluster/control"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
@@ -34,16 +35,11 @@ func (a *Agent) buildAudits(ctx context.Context) {
 	})
 }
 
-// AuditNow runs a consistency check immediately and returns its findings.
-func (a *Agent) AuditNow(ctx context.Context, req api.AuditRequest) (api.AuditResult, error) {
-	return a.auditor.Now(ctx, req)
-}
-
 // serves reports whether this node is the master and is serving clients.
-func (a *Agent) serves() bool {
-	s := a.loop.Last()
-	return s != nil && s.State() == api.StateMaster
-}
+func (a *Agent) serves() bool { return isMaster(a.loop.Last()) }
+
+// isMaster reports whether a snapshot, which may be nil, is that of a serving master.
+func isMaster(s *control.Snapshot) bool { return s != nil && s.State() == api.StateMaster }
 
 // auditState reports whether this node's rows can be compared now.
 func (a *Agent) auditState() consistency.State {
@@ -57,7 +53,7 @@ func (a *Agent) auditState() consistency.State {
 	switch {
 	case s.View.Engine.State != decide.EngineRunning:
 		st.Unable = "its server is not running"
-	case s.View.Restore.Need != decide.NeedNothing || s.View.Restore.Ready || s.View.Engine.Errant != "":
+	case !s.Whole() || s.View.Engine.Errant != "":
 		st.Unable = "its data is being replaced"
 	case !s.View.Lead.Self && s.View.Engine.Replica != decide.ReplicaRunning:
 		st.Unable = "it is not replicating"

@@ -19,7 +19,7 @@ func (d localData) State() (rebuild.State, bool) {
 	}
 	v := &s.View
 	return rebuild.State{
-		State: s.State(), Behind: v.Engine.Behind, Whole: v.Restore.Need == decide.NeedNothing && !v.Restore.Ready,
+		State: s.State(), Behind: v.Engine.Behind, Whole: s.Whole(),
 		Witness: v.Role == paxos.Witness || v.Wants == paxos.Witness, Runs: v.Engine.State == decide.EngineRunning, Executed: s.Seen.Executed,
 		Data: s.Data, Unverified: s.Unverified, Followed: s.Followed, FromLog: s.FromLog,
 	}, true

@@ -35,7 +35,7 @@ func TestErrantTransactionStaysHarmlessAfterRestartForPromotion(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := &localServer{Server: s, alters: &alter.Follower{}, errant: keeper}
-	if err := d.Start(ctx, func(string) {}); err != nil {
+	if err := d.Start(ctx, func(error) {}); err != nil {
 		t.Fatal(err)
 	}
 	session, end, err := s.Session(ctx)

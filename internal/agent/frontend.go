@@ -104,7 +104,7 @@ func (d *frontend) openTLS(advertised config.Addresses, witness bool) error {
 	if f, passes := t.Passthrough(); passes {
 		d.notices = []api.Problem{{Name: "tls_passthrough", Reason: f.Key + " " + f.Reason, Hint: f.Hint}}
 		d.log.Warn("client TLS is terminated by the server", telemetry.KeyReason, d.notices[0].Reason, telemetry.KeyHint, f.Hint)
-		return withdrawAuthority(dir)
+		return removeCACertificate(dir)
 	}
 	var lowest, highest uint16
 	if t.Versions != nil {
@@ -182,9 +182,9 @@ func parseTLSVersions(list string) (lowest, highest uint16) {
 	return lowest, highest
 }
 
-// withdrawAuthority removes the cluster's CA certificate, ca.pem, from mysqld's data directory, so
+// removeCACertificate removes the cluster's CA certificate, ca.pem, from mysqld's data directory, so
 // that mysqld can generate its own certificates. MySQL generates none while a ca.pem exists.
-func withdrawAuthority(dir string) error {
+func removeCACertificate(dir string) error {
 	path := filepath.Join(dir, "data", "ca.pem")
 	if b, err := os.ReadFile(path); err == nil && pki.IsAuthority(b) {
 		return os.Remove(path)

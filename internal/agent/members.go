@@ -59,9 +59,8 @@ func (a *Agent) witness() bool {
 // flowcontrol.
 func (a *Agent) arriving(s *control.Snapshot) bool {
 	w := a.pendingJoin.Role()
-	v := &s.View
 	return (s.Unverified || s.Repairing() || w != 0 && w != paxos.Witness) &&
-		v.Restore.Need == decide.NeedNothing && !v.Restore.Ready && v.Engine.Replica == decide.ReplicaRunning
+		s.Whole() && s.View.Engine.Replica == decide.ReplicaRunning
 }
 
 // needsVerification reports whether this node's data is new and must be verified. That is the case
@@ -84,7 +83,7 @@ func (n localNode) State() membership.State {
 		return membership.State{State: api.StateBlank, Empty: true}
 	}
 	return membership.State{
-		State: s.State(), Empty: s.Seen.Executed.Empty(), Whole: s.View.Restore.Need == decide.NeedNothing && !s.View.Restore.Ready,
+		State: s.State(), Empty: s.Seen.Executed.Empty(), Whole: s.Whole(),
 		Near: s.Lag <= peers.NearLag, Proved: !s.Unverified,
 	}
 }

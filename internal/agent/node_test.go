@@ -147,7 +147,7 @@ func TestSingleNodeLifecycle(t *testing.T) {
 		}
 	}
 
-	plantGrants(t, ctx, cfg, db)
+	createOrphanedGrants(t, ctx, cfg, db)
 	first := n.waitMaster(t, 0)
 	t.Run("EveryRouteIsServed", func(t *testing.T) { servesEveryRoute(t, cfg.Listen.Admin) })
 	if err := syscall.Kill(first.Engine.PID, syscall.SIGKILL); err != nil {
@@ -219,7 +219,7 @@ func queryAfterSlowStart(t *testing.T, ctx context.Context, cfg config.Config, q
 		t.Fatal(err)
 	}
 	a.tasks.startCritical(func(ctx context.Context) error { return errors.Join(retry.Sleep(ctx, delay), a.journal.Run(ctx)) })
-	if err := a.db.Start(ctx, func(string) {}); err != nil {
+	if err := a.db.Start(ctx, func(error) {}); err != nil {
 		t.Fatal(err)
 	}
 	if err := a.db.QueryRow(ctx, "query", query, &result); err != nil {
@@ -228,12 +228,12 @@ func queryAfterSlowStart(t *testing.T, ctx context.Context, cfg config.Config, q
 	return result
 }
 
-// plantGrants simulates a server that crashed during DROP PROCEDURE or DROP FUNCTION: the routine
-// is gone, but its grants remain.
+// createOrphanedGrants simulates a server that crashed during DROP PROCEDURE or DROP FUNCTION: the
+// routine is gone, but its grants remain.
 //
 // It also uses DROP DATABASE, which by design keeps the grants on the database's routines. The
 // cleanup must keep those grants too, even if a routine of the same name was dropped earlier.
-func plantGrants(t *testing.T, ctx context.Context, cfg config.Config, db *sql.DB) {
+func createOrphanedGrants(t *testing.T, ctx context.Context, cfg config.Config, db *sql.DB) {
 	t.Helper()
 	for _, q := range []string{
 		"CREATE USER reader", "CREATE PROCEDURE t.Gone() SELECT 1", "GRANT EXECUTE ON PROCEDURE t.Gone TO reader",
@@ -276,7 +276,7 @@ func plantGrants(t *testing.T, ctx context.Context, cfg config.Config, db *sql.D
 	}
 }
 
-// checkGrants verifies which of the grants that plantGrants created remain after a restart.
+// checkGrants verifies which of the grants that createOrphanedGrants created remain after a restart.
 func checkGrants(t *testing.T, ctx context.Context, db *sql.DB) {
 	t.Helper()
 	var grants string

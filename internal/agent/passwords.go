@@ -52,6 +52,7 @@ type sharedPasswords struct {
 	peers  *peers.Peers
 	log    *slog.Logger
 	reseal notify.Wakeup // requests a rewrite of the file with a new secret
+	stored string        // the digest of the records in the file; only Run uses it
 }
 
 // openPasswords loads the cache from its file, or removes the file if caching is disabled.
@@ -94,15 +95,13 @@ func (p *sharedPasswords) Run(ctx context.Context) {
 	if p.cache == nil {
 		return
 	}
-	stored := ""
+	sent := ""
 	for {
 		records, changed := p.cache.Records()
 		m := passwordsMessage{Digest: digestOf(records)}
-		if m.Digest != stored {
-			if err := p.store(records); err != nil {
-				p.log.Warn("password cache not stored", telemetry.KeyError, err)
-			}
-			stored, m.Records = m.Digest, records
+		p.storeIfChanged(records, m.Digest)
+		if m.Digest != sent {
+			sent, m.Records = m.Digest, records
 		}
 		pause := passwordsInterval
 		if !p.exchange(ctx, m) {
@@ -113,7 +112,7 @@ func (p *sharedPasswords) Run(ctx context.Context) {
 			return
 		case <-changed:
 		case <-p.reseal:
-			stored = ""
+			p.stored = ""
 		case <-time.After(pause):
 		}
 	}
@@ -129,6 +128,19 @@ func (p *sharedPasswords) exchange(ctx context.Context, m passwordsMessage) bool
 		p.cache.Merge(x.Records)
 	}
 	return len(answers) > 0 || len(failed) == 0
+}
+
+// storeIfChanged writes the records to the file, unless the file already has the records with the
+// given digest. After a failed write, the next call tries again.
+func (p *sharedPasswords) storeIfChanged(records []authcache.Record, digest string) {
+	if digest == p.stored {
+		return
+	}
+	if err := p.store(records); err != nil {
+		p.log.Warn("password cache not stored", telemetry.KeyError, err)
+		return
+	}
+	p.stored = digest
 }
 
 func (p *sharedPasswords) store(records []authcache.Record) error {

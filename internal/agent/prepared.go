@@ -17,6 +17,9 @@ import (
 type preparedCheck struct {
 	log  *journal.Journal // set before the server first starts; nil if there is nothing to compare with
 	done atomic.Bool
+	// killing is set before the agent may kill the server for lost prepared XA transactions. It must
+	// be set in advance, because the exit can be reported before the kill returns.
+	killing atomic.Bool
 
 	// Only unblockReplication uses these fields.
 	executed *gtid.Set
@@ -63,7 +66,9 @@ func (d *localServer) reconcilePrepared(ctx context.Context) error {
 	}
 	logged, err := journal.Prepared(ctx, d.xa.log, executed)
 	if err == nil {
+		d.xa.killing.Store(true)
 		err = d.ReconcilePrepared(ctx, logged)
+		d.xa.killing.Store(errors.Is(err, sqladmin.ErrPreparedLost))
 	}
 	d.xa.done.Store(err == nil)
 	return err

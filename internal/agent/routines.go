@@ -70,7 +70,7 @@ func (d *localServer) finishDropsLater(ctx context.Context) error {
 		return err
 	}
 	switch _, err := d.dropped(ctx, executed); {
-	case errors.Is(err, journal.ErrLogShort):
+	case errors.Is(err, journal.ErrLogBehind):
 		return nil
 	case err != nil:
 		return err

@@ -25,13 +25,13 @@ func TestReplicaCompletesInterruptedDropOfStoredRoutine(t *testing.T) {
 	defer cancel()
 	s := managed.Open(t, mysqld.Config{MaxConnections: 20})
 	var asked int
-	refusal := journal.ErrLogShort
+	refusal := journal.ErrLogBehind
 	d := &localServer{Server: s, alters: &alter.Follower{}, source: sqladmin.Source{Host: "127.0.0.1", Port: 1, User: "u", Password: "p"}}
 	d.dropped = func(context.Context, *gtid.Set) ([]queryevent.Routine, error) {
 		asked++
 		return []queryevent.Routine{{Type: queryevent.Procedure, Schema: "d", Name: "p"}}, refusal
 	}
-	if err := d.Start(ctx, func(string) {}); err != nil {
+	if err := d.Start(ctx, func(error) {}); err != nil {
 		t.Fatal(err)
 	}
 	keepGrant(t, ctx, s)
@@ -65,14 +65,14 @@ func TestReplicaCompletesInterruptedDropOfStoredRoutine(t *testing.T) {
 	if err := d.StartReplica(ctx); err != nil || asked != before {
 		t.Errorf("the log was searched again for the same server process, %v", err)
 	}
-	holdsCommitsLate(t, ctx, d)
+	checkSemiSyncIsEnabledLast(t, ctx, d)
 }
 
-// holdsCommitsLate promotes a replica, and checks that the server does not listen for semi-sync
-// acknowledgments until it is made writable. By then, the node has connected as its semi-sync
-// replica. A server that listened earlier could spend a second polling the node's previous, dead
-// connections.
-func holdsCommitsLate(t *testing.T, ctx context.Context, d *localServer) {
+// checkSemiSyncIsEnabledLast promotes a replica, and checks that the server does not listen for
+// semi-sync acknowledgments until it is made writable. By then, the node has connected as its
+// semi-sync replica. A server that listened earlier could spend a second polling the node's
+// previous, dead connections.
+func checkSemiSyncIsEnabledLast(t *testing.T, ctx context.Context, d *localServer) {
 	t.Helper()
 	if err := errors.Join(d.StopReplica(ctx), d.OwnPrepared(ctx)); err != nil {
 		t.Fatal(err)

@@ -60,7 +60,7 @@ type localServer struct {
 
 // serverProcess represents one run of mysqld.
 type serverProcess struct {
-	exited func(reason string)
+	exited func(cause error)
 }
 
 // ServerUUID returns the server's UUID, or zero before its first start.
@@ -78,7 +78,7 @@ func (d *localServer) Init(ctx context.Context, unproved bool) error {
 	return d.Initialize(ctx, unproved)
 }
 
-func (d *localServer) Start(ctx context.Context, exited func(reason string)) error {
+func (d *localServer) Start(ctx context.Context, exited func(cause error)) error {
 	if d.configure != nil {
 		d.configure(ctx)
 	}
@@ -105,6 +105,7 @@ func (d *localServer) Start(ctx context.Context, exited func(reason string)) err
 	d.fenced.Store(false)
 	d.dropsFinished.Store(false)
 	d.xa.done.Store(false)
+	d.xa.killing.Store(false)
 	d.watch(&serverProcess{exited})
 	return nil
 }
@@ -130,17 +131,21 @@ func (d *localServer) watch(l *serverProcess) {
 	go func() {
 		<-ended
 		if d.process.CompareAndSwap(l, nil) {
-			l.exited(d.lastReason())
+			l.exited(d.exitCause())
 		}
 	}()
 }
 
-func (d *localServer) lastReason() string {
+// exitCause returns why the last server process has exited.
+func (d *localServer) exitCause() error {
 	e, _ := d.LastExit()
-	if c := d.Crashes(); !e.Wanted && c.Reason != "" {
-		return c.Reason
+	switch c := d.Crashes(); {
+	case e.Wanted && d.xa.killing.Load():
+		return sqladmin.ErrPreparedLost
+	case !e.Wanted && c.Reason != "":
+		return errors.New(c.Reason)
 	}
-	return e.Reason
+	return errors.New(e.Reason)
 }
 
 // OwnPrepared prepares the server to become the master: it makes the server take over the prepared
@@ -164,7 +169,7 @@ func (d *localServer) OwnPrepared(ctx context.Context) error {
 		d.removeHarmless(ctx, executed)
 	})
 	if d.PID() == 0 {
-		l.exited(d.lastReason())
+		l.exited(d.exitCause())
 		return errors.Join(err, sqladmin.ErrNotRunning)
 	}
 	d.owned.Store(err == nil)
@@ -214,10 +219,10 @@ func (d *localServer) StartReplica(ctx context.Context) error {
 	case <-ctx.Done():
 		return fmt.Errorf("roll back ALTER TABLE: %w", ctx.Err())
 	}
-	// Ignore ErrLogShort, which means that the local log lacks some of the server's transactions.
+	// Ignore ErrLogBehind, which means that the local log lacks some of the server's transactions.
 	// Waiting for them could deadlock after an outage of all members: the log is completed only
 	// once there is a leader, and a member must replicate before it can become the leader.
-	if err := d.finishDrops(ctx); err != nil && !errors.Is(err, journal.ErrLogShort) {
+	if err := d.finishDrops(ctx); err != nil && !errors.Is(err, journal.ErrLogBehind) {
 		return err
 	}
 	d.owned.Store(false)
@@ -226,7 +231,7 @@ func (d *localServer) StartReplica(ctx context.Context) error {
 	if err := d.Binlog.ReleaseCommits(ctx); err != nil {
 		return err
 	}
-	if err := d.reconcilePrepared(ctx); err != nil && !errors.Is(err, journal.ErrLogShort) {
+	if err := d.reconcilePrepared(ctx); err != nil && !errors.Is(err, journal.ErrLogBehind) {
 		return err
 	}
 	return d.Server.Replica.Start(ctx, d.source)
@@ -364,6 +369,7 @@ func (d *localServer) Observe(ctx context.Context) (control.Observation, error) 
 	case !st.Configured:
 		o.Replica = decide.ReplicaOff
 	case broken != nil && st.SQLErrno != 0 && d.Evicted():
+		d.xa.killing.Store(true)
 		return o, errors.Join(sqladmin.ErrPreparedLost, d.Server.Kill())
 	case broken != nil:
 		o.Replica, o.ReplicaError = decide.ReplicaBroken, broken.Error()

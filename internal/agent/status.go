@@ -64,7 +64,7 @@ func lagOf(reported, observed time.Duration) time.Duration {
 // gateOpen reports whether this node is the master and clients may write.
 func (a *Agent) gateOpen() bool {
 	s := a.loop.Last()
-	return s != nil && s.View.Gate == decide.GateOpen
+	return s != nil && s.Serves()
 }
 
 // member returns this node's own status.
@@ -227,7 +227,7 @@ func (a *Agent) memberStatus(m paxos.Member, now time.Time, isCutOff bool) api.M
 	ms.Alive = ok && age < aliveTimeout(isCutOff) && a.peers.ConnectedSince(m.ID, now.Add(-age))
 	if !ms.Alive {
 		ms.State, ms.Master = api.StateUnknown, false
-		ms.Problems = append(ms.Problems, a.peers.Unreachable(m.ID))
+		ms.Problems = append(slices.Clip(ms.Problems), a.peers.Unreachable(m.ID)) // copy, because all callers share the stored slice
 	}
 	return ms
 }

@@ -60,7 +60,7 @@ func (s *switchovers) onSwitchover(ctx context.Context, _ paxos.NodeID, req swit
 		// The switchover was abandoned because the target's rows must first be compared or
 		// repaired, for example after an ALTER TABLE that committed while sessions were being
 		// drained. Wait until this node serves as the master again, and then retry.
-		for !s.serves() && time.Now().Before(deadline) {
+		for !isMaster(s.loop.Last()) && time.Now().Before(deadline) {
 			if err := retry.Sleep(ctx, 10*time.Millisecond); err != nil {
 				return peers.Nothing{}, err
 			}
@@ -75,11 +75,6 @@ func (s *switchovers) retriable(refusal *api.Error) bool {
 		an, alive := s.peers.Alive(m.ID)
 		return alive && an.Repairing
 	})
-}
-
-func (s *switchovers) serves() bool {
-	last := s.loop.Last()
-	return last != nil && last.State() == api.StateMaster
 }
 
 // objection returns a problem if the given member must not become the master yet. That is the case

@@ -2,11 +2,13 @@ package control
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
@@ -31,7 +33,7 @@ var actionTimeouts = map[decide.Kind]time.Duration{
 	decide.KindFence:         10 * time.Second,
 	decide.KindEnableEvents:  10 * time.Second,
 	decide.KindDisableEvents: 10 * time.Second,
-	decide.KindPlaceLog:      time.Minute,
+	decide.KindRepositionLog: time.Minute,
 	decide.KindFetchCopy:     7 * 24 * time.Hour, // long, because a separate check aborts a stalled clone
 	decide.KindAdoptCopy:     10 * time.Minute,
 	decide.KindSetAside:      20 * time.Minute, // this action initializes a data directory and starts a server on it
@@ -48,7 +50,7 @@ func (l *loop) execute(a decide.Action) {
 		}
 		l.clients.pause(a.Brief, l.lead.epoch.Own)
 		view := l.view() // the report needs the view from before the gate is marked as closed
-		l.report.closes(&view, l.tail.explain(a.Reason), l.health.stalled())
+		l.report.gateClosed(&view, l.tail.explain(a.Reason), l.health.stalled())
 		l.log.Info("gate closed", telemetry.KeyReason, a.Reason)
 		l.clients.set(decide.GateClosed)
 	case decide.OpenGate:
@@ -205,7 +207,7 @@ func (l *loop) slow(a decide.Action) func(context.Context) error {
 	case decide.StartEngine:
 		run := l.server.run
 		return func(ctx context.Context) error {
-			return s.Start(ctx, func(reason string) { l.post(func() { l.exited(run, reason) }) })
+			return s.Start(ctx, func(cause error) { l.post(func() { l.exited(run, cause) }) })
 		}
 	case decide.StopEngine:
 		return s.Stop
@@ -234,8 +236,8 @@ func (l *loop) slow(a decide.Action) func(context.Context) error {
 		return func(ctx context.Context) error { return l.o.Restorer.AdoptCopy(ctx, keep) }
 	case decide.SetAside:
 		return l.o.Restorer.SetAside
-	case decide.PlaceLog:
-		return l.placeLog
+	case decide.RepositionLog:
+		return l.repositionLog
 	}
 	panic(fmt.Sprintf("control: unknown action %s", a))
 }
@@ -328,7 +330,7 @@ func (l *loop) failed(k decide.Kind, err error) {
 	l.server.failed(k)
 	switch k {
 	case decide.KindStartEngine:
-		l.crashed(err.Error())
+		l.crashed(err)
 		return
 	case decide.KindFetchCopy:
 		if l.data.fallBackToLog() {
@@ -340,25 +342,31 @@ func (l *loop) failed(k decide.Kind, err error) {
 }
 
 // exited handles the exit of the server process.
-func (l *loop) exited(run int, reason string) {
+func (l *loop) exited(run int, cause error) {
 	l.now = time.Now()
 	switch {
-	case l.server.view.State == decide.EngineStopping: // the exit was requested
-		l.serverGone()
-		l.server.ended(reason)
-		l.log.Info("mysqld exited", telemetry.KeyExit, reason)
-	case run == l.server.run:
-		l.crashed(reason)
+	case l.server.view.State == decide.EngineStopping: // the loop has requested the exit
+	case run != l.server.run:
+		return
+	case errors.Is(cause, sqladmin.ErrPreparedLost): // the agent has killed the server on purpose, so this is not a crash
+		l.work.abort()
+	default:
+		l.crashed(cause)
+		return
 	}
+	l.serverGone()
+	l.server.ended(cause.Error())
+	l.log.Info("mysqld exited", telemetry.KeyExit, cause.Error())
 }
 
-func (l *loop) crashed(reason string) {
+func (l *loop) crashed(cause error) {
+	reason := cause.Error()
 	if l.clients.gate == decide.GateClosed { // if the gate is open, the MasterEnded event reports the crash instead
 		l.report.record(events.Event{Kind: events.Crashed, Reason: reason})
 	}
 	l.serverGone()
 	delay := l.o.Server.Crashed()
-	l.server.crashed(reason, delay, time.Now()) // counted from the earlier l.now, the delay would end before the supervisor's
+	l.server.crashed(cause, delay, time.Now()) // counted from the earlier l.now, the delay would end before the supervisor's
 	l.work.abort()
 	l.log.Warn("mysqld exited unexpectedly", telemetry.KeyExit, reason, telemetry.KeyAttempt, l.server.view.Crashes)
 }

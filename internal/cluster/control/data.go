@@ -144,5 +144,5 @@ func (d *data) updateView(need decide.Need, reason string, now time.Time) {
 		d.needAt = now
 	}
 	d.view = decide.Rebuild{Lasted: now.Sub(d.needAt), Need: need, Reason: reason, Ready: d.copied,
-		Unproved: d.unverified, Proof: d.verifyBlocker, Differs: d.difference(), Accepted: d.accepted}
+		Unverified: d.unverified, VerifyBlocker: d.verifyBlocker, Differs: d.difference(), Accepted: d.accepted}
 }

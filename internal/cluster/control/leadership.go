@@ -106,7 +106,7 @@ func (d *leadership) refused()                 { d.epoch.State = decide.EpochNon
 // of them were chosen.
 func (d *leadership) endEpoch() {
 	if d.epoch.State == decide.EpochChosen {
-		d.epoch.State = decide.EpochSpent
+		d.epoch.State = decide.EpochEnded
 	}
 }
 

@@ -187,6 +187,6 @@ func (l *loop) observed(run, steps int, o Observation, err error) {
 		return
 	}
 	if l.server.reconcile(o, l.now, l.log) {
-		l.dataDiffer(o.ReplicaError)
+		l.applyKeepsFailing(o.ReplicaError)
 	}
 }

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"strconv"
@@ -18,9 +19,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// world fakes all of the loop's dependencies, without processes, disks or networks. It records the
+// fakeEnv fakes all of the loop's dependencies, without processes, disks or networks. It records the
 // loop's fast actions and its slow actions in two ordered traces.
-type world struct {
+type fakeEnv struct {
 	mu        sync.Mutex
 	fast      []string
 	slowTrace []string
@@ -30,7 +31,7 @@ type world struct {
 	chosen    paxos.Instance
 	epoch     entry.Value
 	members   paxos.Members
-	exited    func(string)
+	exited    func(error)
 	ended     func(error)
 	drained   bool
 	empty     func()                   // to be called when the gate has drained
@@ -44,13 +45,13 @@ type world struct {
 	has       string // GTIDs that the server has executed
 }
 
-func newWorld() *world {
-	w := &world{chosen: 1, changed: make(chan struct{}), hold: map[string]chan struct{}{}, fail: map[string]error{}, drained: true}
+func newFakeEnv() *fakeEnv {
+	w := &fakeEnv{chosen: 1, changed: make(chan struct{}), hold: map[string]chan struct{}{}, fail: map[string]error{}, drained: true}
 	w.members = paxos.Members{Cluster: "c", List: []paxos.Member{{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter}, {ID: 3, Role: paxos.Voter}}}
 	return w
 }
 
-func (w *world) did(what string) {
+func (w *fakeEnv) did(what string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.fast = append(w.fast, what)
@@ -58,7 +59,7 @@ func (w *world) did(what string) {
 
 // slow records a slow action in the trace. If the test has put the action on hold, slow blocks
 // until the test releases the action.
-func (w *world) slow(ctx context.Context, what string) error {
+func (w *fakeEnv) slow(ctx context.Context, what string) error {
 	w.mu.Lock()
 	w.slowTrace = append(w.slowTrace, what)
 	hold, err := w.hold[what], w.fail[what]
@@ -74,7 +75,7 @@ func (w *world) slow(ctx context.Context, what string) error {
 }
 
 // take returns the trace so far and begins a new one.
-func (w *world) take() string {
+func (w *fakeEnv) take() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s := strings.Join(w.fast, " ") + " | " + strings.Join(w.slowTrace, " ")
@@ -82,7 +83,7 @@ func (w *world) take() string {
 	return s
 }
 
-func (w *world) setLead(l paxos.Leadership, lease bool) {
+func (w *fakeEnv) setLead(l paxos.Leadership, lease bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.lead, w.lease = l, lease
@@ -90,11 +91,11 @@ func (w *world) setLead(l paxos.Leadership, lease bool) {
 	w.changed = make(chan struct{})
 }
 
-func (w *world) elect(round uint64) {
+func (w *fakeEnv) elect(round uint64) {
 	w.setLead(paxos.Leadership{Leader: 1, Term: paxos.Ballot{Round: round, Node: 1}, Ready: true}, true)
 }
 
-func (w *world) Propose(data []byte, done func(paxos.Instance, error)) error {
+func (w *fakeEnv) Propose(data []byte, done func(paxos.Instance, error)) error {
 	v, err := entry.Decode(data)
 	if err != nil {
 		return err
@@ -108,27 +109,27 @@ func (w *world) Propose(data []byte, done func(paxos.Instance, error)) error {
 	return nil
 }
 
-func (w *world) Leadership() paxos.Leadership { w.mu.Lock(); defer w.mu.Unlock(); return w.lead }
-func (w *world) LeaseValid() bool             { w.mu.Lock(); defer w.mu.Unlock(); return w.lease }
-func (w *world) Changed() <-chan struct{}     { w.mu.Lock(); defer w.mu.Unlock(); return w.changed }
-func (w *world) Members() paxos.Members       { w.mu.Lock(); defer w.mu.Unlock(); return w.members }
-func (w *world) Chosen() paxos.Instance       { w.mu.Lock(); defer w.mu.Unlock(); return w.chosen }
-func (w *world) SetCandidacy(able bool, _ time.Duration) {
+func (w *fakeEnv) Leadership() paxos.Leadership { w.mu.Lock(); defer w.mu.Unlock(); return w.lead }
+func (w *fakeEnv) LeaseValid() bool             { w.mu.Lock(); defer w.mu.Unlock(); return w.lease }
+func (w *fakeEnv) Changed() <-chan struct{}     { w.mu.Lock(); defer w.mu.Unlock(); return w.changed }
+func (w *fakeEnv) Members() paxos.Members       { w.mu.Lock(); defer w.mu.Unlock(); return w.members }
+func (w *fakeEnv) Chosen() paxos.Instance       { w.mu.Lock(); defer w.mu.Unlock(); return w.chosen }
+func (w *fakeEnv) SetCandidacy(able bool, _ time.Duration) {
 	w.did(map[bool]string{true: "able", false: "unable"}[able])
 }
 
-func (w *world) Transfer(to paxos.NodeID) error {
+func (w *fakeEnv) Transfer(to paxos.NodeID) error {
 	w.did("transfer")
 	w.setLead(paxos.Leadership{Leader: to}, false)
 	return nil
 }
 
-func (w *world) Position() (paxos.Instance, uint64, paxos.NodeID) {
+func (w *fakeEnv) Position() (paxos.Instance, uint64, paxos.NodeID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.chosen, w.epoch.Epoch, paxos.NodeID(w.epoch.Node)
 }
-func (w *world) Executed() *gtid.Set {
+func (w *fakeEnv) Executed() *gtid.Set {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	set, err := gtid.ParseSet(w.lacks)
@@ -137,53 +138,54 @@ func (w *world) Executed() *gtid.Set {
 	}
 	return set
 }
-func (w *world) Wait(context.Context, paxos.Instance) error { return nil }
+func (w *fakeEnv) Wait(context.Context, paxos.Instance) error { return nil }
 
-func (w *world) ServerUUID() gtid.UUID                  { return gtid.UUID{1} }
-func (w *world) Init(ctx context.Context, _ bool) error { return w.slow(ctx, "init") }
-func (w *world) Start(ctx context.Context, exited func(string)) error {
+func (w *fakeEnv) ServerUUID() gtid.UUID                  { return gtid.UUID{1} }
+func (w *fakeEnv) Init(ctx context.Context, _ bool) error { return w.slow(ctx, "init") }
+func (w *fakeEnv) Start(ctx context.Context, exited func(error)) error {
 	err := w.slow(ctx, "start")
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.exited, w.running, w.replica = exited, err == nil, false
 	return err
 }
-func (w *world) exit(reason string) {
+func (w *fakeEnv) exit(reason string) { w.exitWith(errors.New(reason)) }
+func (w *fakeEnv) exitWith(cause error) {
 	w.mu.Lock()
 	f, was := w.exited, w.running
 	w.running = false
 	w.mu.Unlock()
 	if was {
-		f(reason)
+		f(cause)
 	}
 }
-func (w *world) Stop(ctx context.Context) error {
+func (w *fakeEnv) Stop(ctx context.Context) error {
 	err := w.slow(ctx, "stop")
 	w.exit("stopped")
 	return err
 }
-func (w *world) Kill(func(error))       { w.did("kill"); go w.exit("signal: killed") }
-func (w *world) Crashed() time.Duration { return 0 }
-func (w *world) StartReplica(ctx context.Context) error {
+func (w *fakeEnv) Kill(func(error))       { w.did("kill"); go w.exit("signal: killed") }
+func (w *fakeEnv) Crashed() time.Duration { return 0 }
+func (w *fakeEnv) StartReplica(ctx context.Context) error {
 	w.mu.Lock()
 	w.replica = true
 	w.mu.Unlock()
 	return w.slow(ctx, "replica")
 }
-func (w *world) OwnPrepared(context.Context) error { return nil }
+func (w *fakeEnv) OwnPrepared(context.Context) error { return nil }
 
-func (w *world) StopReplica(ctx context.Context) error {
+func (w *fakeEnv) StopReplica(ctx context.Context) error {
 	w.mu.Lock()
 	w.replica = false
 	w.mu.Unlock()
 	return w.slow(ctx, "unreplica")
 }
-func (w *world) MakeWritable(ctx context.Context) error  { return w.slow(ctx, "writable") }
-func (w *world) MakeReadOnly(ctx context.Context) error  { return w.slow(ctx, "readonly") }
-func (w *world) Fence(ctx context.Context) error         { return w.slow(ctx, "fence") }
-func (w *world) EnableEvents(ctx context.Context) error  { return w.slow(ctx, "events") }
-func (w *world) DisableEvents(ctx context.Context) error { return w.slow(ctx, "unevents") }
-func (w *world) Observe(context.Context) (Observation, error) {
+func (w *fakeEnv) MakeWritable(ctx context.Context) error  { return w.slow(ctx, "writable") }
+func (w *fakeEnv) MakeReadOnly(ctx context.Context) error  { return w.slow(ctx, "readonly") }
+func (w *fakeEnv) Fence(ctx context.Context) error         { return w.slow(ctx, "fence") }
+func (w *fakeEnv) EnableEvents(ctx context.Context) error  { return w.slow(ctx, "events") }
+func (w *fakeEnv) DisableEvents(ctx context.Context) error { return w.slow(ctx, "unevents") }
+func (w *fakeEnv) Observe(context.Context) (Observation, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	set, err := gtid.ParseSet(w.has)
@@ -201,7 +203,7 @@ func (w *world) Observe(context.Context) (Observation, error) {
 }
 
 // WaitExecuted returns once the server is replicating and has no backlog.
-func (w *world) WaitExecuted(ctx context.Context, _ *gtid.Set) error {
+func (w *fakeEnv) WaitExecuted(ctx context.Context, _ *gtid.Set) error {
 	for ctx.Err() == nil {
 		w.mu.Lock()
 		done := w.replica && w.lacks == ""
@@ -217,7 +219,7 @@ func (w *world) WaitExecuted(ctx context.Context, _ *gtid.Set) error {
 // approach fakes Options.Approach, the wait for a switchover's target to catch up. It returns at
 // once, unless the test has told it to block. The call is not added to the list of recorded
 // actions.
-func (w *world) approach(ctx context.Context, _ paxos.NodeID) bool {
+func (w *fakeEnv) approach(ctx context.Context, _ paxos.NodeID) bool {
 	w.mu.Lock()
 	hold, err := w.hold["approach"], w.fail["approach"]
 	w.mu.Unlock()
@@ -231,43 +233,43 @@ func (w *world) approach(ctx context.Context, _ paxos.NodeID) bool {
 	return err == nil
 }
 
-func (w *world) FetchCopy(ctx context.Context) (paxos.Instance, error) {
+func (w *fakeEnv) FetchCopy(ctx context.Context) (paxos.Instance, error) {
 	return 0, w.slow(ctx, "fetch")
 }
-func (w *world) AdoptCopy(ctx context.Context, _ bool) error { return w.slow(ctx, "adopt") }
-func (w *world) SetAside(ctx context.Context) error          { return w.slow(ctx, "aside") }
-func (w *world) RepositionLog(ctx context.Context) (bool, error) {
+func (w *fakeEnv) AdoptCopy(ctx context.Context, _ bool) error { return w.slow(ctx, "adopt") }
+func (w *fakeEnv) SetAside(ctx context.Context) error          { return w.slow(ctx, "aside") }
+func (w *fakeEnv) RepositionLog(ctx context.Context) (bool, error) {
 	err := w.slow(ctx, "place")
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return !w.unplaced, err
 }
-func (w *world) Restored() { _ = w.slow(context.Background(), "restored") }
+func (w *fakeEnv) Restored() { _ = w.slow(context.Background(), "restored") }
 
-func (w *world) Attach(ctx context.Context, _ uint64, ended func(error)) error {
+func (w *fakeEnv) Attach(ctx context.Context, _ uint64, ended func(error)) error {
 	w.mu.Lock()
 	w.ended = ended
 	w.mu.Unlock()
 	return w.slow(ctx, "attach")
 }
-func (w *world) Detach(ctx context.Context) error { return w.slow(ctx, "detach") }
-func (w *world) Abandon()                         {}
+func (w *fakeEnv) Detach(ctx context.Context) error { return w.slow(ctx, "detach") }
+func (w *fakeEnv) Abandon()                         {}
 
-func (w *world) Open(paxos.Ballot)      { w.did("OPEN") }
-func (w *world) Close(string)           { w.did("CLOSE") }
-func (w *world) Pause(string)           { w.did("CLOSE") }
-func (w *world) Drain(done func())      { w.did("drain"); w.empty = done }
-func (*world) DrainProgress() time.Time { return time.Time{} }
-func (w *world) Drained() bool          { w.mu.Lock(); defer w.mu.Unlock(); return w.drained }
-func (w *world) OpenReads()             {}
-func (w *world) CloseReads(string)      {}
-func (w *world) RouteTo(r decide.Route) {
+func (w *fakeEnv) Open(paxos.Ballot)      { w.did("OPEN") }
+func (w *fakeEnv) Close(string)           { w.did("CLOSE") }
+func (w *fakeEnv) Pause(string)           { w.did("CLOSE") }
+func (w *fakeEnv) Drain(done func())      { w.did("drain"); w.empty = done }
+func (*fakeEnv) DrainProgress() time.Time { return time.Time{} }
+func (w *fakeEnv) Drained() bool          { w.mu.Lock(); defer w.mu.Unlock(); return w.drained }
+func (w *fakeEnv) OpenReads()             {}
+func (w *fakeEnv) CloseReads(string)      {}
+func (w *fakeEnv) RouteTo(r decide.Route) {
 	w.did("route:" + r.String())
 }
 
 // newTestLoop runs a loop with fake dependencies until the test ends.
-func newTestLoop(t *testing.T) (*world, *loop) {
-	w := newWorld()
+func newTestLoop(t *testing.T) (*fakeEnv, *loop) {
+	w := newFakeEnv()
 	l := newLoop(Options{
 		Self: 1, Consensus: w, Journal: w, Server: w, Tail: w, Gate: w, Restorer: w, Peers: peers.NewTable(), Logger: slog.New(slog.DiscardHandler),
 		Approach: w.approach, AwaitApplied: func(context.Context, paxos.NodeID, paxos.Instance) error { return nil },
@@ -290,7 +292,7 @@ func (l *loop) hear(id paxos.NodeID, a peers.Announcement) {
 	l.o.Peers.Put(id, a, time.Now())
 }
 
-func expect(t *testing.T, w *world, want string) {
+func expect(t *testing.T, w *fakeEnv, want string) {
 	t.Helper()
 	settle()
 	if got := w.take(); got != want {

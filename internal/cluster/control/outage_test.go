@@ -42,7 +42,7 @@ func TestEveryOutageIsRecorded(t *testing.T) {
 	at := time.Unix(100, 0)
 	for epoch, want := range map[uint64]events.Kind{4: events.MasterResumed, 5: events.MasterStarted} {
 		v := decide.View{Gate: decide.GateOpen, Epoch: decide.Epoch{Own: 4}}
-		r.closes(&v, "closed", 0)
+		r.gateClosed(&v, "closed", 0)
 		r.opened(epoch, Service{1, 4, at}, at.Add(6*time.Second))
 		if last.Kind != want || last.Took != 6*time.Second {
 			t.Errorf("epoch %d: recorded %+v, want %s after 6s", epoch, last, want)
@@ -52,7 +52,7 @@ func TestEveryOutageIsRecorded(t *testing.T) {
 
 func TestOutageOfQuicklyRestartedMasterIsMeasured(t *testing.T) {
 	const lease = 3 * time.Second
-	opt := &Options{Self: 2, Peers: peers.NewTable(), Consensus: &world{}, Reporter: Reporter{Lease: func() time.Duration { return lease }}}
+	opt := &Options{Self: 2, Peers: peers.NewTable(), Consensus: &fakeEnv{}, Reporter: Reporter{Lease: func() time.Duration { return lease }}}
 	var o outage
 	var lead leadership
 	lead.view.Leader, lead.epoch.Newest = 1, 4

@@ -42,8 +42,9 @@ type Server interface {
 	// members, and must be compared with their data afterward.
 	Init(ctx context.Context, unverified bool) error
 	// Start starts the server, and returns when the server responds. Unless Start fails, the
-	// callback exited is called once when the process exits for any reason.
-	Start(ctx context.Context, exited func(reason string)) error
+	// callback exited is called once when the process exits for any reason. Its argument is never
+	// nil, and is sqladmin.ErrPreparedLost if the server was killed to restore XA transactions.
+	Start(ctx context.Context, exited func(cause error)) error
 	Stop(ctx context.Context) error
 	// Kill kills the server without waiting for it to exit. The callback report is called if the
 	// kill fails.

@@ -16,7 +16,7 @@ func (l *loop) refreshRebuild() {
 	l.data.errant(l.server.view.Errant != "", l.now)
 	need, reason := l.need()
 	if need != l.data.view.Need {
-		l.log.Info("restore", telemetry.KeyState, needDescriptions[need], telemetry.KeyReason, reason)
+		l.log.Info("rebuild state changed", telemetry.KeyState, needDescriptions[need], telemetry.KeyReason, reason)
 	}
 	l.data.updateView(need, reason, l.now)
 }
@@ -31,7 +31,7 @@ func (l *loop) need() (decide.Need, string) {
 	case !d.errantAt.IsZero() && !leads && len(l.members.peers) > 0 && l.now.Sub(d.errantAt) > errantGrace:
 		return decide.NeedCopy, "the server holds transactions that the log does not"
 	case d.peersFirst > l.o.Consensus.Chosen()+1 && !leads:
-		return decide.NeedPlace, "the other members have purged log entries that this node needs"
+		return decide.NeedReposition, "the other members have purged log entries that this node needs"
 	case d.copied:
 		return decide.NeedNothing, d.view.Reason
 	}
@@ -39,7 +39,7 @@ func (l *loop) need() (decide.Need, string) {
 }
 
 var needDescriptions = map[decide.Need]string{
-	decide.NeedNothing: "not needed", decide.NeedPlace: "the log must be repositioned", decide.NeedCopy: "a clone of another member is needed",
+	decide.NeedNothing: "not needed", decide.NeedReposition: "the log must be repositioned", decide.NeedCopy: "a clone of another member is needed",
 	decide.NeedFresh: "new data is needed",
 }
 
@@ -52,7 +52,7 @@ func (l *loop) fetchCopy(ctx context.Context) error {
 	return nil
 }
 
-func (l *loop) placeLog(ctx context.Context) error {
+func (l *loop) repositionLog(ctx context.Context) error {
 	placed, err := l.o.Restorer.RepositionLog(ctx)
 	if err != nil {
 		return err
@@ -87,8 +87,8 @@ func (l *loop) checkNewDataCaughtUp(read paxos.Instance) {
 	}
 }
 
-// dataDiffer records that replication stops repeatedly because of missing or extra rows.
-func (l *loop) dataDiffer(reason string) {
+// applyKeepsFailing records that replication stops repeatedly because of missing or extra rows.
+func (l *loop) applyKeepsFailing(reason string) {
 	if l.data.differs || l.lead.view.Self || !l.members.hasHealthyPeer() {
 		return
 	}

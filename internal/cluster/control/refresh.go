@@ -172,7 +172,7 @@ func (l *loop) others() []decide.Peer {
 		p := decide.Peer{ID: m.ID, Role: m.Role, Alive: ok && age < peers.AliveFor, Declined: l.lead.hasDeclined(m.ID, l.now)}
 		if p.Alive {
 			p.Able, p.Wary, p.Gate, p.Behind, p.Near = a.Able, a.Wary, a.Member.Master, a.Member.LagTransactions, a.Near
-			p.Unproved = a.Unverified
+			p.Unverified = a.Unverified
 			p.Rank, p.Barred = l.o.rank(m.ID), l.o.Peers.Barred(m.ID, l.o.lease(), l.now)
 			p.Rebuilding = slices.ContainsFunc(a.Member.Problems, func(p api.Problem) bool { return p.Name == decide.Rebuilding })
 			p.Current = l.lead.epochAt != 0 && a.Counted >= l.lead.epochAt

@@ -3,6 +3,7 @@ package control
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/events"
@@ -135,10 +136,10 @@ func (r *reports) opened(epoch uint64, last Service, now time.Time) {
 	})
 }
 
-// closes records that this node stops admitting clients as the master (the gate closes), and why.
-// The view v is from just before the gate closed. The parameter stalled is how long the server had
-// been unresponsive.
-func (r *reports) closes(v *decide.View, reason string, stalled time.Duration) {
+// gateClosed records that this node stops admitting clients as the master, and why. The view v is
+// from just before the gate closed. The parameter stalled is how long the server had been
+// unresponsive.
+func (r *reports) gateClosed(v *decide.View, reason string, stalled time.Duration) {
 	if v.Gate == decide.GateClosed {
 		return
 	}
@@ -157,15 +158,7 @@ func (r *reports) closes(v *decide.View, reason string, stalled time.Duration) {
 
 // endCause returns why this node is no longer the master, as a cause and as text.
 func endCause(v *decide.View, leaving bool, reason string) (events.Cause, string) {
-	severe := func() (decide.Problem, bool) {
-		for _, h := range v.Health {
-			if h.Severe || h.Yield {
-				return h, true
-			}
-		}
-		return decide.Problem{}, false
-	}
-	h, unfit := severe()
+	unfit := slices.IndexFunc(v.Health, func(h decide.Problem) bool { return h.Severe || h.Yield })
 	switch {
 	case leaving || v.Stopping:
 		return events.CauseStop, "this node was shut down"
@@ -177,8 +170,8 @@ func endCause(v *decide.View, leaving bool, reason string) (events.Cause, string
 		return events.CauseServerDied, "mysqld exited unexpectedly: " + v.Engine.Reason
 	case v.Engine.State != decide.EngineRunning:
 		return events.CauseServerDied, reason
-	case unfit:
-		return events.CauseHealth, h.Name + ": " + h.Reason
+	case unfit >= 0:
+		return events.CauseHealth, v.Health[unfit].Name + ": " + v.Health[unfit].Reason
 	case v.Engine.Errant != "":
 		return events.CauseDiverged, "the server holds transactions that the log does not: " + v.Engine.Errant
 	case !v.Lead.Self:

@@ -1,12 +1,15 @@
 package control
 
 import (
+	"errors"
 	"log/slog"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -138,10 +141,10 @@ func (s *server) killedAtStart() {
 
 // crashed records an unexpected exit. The duration argument is how long the supervisor delays the
 // next start.
-func (s *server) crashed(reason string, refused time.Duration, now time.Time) {
-	s.view.State, s.view.Reason = decide.EngineCrashed, reason
+func (s *server) crashed(cause error, refused time.Duration, now time.Time) {
+	s.view.State, s.view.Reason = decide.EngineCrashed, cause.Error()
 	s.view.Crashes++
-	s.countFault(reason)
+	s.countFault(cause)
 	s.waitUntil = now.Add(max(refused, backoff(s.view.Crashes)))
 }
 
@@ -155,13 +158,16 @@ func (s *server) replaced() {
 // harmless lists the reasons for an exit of mysqld that do not indicate damaged data:
 //
 //   - The server was killed.
-//   - Its start timed out or was refused.
+//   - Its start was canceled or timed out.
 //   - Its disk is full.
 //   - An option that is fixed at initialization has changed. Replacing the data would do harm here:
 //     a new data directory would accept the changed option, and would then differ from the other
 //     members' data.
+//
+// These texts come from mysqld's error log, the operating system and the Go library. The errors of
+// PhxSQL itself are matched by identity instead, in isHarmless.
 var harmless = []string{
-	"signal: killed", "signal: terminated", "has made no progress", "context canceled", "deadline exceeded", "replaced by another series",
+	"signal: killed", "signal: terminated", "context canceled", "deadline exceeded",
 	"no space left on device", "disk is full", "disk full",
 	"different lower_case_table_names settings", "innodb_page_size start-up parameter",
 }
@@ -170,10 +176,18 @@ var harmless = []string{
 // size from a damaged file.
 const damagedHeader = "space id in fsp header"
 
+// isHarmless reports whether the cause of an exit or a failed start says nothing against the data.
+func isHarmless(cause error) bool {
+	if errors.Is(cause, mysqld.ErrNoProgress) || errors.Is(cause, install.ErrSeriesChanged) {
+		return true
+	}
+	text := strings.ToLower(cause.Error())
+	return slices.ContainsFunc(harmless, func(h string) bool { return strings.Contains(text, h) }) && !strings.Contains(text, damagedHeader)
+}
+
 // countFault counts an exit that may be due to damaged data.
-func (s *server) countFault(reason string) {
-	reason = strings.ToLower(reason)
-	if slices.ContainsFunc(harmless, func(h string) bool { return strings.Contains(reason, h) }) && !strings.Contains(reason, damagedHeader) {
+func (s *server) countFault(cause error) {
+	if isHarmless(cause) {
 		s.faults = 0
 		return
 	}
@@ -189,11 +203,11 @@ func (s *server) dataDamaged() bool {
 // count after a period without crashes. It also detects a server that stays stalled although its
 // full disk has free space again.
 func (s *server) refresh(diskFull, silent bool, now time.Time) {
-	s.view.Stranded = s.stuckAfterDiskFull(diskFull, silent, now)
+	s.view.StuckAfterDiskFull = s.stuckAfterDiskFull(diskFull, silent, now)
 	if s.view.Behind == 0 || s.view.Replica != decide.ReplicaRunning || s.backlogSince.IsZero() {
 		s.backlogSince = now
 	}
-	s.view.Still = now.Sub(later(s.backlogSince, s.movedAt))
+	s.view.StalledFor = now.Sub(later(s.backlogSince, s.movedAt))
 	if s.view.State == decide.EngineRunning && s.view.Crashes > 0 && now.Sub(s.startedAt) > healthyAfter {
 		s.view.Crashes, s.faults = 0, 0
 	}

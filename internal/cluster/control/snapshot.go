@@ -126,9 +126,9 @@ func (s *Snapshot) State() api.State {
 		return api.StateFaulty
 	case v.Engine.State != decide.EngineRunning || v.Engine.Replica != decide.ReplicaRunning:
 		return api.StateStarting
-	case v.Restore.Unproved && !s.Followed:
+	case v.Restore.Unverified && !s.Followed:
 		return api.StateStarting
-	case v.Restore.Unproved || v.Restore.Differs != "":
+	case v.Restore.Unverified || v.Restore.Differs != "":
 		return api.StateVerifying
 	}
 	return api.StateFollower

@@ -14,8 +14,8 @@ import (
 
 // Timeouts of the switchover at shutdown.
 const (
-	DrainLimit = 2 * time.Second // how long open transactions may continue before they are aborted
-	stopGrace  = 2 * time.Second // how long Stop waits beyond the shutdown deadline, so that the loop can act on the deadline first
+	stopDrainLimit = 2 * time.Second // how long open transactions may continue before they are aborted
+	stopGrace      = 2 * time.Second // how long Stop waits beyond the shutdown deadline, so that the loop can act on the deadline first
 )
 
 // ErrStopped is returned for requests to a node that is shutting down.
@@ -112,7 +112,7 @@ func (p *requests) at(now time.Time) *decide.Switchover {
 		return nil
 	}
 	v := &decide.Switchover{Target: s.target, Accepted: s.accepted,
-		Approaching: s.approach != nil, Far: s.far, Left: until(s.deadline, now), DrainLeft: s.drain}
+		CatchingUp: s.approach != nil, TooFarBehind: s.far, Left: until(s.deadline, now), DrainLeft: s.drain}
 	if !s.drainUntil.IsZero() {
 		v.DrainLeft = until(s.drainUntil, now)
 	}
@@ -226,7 +226,7 @@ func (c *Control) Stop(limit time.Duration) {
 		return
 	}
 	if leads {
-		if err := c.Switchover(ctx, 0, limit/2, min(DrainLimit, limit/4)); err != nil {
+		if err := c.Switchover(ctx, 0, limit/2, min(stopDrainLimit, limit/4)); err != nil {
 			l.log.Info("leadership not transferred before shutdown", telemetry.KeyReason, err.Error())
 		}
 	}

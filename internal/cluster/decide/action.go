@@ -37,7 +37,7 @@ const (
 	KindAcceptSwitch  Kind = "accept_switchover"
 	KindEndSwitch     Kind = "end_switchover"
 	KindReport        Kind = "report"
-	KindPlaceLog      Kind = "place_log"
+	KindRepositionLog Kind = "place_log"
 	KindFetchCopy     Kind = "fetch_copy"
 	KindAdoptCopy     Kind = "adopt_copy"
 	KindSetAside      Kind = "set_aside"
@@ -49,7 +49,7 @@ func (k Kind) Slow() bool {
 	switch k {
 	case KindInitEngine, KindStartEngine, KindStopEngine, KindStartReplica, KindStopReplica,
 		KindAttachTail, KindDetachTail, KindMakeWritable, KindMakeReadOnly, KindFence, KindEnableEvents, KindDisableEvents,
-		KindPlaceLog, KindFetchCopy, KindAdoptCopy, KindSetAside:
+		KindRepositionLog, KindFetchCopy, KindAdoptCopy, KindSetAside:
 		return true
 	}
 	return false
@@ -123,8 +123,8 @@ type (
 	AcceptSwitchover struct{ Target paxos.NodeID }
 	// EndSwitchover finishes a switchover. A Problem with an empty name means success.
 	EndSwitchover struct{ Problem Problem }
-	// PlaceLog repositions the node's log so that it starts after the server's transactions.
-	PlaceLog struct{}
+	// RepositionLog repositions the node's log so that it starts after the server's transactions.
+	RepositionLog struct{}
 	// FetchCopy clones another member's data into a directory next to the server's data directory.
 	FetchCopy struct{ Reason string }
 	// AdoptCopy replaces the server's data with the clone. The old data is moved aside.
@@ -211,8 +211,8 @@ func (EndSwitchover) Kind() Kind { return KindEndSwitch }
 // Kind returns KindReport.
 func (Report) Kind() Kind { return KindReport }
 
-// Kind returns KindPlaceLog.
-func (PlaceLog) Kind() Kind { return KindPlaceLog }
+// Kind returns KindRepositionLog.
+func (RepositionLog) Kind() Kind { return KindRepositionLog }
 
 // Kind returns KindFetchCopy.
 func (FetchCopy) Kind() Kind { return KindFetchCopy }
@@ -224,7 +224,7 @@ func (AdoptCopy) Kind() Kind { return KindAdoptCopy }
 func (SetAside) Kind() Kind { return KindSetAside }
 
 func (a SetAside) String() string      { return fmt.Sprintf("%s reason=%q", a.Kind(), a.Reason) }
-func (a PlaceLog) String() string      { return string(a.Kind()) }
+func (a RepositionLog) String() string { return string(a.Kind()) }
 func (a FetchCopy) String() string     { return fmt.Sprintf("%s reason=%q", a.Kind(), a.Reason) }
 func (a AdoptCopy) String() string     { return string(a.Kind()) }
 func (a InitEngine) String() string    { return string(a.Kind()) }

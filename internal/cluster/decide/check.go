@@ -53,7 +53,7 @@ func (c *checker) action(a Action) error {
 	readWrite := rule{!v.ReadOnly, "the cluster is read-only"}
 	switch a := a.(type) {
 	case OpenReads:
-		return verify(rule{v.Restore.Differs == "" && !v.Restore.Unproved, "the data differs or is unverified"})
+		return verify(rule{v.Restore.Differs == "" && !v.Restore.Unverified, "the data differs or is unverified"})
 	case SetCandidacy:
 		return verify(rule{!a.Candidacy.Able || v.Ineligible() == "", "this node is ineligible"})
 	case CloseGate:
@@ -92,8 +92,8 @@ func (c *checker) action(a Action) error {
 		return verify(clean, rule{v.Restore.Need == NeedFresh && !v.Restore.Ready, "the data is not damaged"},
 			rule{down(e.State), "the server is not down"},
 			rule{!v.Lead.Self, "this node is the leader"})
-	case PlaceLog:
-		return verify(clean, rule{!v.Lead.Self, "this node is the leader"}, rule{v.Restore.Need == NeedPlace, "the log needs no repositioning"})
+	case RepositionLog:
+		return verify(clean, rule{!v.Lead.Self, "this node is the leader"}, rule{v.Restore.Need == NeedReposition, "the log needs no repositioning"})
 	case DetachTail:
 		return verify(clean)
 	case ProposeEpoch:

@@ -132,9 +132,9 @@ func (v *View) closeReason() string {
 	case v.Engine.State != EngineRunning:
 		return "the server is not running"
 	case v.Tail != TailAttached:
-		return "the tail is not attached"
+		return "the semi-sync connection is not established"
 	case v.Epoch.State != EpochChosen:
-		return "this leadership has no epoch"
+		return "the epoch of this term has not begun"
 	case v.superseded():
 		return fmt.Sprintf("epoch %d of node %d has begun", v.Epoch.Newest, v.Epoch.Node)
 	case v.Engine.Errant != "":
@@ -153,7 +153,7 @@ func (v *View) killReason() string {
 	case !v.Lead.Self:
 		return "leadership is lost"
 	case v.Tail != TailAttached:
-		return "the tail has ended"
+		return "the semi-sync connection has ended"
 	case v.Epoch.State == EpochChosen && v.superseded():
 		return fmt.Sprintf("epoch %d of node %d has begun", v.Epoch.Newest, v.Epoch.Node)
 	case v.Epoch.State != EpochChosen:
@@ -202,8 +202,8 @@ func (p *plan) stepNonVoter() {
 			return
 		}
 		p.doSlow(StopEngine{})
-	case v.Restore.Need == NeedPlace && !v.Engine.Dirty && !v.Lead.Self:
-		p.doSlow(PlaceLog{})
+	case v.Restore.Need == NeedReposition && !v.Engine.Dirty && !v.Lead.Self:
+		p.doSlow(RepositionLog{})
 	}
 }
 
@@ -234,7 +234,7 @@ func (p *plan) rebuild() bool {
 		p.closeGate("the server's data is being replaced")
 		p.doSlow(FetchCopy{Reason: r.Reason})
 	case !v.Lead.Self:
-		p.doSlow(PlaceLog{})
+		p.doSlow(RepositionLog{})
 	}
 	return true
 }
@@ -289,7 +289,7 @@ func (p *plan) follow() {
 	switch {
 	case v.Tail != TailOff:
 		p.doSlow(DetachTail{})
-	case v.Engine.Stranded:
+	case v.Engine.StuckAfterDiskFull:
 		p.kill("its disk was full and has free space again, but it has not resumed")
 	case v.Engine.Errant != "":
 		if v.Engine.Replica != ReplicaOff {
@@ -356,7 +356,7 @@ func (p *plan) reads() {
 		reason = "the server's data differs from the master's"
 	case v.Restore.active() && !v.hasOnlyCopy():
 		reason = "the server's data is being replaced"
-	case v.Restore.Unproved:
+	case v.Restore.Unverified:
 		reason = "the server's data is new and has not been verified against another member yet"
 	}
 	switch {
@@ -373,14 +373,14 @@ func (p *plan) candidacy() {
 	_, severe := v.severe()
 	want := Candidacy{Able: v.Member && v.Role == paxos.Voter && !v.Stopping && !severe &&
 		v.Engine.State == EngineRunning && v.Engine.Errant == "" && !v.replacingData() && v.Ineligible() == "" &&
-		(v.Lead.Self || !v.Held && (v.Engine.Replica == ReplicaRunning || v.Engine.Retrying) && !(v.Restore.Unproved && v.hasBetterCandidate()))}
+		(v.Lead.Self || !v.Held && (v.Engine.Replica == ReplicaRunning || v.Engine.Retrying) && !(v.Restore.Unverified && v.hasBetterCandidate()))}
 	if want.Able && !v.Lead.Self {
 		want.Delay = min(maxDelay, time.Duration(v.Engine.Behind)*time.Second/applyRate).Truncate(delayStep)
 		want.Delay = min(maxDelay, want.Delay+time.Duration(v.Rank)*rankDelay)
 		if v.deprioritized() {
 			want.Delay = maxDelay // let other members be elected first
 		}
-		if v.Restore.Unproved && !v.Restore.Accepted {
+		if v.Restore.Unverified && !v.Restore.Accepted {
 			want.Delay = maxDelay + unverifiedDelay // wait even longer than deprioritized members
 		}
 	}

@@ -16,7 +16,7 @@ func (v *View) Ineligible() string {
 		return ""
 	case r.Differs != "":
 		return r.Differs
-	case r.Unproved && v.Outside == OutsideNone && v.verifiedMayReturn():
+	case r.Unverified && v.Outside == OutsideNone && v.verifiedMayReturn():
 		// While the cluster replicates from an external server, a member with unverified data may
 		// lead, because the leader does not become the master during that time.
 		return "its data is new and has not been verified against a master, and a member with verified data may return"
@@ -26,7 +26,7 @@ func (v *View) Ineligible() string {
 
 // verifiedMayReturn reports whether another voter has, or may have, verified data.
 func (v *View) verifiedMayReturn() bool {
-	return slices.ContainsFunc(v.Peers, func(p Peer) bool { return p.Role == paxos.Voter && !(p.Alive && p.Unproved) })
+	return slices.ContainsFunc(v.Peers, func(p Peer) bool { return p.Role == paxos.Voter && !(p.Alive && p.Unverified) })
 }
 
 // Replaceable reports whether another member is the master or could become the master.

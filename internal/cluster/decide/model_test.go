@@ -56,7 +56,7 @@ func (m *model) apply(a Action) {
 func (m *model) engineGone() {
 	if m.v.Tail == TailAttached {
 		m.v.Tail = TailFailed
-		m.v.Epoch.State = EpochSpent
+		m.v.Epoch.State = EpochEnded
 	}
 	e := &m.v.Engine
 	e.Replica, e.Writable, e.Dirty, e.Events, e.Applied = ReplicaOff, false, false, false, false
@@ -77,7 +77,7 @@ func (m *model) done() {
 		v.Restore, e.State, e.Crashes = Rebuild{}, EngineStopped, 0
 	case KindAdoptCopy:
 		v.Restore, e.State, e.Errant = Rebuild{}, EngineStopped, ""
-	case KindPlaceLog:
+	case KindRepositionLog:
 		v.Restore.Need = NeedNothing
 	case KindStartReplica:
 		e.Replica = ReplicaRunning
@@ -87,7 +87,7 @@ func (m *model) done() {
 		v.Tail = TailAttached
 	case KindDetachTail:
 		if v.Tail == TailAttached && v.Epoch.State == EpochChosen {
-			v.Epoch.State = EpochSpent
+			v.Epoch.State = EpochEnded
 		}
 		v.Tail = TailOff
 	case KindMakeWritable:
@@ -189,17 +189,17 @@ func (m *model) setMore(key, val string, n uint64, yes bool, d time.Duration) er
 	case "lagging":
 		v.Engine.Lagging = d
 	case "still":
-		v.Engine.Still = d
+		v.Engine.StalledFor = d
 	case "stranded":
-		v.Engine.Stranded = yes
+		v.Engine.StuckAfterDiskFull = yes
 	case "errant":
 		v.Engine.Errant = val
 	case "need":
-		v.Restore.Need, v.Restore.Reason = map[string]Need{"place": NeedPlace, "copy": NeedCopy, "fresh": NeedFresh}[val], "it lacks what no log has"
+		v.Restore.Need, v.Restore.Reason = map[string]Need{"place": NeedReposition, "copy": NeedCopy, "fresh": NeedFresh}[val], "it lacks what no log has"
 	case "outside": // the state of replication from an external server
 		now := map[string]Outside{"none": OutsideNone, "followed": OutsideFollowed, "leaves": OutsideCutover}[val]
 		if now == OutsideNone { // the end of external replication ends the epoch, as in package control
-			v.Epoch.State, v.Engine.Applied = EpochSpent, false
+			v.Epoch.State, v.Engine.Applied = EpochEnded, false
 		}
 		v.Outside = now
 	case "read-only":
@@ -211,14 +211,14 @@ func (m *model) setMore(key, val string, n uint64, yes bool, d time.Duration) er
 	case "lasted":
 		v.Restore.Lasted = d
 	case "unproved":
-		v.Restore.Unproved = yes
+		v.Restore.Unverified = yes
 	case "differs":
 		v.Restore.Differs = val
 	case "accepted":
 		v.Restore.Accepted = yes
 	case "tail":
 		if val == "failed" {
-			v.Tail, v.Epoch.State = TailFailed, EpochSpent
+			v.Tail, v.Epoch.State = TailFailed, EpochEnded
 		}
 	case "drained":
 		v.Drained = yes
@@ -227,9 +227,9 @@ func (m *model) setMore(key, val string, n uint64, yes bool, d time.Duration) er
 	case "left":
 		v.Switch.Left = d
 	case "approaching":
-		v.Switch.Approaching = yes
+		v.Switch.CatchingUp = yes
 	case "far":
-		v.Switch.Approaching, v.Switch.Far = false, yes
+		v.Switch.CatchingUp, v.Switch.TooFarBehind = false, yes
 	case "drain-left":
 		v.Switch.DrainLeft = d
 	case "stopping":
@@ -272,7 +272,7 @@ func (m *model) peer(line string) {
 		case w == "declined":
 			p.Declined = true
 		case w == "unproved":
-			p.Unproved = true
+			p.Unverified = true
 		case w == "rebuilding":
 			p.Rebuilding = true
 		case w == "witness":

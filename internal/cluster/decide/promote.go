@@ -17,7 +17,7 @@ func (p *plan) lead() {
 	if to := v.lessLaggedPeer(); to != 0 && p.stepDownTo(to, "this server has a larger backlog than another member") {
 		return
 	}
-	if v.Restore.Unproved && !v.Engine.Dirty && v.Switch == nil && p.yieldIfBetter("its data has not been verified against another member yet") {
+	if v.Restore.Unverified && !v.Engine.Dirty && v.Switch == nil && p.yieldIfBetter("its data has not been verified against another member yet") {
 		return
 	}
 	if !v.current() && v.Epoch.State != EpochProposed {
@@ -224,7 +224,7 @@ func (v *View) switchOutcome() (bool, Problem) {
 			Hint: "long transactions or a slow target delay it; allow more time"}
 	case !v.Lead.Self:
 		return false, Problem{} // the transfer is in progress
-	case s.Far && v.Gate == GateOpen:
+	case s.TooFarBehind && v.Gate == GateOpen:
 		return true, targetBehind
 	case !t.Alive || !t.Able:
 		return true, Problem{Name: "target_lost", Reason: "the target has become unable to lead", Hint: "see its problems in 'phxsql status'"}
@@ -247,7 +247,7 @@ func (p *plan) release() {
 	}
 	t, _ := v.peer(s.Target)
 	switch {
-	case v.Gate == GateOpen && s.Approaching:
+	case v.Gate == GateOpen && s.CatchingUp:
 	case v.Gate == GateOpen && s.DrainLeft > 0:
 		p.do(Drain{})
 	case v.Gate == GateDraining && !v.Drained && s.DrainLeft > 0:

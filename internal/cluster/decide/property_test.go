@@ -39,14 +39,14 @@ func anyView(t *rapid.T) View {
 			Replica: pick[ReplicaState](t, "replica", 3), ReplicaWait: left(t, "replica-wait"),
 			Writable: yes(t, "writable"), Events: yes(t, "events"), Dirty: yes(t, "dirty"),
 			Applied: yes(t, "applied"), Behind: uint64(rapid.IntRange(0, 9000).Draw(t, "behind")), Lagging: left(t, "lagging"),
-			Stranded: yes(t, "stranded"), Fenced: yes(t, "fenced"),
+			StuckAfterDiskFull: yes(t, "stranded"), Fenced: yes(t, "fenced"),
 			Errant: rapid.SampledFrom([]string{"", "", "", "x:1"}).Draw(t, "errant"),
 		},
 		Tail: pick[Tail](t, "tail", 3), Gate: pick[Gate](t, "gate", 3), Drained: yes(t, "drained"), Reads: yes(t, "reads"),
 		Stopping: rapid.IntRange(0, 7).Draw(t, "stopping") == 0, StopLeft: left(t, "stop-left"),
 		Restore: Rebuild{
-			Need:  rapid.SampledFrom([]Need{NeedNothing, NeedNothing, NeedPlace, NeedCopy, NeedFresh}).Draw(t, "need"),
-			Ready: rapid.IntRange(0, 5).Draw(t, "copied") == 0, Unproved: rapid.IntRange(0, 3).Draw(t, "unproved") == 0,
+			Need:  rapid.SampledFrom([]Need{NeedNothing, NeedNothing, NeedReposition, NeedCopy, NeedFresh}).Draw(t, "need"),
+			Ready: rapid.IntRange(0, 5).Draw(t, "copied") == 0, Unverified: rapid.IntRange(0, 3).Draw(t, "unproved") == 0,
 			Differs: rapid.SampledFrom([]string{"", "", "", "rows"}).Draw(t, "differs"), Accepted: rapid.IntRange(0, 3).Draw(t, "chosen") == 0,
 		},
 		Busy: rapid.SampledFrom([]Kind{"", "", KindStartEngine, KindMakeReadOnly, KindAttachTail}).Draw(t, "busy"),
@@ -55,7 +55,7 @@ func anyView(t *rapid.T) View {
 	if yes(t, "switch") {
 		v.Switch = &Switchover{
 			Target: paxos.NodeID(rapid.IntRange(0, 4).Draw(t, "target")), Accepted: yes(t, "accepted"),
-			Approaching: yes(t, "approaching"), Far: yes(t, "far"),
+			CatchingUp: yes(t, "approaching"), TooFarBehind: yes(t, "far"),
 			Left: left(t, "left"), DrainLeft: left(t, "drain-left"),
 		}
 	}
@@ -63,7 +63,7 @@ func anyView(t *rapid.T) View {
 		v.Peers = append(v.Peers, Peer{
 			ID: id, Role: pick[paxos.Role](t, "peer-role", 3) + 1, Alive: yes(t, "alive"), Able: yes(t, "able"),
 			Gate: yes(t, "peer-gate"), Applied: yes(t, "peer-applied"), Declined: yes(t, "declined"),
-			Unproved: yes(t, "peer-unproved"), Current: yes(t, "current"),
+			Unverified: yes(t, "peer-unproved"), Current: yes(t, "current"),
 			Near: yes(t, "near"), Behind: uint64(rapid.IntRange(0, 9000).Draw(t, "peer-behind")),
 		})
 	}
@@ -96,7 +96,7 @@ func TestInvariantsHoldForAnyView(t *testing.T) {
 				reads = false
 			}
 		}
-		if reads && (v.Restore.Unproved || v.Restore.Differs != "") {
+		if reads && (v.Restore.Unverified || v.Restore.Differs != "") {
 			t.Fatalf("a node serves data that differs or is unverified: %v", acts)
 		}
 		if gate != GateClosed && (!v.Lead.Self || !v.Lead.Lease || !v.current()) {
@@ -136,7 +136,7 @@ func (m *model) disturb(t *rapid.T) {
 		}
 		v.Switch.DrainLeft = left(t, "drain-left")
 		v.Switch.Left = left(t, "left")
-		v.Switch.Approaching, v.Switch.Far = yes(t, "approaching"), yes(t, "far")
+		v.Switch.CatchingUp, v.Switch.TooFarBehind = yes(t, "approaching"), yes(t, "far")
 	case 10:
 		v.ReadOnly = !v.ReadOnly
 	}

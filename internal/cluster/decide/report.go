@@ -61,11 +61,11 @@ func (v *View) problems() []Problem {
 		}
 		add(Rebuilding, v.Restore.Reason, text)
 	}
-	if v.Restore.Unproved && !v.Restore.active() {
+	if v.Restore.Unverified && !v.Restore.active() {
 		reason, hint := "the server's data is new: it is verified against the master before it serves reads",
 			"this is automatic: 'phxsql status' shows the progress"
-		if v.Restore.Proof != "" {
-			reason, hint = "the server's data is new, and cannot be verified against another member now: "+v.Restore.Proof,
+		if v.Restore.VerifyBlocker != "" {
+			reason, hint = "the server's data is new, and cannot be verified against another member now: "+v.Restore.VerifyBlocker,
 				"retried automatically; a master must be serving and able to reach this node"
 		}
 		add("unproved", reason, hint)
@@ -73,7 +73,7 @@ func (v *View) problems() []Problem {
 	if e.Replica == ReplicaBroken && !e.Retrying {
 		add("replication_stopped", e.ReplicaError, "retried automatically; see the server's error log")
 	}
-	if e.Replica == ReplicaRunning && e.Still > stallThreshold {
+	if e.Replica == ReplicaRunning && e.StalledFor > stallThreshold {
 		add("replication_stands", fmt.Sprintf("the server is lagging and has applied no transaction for more than %v", stallThreshold),
 			"this is normal during a long transaction; otherwise a client of the read-only port may hold a lock: see the server's process list")
 	}

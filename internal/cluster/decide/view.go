@@ -96,7 +96,7 @@ const (
 	EpochNone     EpochState = iota // not proposed
 	EpochProposed                   // proposed, outcome unknown
 	EpochChosen                     // chosen, and read back from the log
-	EpochSpent                      // unusable, because the semi-sync replica (the tail) of this epoch has stopped
+	EpochEnded                      // unusable, because the semi-sync replica (the tail) of this epoch has stopped
 )
 
 // Epoch describes this node's epoch and the newest epoch in the log.
@@ -171,11 +171,11 @@ type Engine struct {
 	// Lagging is how long this leader has waited for its server to apply the transactions of
 	// earlier masters.
 	Lagging time.Duration
-	// Still is how long the server has applied nothing although it has a backlog.
-	Still time.Duration
-	// Stranded is set if the server's data disk was full and has free space again, but the server
-	// has not resumed applying its backlog.
-	Stranded bool
+	// StalledFor is how long the server has applied nothing although it has a backlog.
+	StalledFor time.Duration
+	// StuckAfterDiskFull is set if the server's data disk was full and has free space again, but
+	// the server has not resumed applying its backlog.
+	StuckAfterDiskFull bool
 	// Errant is the set of GTIDs that the server has executed but that are not in the log. It is
 	// computed only when the log is up to date, and is empty if there are no errant transactions.
 	Errant string
@@ -187,9 +187,9 @@ type Need uint8
 // The kinds of rebuild.
 const (
 	NeedNothing Need = iota
-	// NeedPlace means that the other members have trimmed entries that this node's log lacks. The
-	// log must be repositioned to start after the server's transactions.
-	NeedPlace
+	// NeedReposition means that the other members have trimmed entries that this node's log lacks.
+	// The log must be repositioned to start after the server's transactions.
+	NeedReposition
 	// NeedCopy means that the server needs a clone of another member. Either the server lacks
 	// transactions that all members have trimmed from their logs, or it has errant transactions.
 	NeedCopy
@@ -206,15 +206,16 @@ type Rebuild struct {
 	Lasted time.Duration
 	// Ready is set when a complete clone of another member is waiting next to the server's data.
 	Ready bool
-	// Unproved is set if the server's data is new and has not been compared with another member's
-	// yet. Proof is why the comparison cannot run; it is empty while the comparison is running.
-	Unproved bool
-	Proof    string
+	// Unverified is set if the server's data is new and has not been compared with another member's
+	// yet. VerifyBlocker is why the comparison cannot run; it is empty while the comparison is
+	// running.
+	Unverified    bool
+	VerifyBlocker string
 	// Differs is why the server's data is known to differ from the master's data. It is empty if no
 	// difference is known.
 	Differs string
 	// Accepted is set if an operator has chosen this node as the next master, although its data
-	// differs from the master's (Differs) or is unverified (Unproved).
+	// differs from the master's (Differs) or is unverified (Unverified).
 	Accepted bool
 }
 
@@ -232,7 +233,7 @@ const SettledAfter = 3 * time.Second
 func (v *View) lastFollower() bool {
 	e, r := v.Engine, v.Restore
 	could := v.Member && v.Role == paxos.Voter && !v.Lead.Self && e.State == EngineRunning && e.Replica == ReplicaRunning &&
-		e.Errant == "" && !r.Unproved && r.Differs == "" && e.Behind <= MaxSwitchBehind
+		e.Errant == "" && !r.Unverified && r.Differs == "" && e.Behind <= MaxSwitchBehind
 	if r.Need != NeedCopy || r.Ready || !could {
 		return false
 	}
@@ -322,8 +323,8 @@ type Peer struct {
 	Current bool
 	// Applied is set if the peer has applied everything in this node's log.
 	Applied bool
-	// Unproved is set if the peer's data is new and has not been verified.
-	Unproved bool
+	// Unverified is set if the peer's data is new and has not been verified.
+	Unverified bool
 	// Rebuilding is set if the peer needs a clone of another member.
 	Rebuilding bool
 	// Declined is set if a recent leadership transfer to the peer has failed.
@@ -336,10 +337,10 @@ type Peer struct {
 type Switchover struct {
 	Target   paxos.NodeID // zero means the best follower
 	Accepted bool
-	// Approaching is set in the first phase of the switchover, in which the target applies most of
-	// its backlog while clients continue to write. Far is set if the target did not catch up in
-	// time.
-	Approaching, Far bool
+	// CatchingUp is set in the first phase of the switchover, in which the target applies most of
+	// its backlog while clients continue to write. TooFarBehind is set if the target did not catch
+	// up in time.
+	CatchingUp, TooFarBehind bool
 	// Left is the time until the request times out. DrainLeft is the time until open transactions
 	// are aborted.
 	Left      time.Duration

@@ -105,8 +105,11 @@ func idOf(path string) fileID {
 	return fileID{st.Ino, st.Ctim}
 }
 
-// CheckUnchanged returns an error if the mysqld program now belongs to a different release series
-// than when the installation was found. An upgrade of the system's packages can cause this.
+// ErrSeriesChanged means that the mysqld program now belongs to a different release series than when
+// the installation was found. An upgrade of the system's packages can cause this.
+var ErrSeriesChanged = errors.New("replaced by another series")
+
+// CheckUnchanged returns ErrSeriesChanged if the mysqld program has changed its release series.
 func (in Install) CheckUnchanged(ctx context.Context) error {
 	if in.file == (fileID{}) || in.file == idOf(in.Server) {
 		return nil
@@ -115,9 +118,9 @@ func (in Install) CheckUnchanged(ctx context.Context) error {
 	if err != nil || now.Version.Series() == in.Version.Series() {
 		return err
 	}
-	return fmt.Errorf("%s was replaced by another series: it is %s, but the node runs %s "+
-		"(hint: reinstall MySQL %[3]s; or run 'phxsql engine upgrade --new-series --local' on this machine, and restart the node)",
-		in.Server, now.Version, in.Version.Series())
+	return fmt.Errorf("%s was %w: it is %s, but the node runs %s "+
+		"(hint: reinstall MySQL %[4]s; or run 'phxsql engine upgrade --new-series --local' on this machine, and restart the node)",
+		in.Server, ErrSeriesChanged, now.Version, in.Version.Series())
 }
 
 // Private reports whether the programs run with their own dynamic loader and libraries. This is the

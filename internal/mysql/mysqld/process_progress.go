@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
-// errNoProgress aborts the start of a server that neither responds nor makes progress.
-var errNoProgress = errors.New("it has stopped making progress")
+// ErrNoProgress aborts the start of a server that neither responds nor makes progress.
+var ErrNoProgress = errors.New("it does not respond, and has made no progress")
 
 // resourceUsage is the cumulative CPU time and I/O of a process. Crash recovery may take hours; it
 // is considered to make progress as long as these counters grow.
@@ -54,7 +54,7 @@ func withProgressTimeout(ctx context.Context, timeout time.Duration, sample func
 				idle = 0
 			}
 			if last, at = now, time.Now(); idle >= timeout {
-				cancel(errNoProgress)
+				cancel(ErrNoProgress)
 				return
 			}
 		}

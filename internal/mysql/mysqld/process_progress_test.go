@@ -25,7 +25,7 @@ func TestLongRecoveryDoesNotTimeOutWhileProgressing(t *testing.T) {
 		if took := time.Since(began); took < recovery+9*time.Minute || took > recovery+12*time.Minute {
 			t.Errorf("given up after %v", took)
 		}
-		if !errors.Is(context.Cause(ctx), errNoProgress) {
+		if !errors.Is(context.Cause(ctx), ErrNoProgress) {
 			t.Errorf("the reason is %v", context.Cause(ctx))
 		}
 	})

@@ -339,8 +339,8 @@ func (s *Server) waitReady(ctx context.Context, p *process, offset int64) error 
 	switch {
 	case !p.running():
 		return fmt.Errorf("start mysqld: it exited immediately, %s: %s (hint: see %s)", p.reason(), lastErrors(s.errorLog, offset), s.errorLog)
-	case !ready && errors.Is(context.Cause(ctx), errNoProgress):
-		return fmt.Errorf("start mysqld: it does not respond, and has made no progress for %v: %w (hint: see %s)", s.cfg.StartTimeout, last, s.errorLog)
+	case !ready && errors.Is(context.Cause(ctx), ErrNoProgress):
+		return fmt.Errorf("start mysqld: %w for %v: %w (hint: see %s)", ErrNoProgress, s.cfg.StartTimeout, last, s.errorLog)
 	case !ready:
 		return fmt.Errorf("start mysqld: %w", context.Cause(ctx))
 	}

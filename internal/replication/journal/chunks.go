@@ -11,19 +11,19 @@ import (
 // Chunks reads a large transaction, which is split over several log entries, one chunk at a time.
 // It is used after the transaction's last chunk has been chosen.
 type Chunks struct {
-	log  Log
-	fold fold // the classification state, which identifies the next chunk of the transaction
-	at   paxos.Instance
-	last paxos.Instance
-	v    entry.Value
-	rest []byte // unread part of the current chunk, for Read
+	log        Log
+	classifier classifier // the classification state, which identifies the next chunk of the transaction
+	at         paxos.Instance
+	last       paxos.Instance
+	v          entry.Value
+	rest       []byte // unread part of the current chunk, for Read
 }
 
 // newChunks returns a reader for the chunks of transaction t. The last argument is the instance of
 // the final chunk. That chunk must be the value most recently applied to f.
-func newChunks(log Log, f fold, t entry.Txn, last paxos.Instance) *Chunks {
+func newChunks(log Log, f classifier, t entry.Txn, last paxos.Instance) *Chunks {
 	f.open, f.txn, f.next = true, t, 0
-	return &Chunks{log: log, fold: f, at: f.first, last: last}
+	return &Chunks{log: log, classifier: f, at: f.first, last: last}
 }
 
 // Next returns the events of the next chunk, which are valid until the next call. It returns io.EOF
@@ -40,15 +40,15 @@ func (c *Chunks) Next() ([]byte, error) {
 		if err := c.v.Decode(e.Data); err != nil {
 			return nil, fmt.Errorf("read chunk at %d: %w", c.at, err)
 		}
-		if !c.fold.continues(&c.v) {
+		if !c.classifier.continues(&c.v) {
 			continue // skip a void value between two chunks
 		}
 		c.at++
-		c.fold.next += uint64(len(c.v.Events))
+		c.classifier.next += uint64(len(c.v.Events))
 		return c.v.Events, nil
 	}
-	if t := &c.fold.txn; c.fold.next != t.Size {
-		return nil, fmt.Errorf("chunks of %v hold %d bytes, want %d: %w", t.GTID, c.fold.next, t.Size, entry.ErrMalformed)
+	if t := &c.classifier.txn; c.classifier.next != t.Size {
+		return nil, fmt.Errorf("chunks of %v hold %d bytes, want %d: %w", t.GTID, c.classifier.next, t.Size, entry.ErrMalformed)
 	}
 	return nil, io.EOF
 }

@@ -22,8 +22,8 @@ type Commit struct {
 	Known  bool
 }
 
-// ErrForgotten means that the requested position is older than the journal's retained state.
-var ErrForgotten = errors.New("that part of the log has been trimmed")
+// ErrTrimmed means that the requested position is older than the journal's retained state.
+var ErrTrimmed = errors.New("that part of the log has been trimmed")
 
 // epochs lists the first instances of the latest epochs, in order.
 type epochs []paxos.Instance
@@ -66,7 +66,7 @@ func EpochEnd(ctx context.Context, j *Journal, i paxos.Instance) (paxos.Instance
 		j.mu.Unlock()
 		switch {
 		case !known:
-			return 0, fmt.Errorf("find the end of the epoch at instance %d: %w", i, ErrForgotten)
+			return 0, fmt.Errorf("find the end of the epoch at instance %d: %w", i, ErrTrimmed)
 		case end != 0:
 			return end, nil
 		}
@@ -88,19 +88,19 @@ func Commits(ctx context.Context, j *Journal, after, before paxos.Instance) (fro
 	var w *walk
 	for _, c := range j.index.list {
 		if c.next >= first && c.next <= after+1 {
-			from, w = c.next, &walk{log: j.log, fold: c.fold}
+			from, w = c.next, &walk{log: j.log, classifier: c.classifier}
 		}
 	}
 	j.mu.Unlock()
 	if w == nil {
-		return 0, nil, fmt.Errorf("read the transactions after instance %d: %w", after, ErrForgotten)
+		return 0, nil, fmt.Errorf("read the transactions after instance %d: %w", after, ErrTrimmed)
 	}
 	for i := from; i < before; i++ {
 		if err := ctx.Err(); err != nil {
 			return 0, nil, err
 		}
 		err := w.step(i, func(g gtid.GTID, events io.Reader) error {
-			if g.UUID != w.fold.epoch.ServerUUID {
+			if g.UUID != w.classifier.epoch.ServerUUID {
 				return nil
 			}
 			c := Commit{Instance: i, GTID: g}

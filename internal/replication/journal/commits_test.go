@@ -71,7 +71,7 @@ func TestCommitListOmitsVoidAndForeignTransactions(t *testing.T) {
 		t.Errorf("connection 7 has committed %v after instance 2, want 3", got)
 	}
 	l.Trim(5)
-	if _, _, err := Commits(t.Context(), j, 2, 6); !errors.Is(err, ErrForgotten) {
+	if _, _, err := Commits(t.Context(), j, 2, 6); !errors.Is(err, ErrTrimmed) {
 		t.Errorf("a trimmed log: %v", err)
 	}
 }

@@ -29,7 +29,7 @@ func CommitTime(events io.Reader) (time.Time, error) {
 // section is the processed log between two checkpoints.
 type section struct {
 	first, last paxos.Instance
-	fold        fold
+	classifier  classifier
 	following   uint64 // total size of the values from the start of this section to the end of the log
 }
 
@@ -40,7 +40,7 @@ func sections(j *Journal) []section {
 	defer j.mu.Unlock()
 	var all []section
 	for n, c := range j.index.list {
-		s := section{c.next, j.next - 1, c.fold, j.bytes - c.bytes}
+		s := section{c.next, j.next - 1, c.classifier, j.bytes - c.bytes}
 		if n+1 < len(j.index.list) {
 			s.last = j.index.list[n+1].next - 1
 		}
@@ -56,7 +56,7 @@ var errFound = errors.New("found")
 
 // commits calls f for each transaction in the section, until f returns false.
 func (s section) commits(log Log, f func(paxos.Instance, gtid.GTID, time.Time) bool) error {
-	w := walk{log: log, fold: s.fold}
+	w := walk{log: log, classifier: s.classifier}
 	for i := s.first; i <= s.last; i++ {
 		err := w.step(i, func(g gtid.GTID, events io.Reader) error {
 			at, err := CommitTime(events)

@@ -11,15 +11,15 @@ import (
 // Cursor reads the log for one replica and tracks the gaps in the replica's GTID set. It is not safe
 // for concurrent use.
 type Cursor struct {
-	journal   *Journal
-	log       Log
-	start     checkpoint
-	forgotten *gtid.Set
-	gaps      gaps
-	next      paxos.Instance
-	fold      fold
-	settings  *Settings
-	value     entry.Value
+	journal    *Journal
+	log        Log
+	start      checkpoint
+	forgotten  *gtid.Set
+	gaps       gaps
+	next       paxos.Instance
+	classifier classifier
+	settings   *Settings
+	value      entry.Value
 }
 
 // Point is a log instance, with the epoch and the settings that are in effect there.
@@ -32,13 +32,13 @@ type Point struct {
 // Resume returns a cursor positioned at or before the first transaction that is missing from a
 // replica's executed set. It returns a *TrimmedError if the log no longer has what the replica needs.
 func Resume(j *Journal, executed *gtid.Set) (*Cursor, error) {
-	at, forgotten, proof, err := j.start(executed)
+	at, forgotten, ordered, err := j.start(executed)
 	if err != nil {
 		return nil, err
 	}
 	return &Cursor{
-		journal: j, log: j.log, start: at, forgotten: forgotten, gaps: newGaps(executed, proof, at.executed),
-		next: at.next, fold: at.fold, settings: cmp.Or(at.settings, &Settings{}),
+		journal: j, log: j.log, start: at, forgotten: forgotten, gaps: newGaps(executed, ordered, at.executed),
+		next: at.next, classifier: at.classifier, settings: cmp.Or(at.settings, &Settings{}),
 	}, nil
 }
 
@@ -53,7 +53,7 @@ func (c *Cursor) Next() paxos.Instance { return c.next }
 // Point returns the instance that Read has consumed last, with the epoch and the settings in effect
 // there.
 func (c *Cursor) Point() Point {
-	return Point{Instance: c.next - 1, Epoch: c.fold.epoch.Instance, Settings: c.settings}
+	return Point{Instance: c.next - 1, Epoch: c.classifier.epoch.Instance, Settings: c.settings}
 }
 
 // Read consumes the next instance, which must be chosen. It returns the entry's value in four
@@ -80,7 +80,7 @@ func (c *Cursor) Read() (*entry.Value, error) {
 		}
 		c.settings = c.settings.with(i, change)
 	}
-	switch c.fold.apply(i, &c.value) {
+	switch c.classifier.apply(i, &c.value) {
 	case wholeTxns, finalChunk, notice, epochStart:
 		return &c.value, nil
 	}
@@ -89,7 +89,7 @@ func (c *Cursor) Read() (*entry.Value, error) {
 
 // Chunks returns a reader for all chunks of a large transaction. Call it directly after Read has
 // returned that transaction's last chunk.
-func (c *Cursor) Chunks() *Chunks { return newChunks(c.log, c.fold, c.value.Txns[0], c.next-1) }
+func (c *Cursor) Chunks() *Chunks { return newChunks(c.log, c.classifier, c.value.Txns[0], c.next-1) }
 
 // Pass advances the cursor past a transaction, and reports whether the replica already has that
 // transaction. It must be called for every transaction that Read returns, in order.
@@ -105,5 +105,5 @@ func (c *Cursor) InGap() bool { return c.gaps.within() }
 // after a restart. Such an XA PREPARE is returned only if the replica also lacks the matching XA
 // COMMIT or XA ROLLBACK. Otherwise the XA transaction is complete, and must not be sent again.
 func (c *Cursor) Undecided() (*gtid.Set, error) {
-	return findUndecided(c.log, c.start, c.gaps.have, c.gaps.proof)
+	return findUndecided(c.log, c.start, c.gaps.have, c.gaps.ordered, Voided(c.journal))
 }

@@ -140,9 +140,9 @@ type File struct{ Number, Size uint64 }
 
 // binlogFiles tracks the files of the cluster's binlog. It is guarded by the journal's mu.
 type binlogFiles struct {
-	files Files
-	ended []File // rotated files that can still be read in full
-	based uint64 // the number of the file that was current at the log position where the journal started
+	files    Files
+	ended    []File // rotated files that can still be read in full
+	baseFile uint64 // the number of the file that was current at the log position where the journal started
 }
 
 // setFiles updates the current coordinates.
@@ -191,7 +191,7 @@ func (j *Journal) Binlog() Binlog {
 		for len(b.Files) > 1 && !c.files.before(b.Files[0].Number) {
 			b.Files = b.Files[1:]
 		}
-		b.Partial = j.files.Number == j.based && !c.files.before(j.based)
+		b.Partial = j.files.Number == j.baseFile && !c.files.before(j.baseFile)
 	}
 	return b
 }

@@ -1,10 +1,6 @@
 package journal
 
-import (
-	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/queryevent"
-	"github.com/phxsql/phxsql/internal/replication/entry"
-)
+import "github.com/phxsql/phxsql/internal/mysql/gtid"
 
 // A crash can leave gaps in a server's GTID set. A server persists a GTID together with the
 // transaction's rows. If a transaction writes no rows, its GTID is stored only in the binary log,
@@ -23,19 +19,19 @@ import (
 // gaps detects the gaps in a replica's GTID set while the log is sent to that replica. The log
 // reader is in a gap if the replica has already executed a transaction that comes later in the log.
 type gaps struct {
-	have   *gtid.Set // the replica's executed set
-	proof  *gtid.Set // the executed transactions that show how far the replica has applied the log; see Journal.proof
-	passed *gtid.Set // the transactions in gaps.proof that the log reader has already passed
-	left   uint64    // the number of transactions in gaps.proof that the log reader has not passed yet
+	have    *gtid.Set // the replica's executed set
+	ordered *gtid.Set // the executed transactions that show how far the replica has applied the log; see Journal.orderedGTIDs
+	passed  *gtid.Set // the transactions in gaps.ordered that the log reader has already passed
+	left    uint64    // the number of transactions in gaps.ordered that the log reader has not passed yet
 }
 
 // newGaps returns a tracker for the gaps in a replica's GTID set. The parameter have is the
-// replica's executed set. The parameter proof is the subset that shows how far the replica has
-// executed the log; see Journal.proof. The parameter before holds the transactions that precede the
-// position at which reading starts.
-func newGaps(have, proof, before *gtid.Set) gaps {
-	later := proof.Minus(before)
-	return gaps{have: have, proof: proof, passed: before.Clone(), left: later.Count()}
+// replica's executed set. The parameter ordered is the subset that shows how far the replica has
+// executed the log; see Journal.orderedGTIDs. The parameter before holds the transactions that
+// precede the position at which reading starts.
+func newGaps(have, ordered, before *gtid.Set) gaps {
+	later := ordered.Minus(before)
+	return gaps{have: have, ordered: ordered, passed: before.Clone(), left: later.Count()}
 }
 
 // has reports whether the replica has the given transaction. It also records that the log reader
@@ -44,7 +40,7 @@ func (h *gaps) has(g gtid.GTID) bool {
 	if !h.have.Contains(g) {
 		return false
 	}
-	if h.left > 0 && h.proof.Contains(g) && h.passed.Add(g) {
+	if h.left > 0 && h.ordered.Contains(g) && h.passed.Add(g) {
 		h.left--
 	}
 	return true
@@ -54,28 +50,15 @@ func (h *gaps) has(g gtid.GTID) bool {
 // that comes later in the log.
 func (h *gaps) within() bool { return h.left > 0 }
 
-// proof returns the part of a server's GTID set that shows how far the server has executed the log.
-// A server commits in log order, so having a transaction proves that it has executed all earlier
-// ones. The result omits empty and errant transactions, because a server can have those out of log
-// order. The caller holds mu.
-func (j *Journal) proof(set *gtid.Set) *gtid.Set {
+// orderedGTIDs returns the part of a server's GTID set that shows how far the server has executed
+// the log. A server commits in log order, so having a transaction proves that it has executed all
+// earlier ones. The result omits empty and errant transactions, because a server can have those out
+// of log order. The caller holds mu.
+func (j *Journal) orderedGTIDs(set *gtid.Set) *gtid.Set {
 	p := set.Minus(j.empty)
 	if !j.executed.ContainsSet(p) {
 		errant := p.Minus(j.executed)
 		p.Subtract(errant)
 	}
 	return p
-}
-
-// emptyTransactions lists the empty transactions of a valid value.
-func emptyTransactions(v *entry.Value) []gtid.GTID {
-	var list []gtid.GTID
-	rest := v.Events
-	for k := range v.Txns {
-		if queryevent.IsEmpty(rest[:v.Txns[k].Size]) {
-			list = append(list, v.Txns[k].GTID)
-		}
-		rest = rest[v.Txns[k].Size:]
-	}
-	return list
 }

@@ -24,13 +24,13 @@ const (
 	checkpointCost = 16
 )
 
-// checkpoint is the journal's state just before an instance. It is immutable.
+// checkpoint is the journal's state just before an instance. Only Journal.undoVoided changes it.
 type checkpoint struct {
-	next     paxos.Instance // the first instance that is not in the state
-	fold     fold
-	executed *gtid.Set
-	members  []byte // the newest membership, encoded
-	bytes    uint64 // total size of the values processed so far
+	next       paxos.Instance // the first instance that is not in the state
+	classifier classifier
+	executed   *gtid.Set
+	members    []byte // the newest membership, encoded
+	bytes      uint64 // total size of the values processed so far
 	// undecided is the instance at which the oldest undecided XA transaction begins, or 0 if there
 	// is no such transaction. An XA transaction is undecided if it is prepared, but not yet
 	// committed or rolled back.
@@ -42,7 +42,7 @@ type checkpoint struct {
 
 func (c *checkpoint) base() Base {
 	return Base{
-		Next: c.next, Executed: c.executed.Clone(), Epoch: c.fold.epoch, Members: c.members, Settings: c.settings, Disabled: c.disabled,
+		Next: c.next, Executed: c.executed.Clone(), Epoch: c.classifier.epoch, Members: c.members, Settings: c.settings, Disabled: c.disabled,
 		Files: c.files,
 	}
 }
@@ -112,8 +112,8 @@ func (x *index) within(set *gtid.Set) int {
 }
 
 // find returns the checkpoint at which a replica starts reading: the newest untrimmed checkpoint
-// whose transactions are all in the replica's GTID set. The parameter proof holds those of the
-// replica's GTIDs that show how far it has applied the log; see Journal.proof.
+// whose transactions are all in the replica's GTID set. The parameter ordered holds those of the
+// replica's GTIDs that show how far it has applied the log; see Journal.orderedGTIDs.
 //
 // If there is no such checkpoint, the replica lacks the GTIDs of some trimmed transactions. If it
 // also has a later transaction, it must have executed the trimmed transactions, and lost only their
@@ -121,7 +121,7 @@ func (x *index) within(set *gtid.Set) int {
 // checkpoint and the lost GTIDs. The lost GTIDs never belong to XA transactions that are still
 // prepared, because those are never trimmed. If the replica has no later transaction, or a lost
 // GTID is tagged, find returns a *TrimmedError.
-func (x *index) find(set, proof *gtid.Set, first paxos.Instance) (at checkpoint, forgotten *gtid.Set, err error) {
+func (x *index) find(set, ordered *gtid.Set, first paxos.Instance) (at checkpoint, forgotten *gtid.Set, err error) {
 	n := x.within(set)
 	if n > 0 && x.list[n-1].next >= first {
 		return x.list[n-1], &gtid.Set{}, nil
@@ -131,7 +131,7 @@ func (x *index) find(set, proof *gtid.Set, first paxos.Instance) (at checkpoint,
 		if c.next < first {
 			continue
 		}
-		if c.executed.ContainsSet(proof) || tagged(missing) {
+		if c.executed.ContainsSet(ordered) || tagged(missing) {
 			break
 		}
 		return c, missing, nil

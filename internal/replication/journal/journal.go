@@ -45,29 +45,30 @@ type Journal struct {
 	// advancing is held by the goroutine that reads the log. The other mutex, mu, guards the shared
 	// state, and is never held while the log is read.
 	advancing sync.Mutex
-	value     entry.Value // reused decoding buffer; this field and the next two are guarded by advancing
+	value     entry.Value // reused decoding buffer; this field and the others in its group are guarded by advancing
 	xa        queryevent.XAReader
 	largeXA   bool                     // the unfinished chunked transaction may be an XA transaction
 	large     []queryevent.EventChange // the changes to scheduled events in the unfinished chunked transaction
+	ignored   *gtid.Set                // the voided transactions whose effects the state excludes; immutable
 
-	mu       sync.Mutex
-	next     paxos.Instance // the first unprocessed instance
-	fold     fold
-	executed *gtid.Set
-	empty    *gtid.Set // the empty transactions that this journal has processed; Journal.proof excludes them
-	before   *gtid.Set // the executed GTID set at the start of the newest epoch; immutable
-	epochs   epochs    // first instances of the latest epochs; see commits.go
-	members  []byte    // the newest membership, encoded; immutable
-	bytes    uint64    // total size of the values processed
-	counts   Counts
-	index    index
-	failed   error            // set if the log contains an entry that this program cannot read
-	disabled *DisabledEvents  // immutable
-	listen   Listener         // may be nil
-	await    func(gtid.GTID)  // called for the next valid transaction; may be nil
-	observe  func(Statement)  // called for each valid statement; may be nil
-	record   Recorder         // called for each valid transaction; may be nil
-	changed  notify.Broadcast // signaled whenever the journal advances
+	mu         sync.Mutex
+	next       paxos.Instance // the first unprocessed instance
+	classifier classifier
+	executed   *gtid.Set
+	empty      *gtid.Set // the empty transactions that this journal has processed; Journal.orderedGTIDs excludes them
+	before     *gtid.Set // the executed GTID set at the start of the newest epoch; immutable
+	epochs     epochs    // first instances of the latest epochs; see commits.go
+	members    []byte    // the newest membership, encoded; immutable
+	bytes      uint64    // total size of the values processed
+	counts     Counts
+	index      index
+	failed     error            // set if the log contains an entry that this program cannot read
+	disabled   *DisabledEvents  // immutable
+	listen     Listener         // may be nil
+	await      func(gtid.GTID)  // called for the next valid transaction; may be nil
+	observe    func(Statement)  // called for each valid statement; may be nil
+	record     Recorder         // called for each valid transaction; may be nil
+	changed    notify.Broadcast // signaled whenever the journal advances
 
 	openXA
 	binlogFiles
@@ -151,16 +152,16 @@ func (j *Journal) recordTransaction(i paxos.Instance, events []byte, statement b
 
 // begin resets the journal to a base. The caller holds mu, or has exclusive access.
 func (j *Journal) begin(b Base) {
-	j.next, j.fold, j.members = max(b.Next, 1), fold{epoch: b.Epoch}, b.Members
+	j.next, j.classifier, j.members = max(b.Next, 1), classifier{epoch: b.Epoch}, b.Members
 	j.executed, j.before, j.empty = b.Executed.Clone(), b.Executed.Clone(), &gtid.Set{}
 	j.epochs = epochs{b.Epoch.Instance}
 	j.setSettings(b.Settings)
-	j.disabled = b.Disabled
+	j.disabled, j.ignored = b.Disabled, Voided(j)
 	j.files, j.ended = b.Files, nil
 	if j.next == 1 {
 		j.files = newFile(1, 0, b.Executed.Clone())
 	}
-	j.based = j.files.Number
+	j.baseFile = j.files.Number
 	j.index = index{}
 	j.open = map[string]paxos.Instance{}
 	j.addCheckpoint()
@@ -169,7 +170,7 @@ func (j *Journal) begin(b Base) {
 // addCheckpoint adds a checkpoint of the present state.
 func (j *Journal) addCheckpoint() {
 	j.index.add(checkpoint{
-		next: j.next, fold: j.fold, executed: j.executed.Clone(), members: j.members, bytes: j.bytes, undecided: j.undecided(),
+		next: j.next, classifier: j.classifier, executed: j.executed.Clone(), members: j.members, bytes: j.bytes, undecided: j.undecided(),
 		settings: j.settings, disabled: j.disabled, files: j.files,
 	})
 }
@@ -253,24 +254,28 @@ func (j *Journal) step(i paxos.Instance) error {
 			return fmt.Errorf("follow log: instance %d: %w (was it written by a newer version of this program?)", i, err)
 		}
 	}
-	marks := j.examine(i, v)
-	events, empty := j.examineStatements(i, v)
+	if _, voids := change.Set[string(VoidKey)]; voids {
+		if err := j.undoVoided(voidedOf(j.settings.with(i, change))); err != nil {
+			return fmt.Errorf("follow log: undo the transactions voided at instance %d: %w", i, err)
+		}
+	}
+	found := j.examine(i, v)
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.apply(i, v)
 	if v.Kind == entry.Settings {
 		j.changeSettings(i, change)
 	}
-	j.decide(marks)
-	for _, g := range empty {
+	j.decide(found.xa)
+	for _, g := range found.empty {
 		j.empty.Add(g)
 	}
-	for _, c := range events {
+	for _, c := range found.events {
 		j.disabled = j.disabled.with(c)
 	}
 	j.next = i + 1
 	j.bytes += uint64(len(e.Data))
-	if j.index.note(len(e.Data)) && !j.fold.open {
+	if j.index.note(len(e.Data)) && !j.classifier.open {
 		j.addCheckpoint()
 		if j.Snapshots.due(j.bytes) {
 			j.Snapshots.add(newSnapshot(j))
@@ -281,11 +286,11 @@ func (j *Journal) step(i paxos.Instance) error {
 
 func (j *Journal) apply(i paxos.Instance, v *entry.Value) {
 	j.counts.Values++
-	switch j.fold.apply(i, v) {
+	switch j.classifier.apply(i, v) {
 	case void:
 		j.counts.Void++
 		j.logger.Warn("value_void", "instance", i, "kind", v.Kind.String(), "epoch", v.Epoch, "node", v.Node,
-			"newest_epoch", j.fold.epoch.Number)
+			"newest_epoch", j.classifier.epoch.Number)
 	case epochStart:
 		j.counts.Epochs++
 		j.before = j.executed.Clone()
@@ -391,7 +396,7 @@ func (j *Journal) Disabled() *DisabledEvents {
 func (j *Journal) Epoch() Epoch {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.fold.epoch
+	return j.classifier.epoch
 }
 
 // Counts returns the journal's counters.
@@ -410,15 +415,15 @@ func (j *Journal) Err() error {
 
 // start returns the checkpoint at which a replica with the given GTID set starts reading. The
 // result forgotten holds the GTIDs of transactions that the replica has executed, but whose GTIDs
-// it lost in a crash. The result proof holds those of the replica's GTIDs that show how far it has
-// applied the log; see Journal.proof.
-func (j *Journal) start(set *gtid.Set) (at checkpoint, forgotten, proof *gtid.Set, err error) {
+// it lost in a crash. The result ordered holds those of the replica's GTIDs that show how far it has
+// applied the log; see Journal.orderedGTIDs.
+func (j *Journal) start(set *gtid.Set) (at checkpoint, forgotten, ordered *gtid.Set, err error) {
 	first := j.log.First()
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	proof = j.proof(set)
-	at, forgotten, err = j.index.find(set, proof, first)
-	return at, forgotten, proof, err
+	ordered = j.orderedGTIDs(set)
+	at, forgotten, err = j.index.find(set, ordered, first)
+	return at, forgotten, ordered, err
 }
 
 // Moved returns a channel that is closed once the journal has advanced beyond instance i. The

@@ -1,13 +1,11 @@
 package journal
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
-	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -40,13 +38,13 @@ type undecided struct {
 // replica lacks, unless it has already executed their XA COMMIT or XA ROLLBACK. It scans the log
 // from the given checkpoint to the replica's last transaction. The replica must have executed all
 // transactions before that checkpoint.
-func findUndecided(log Log, at checkpoint, have, proof *gtid.Set) (*gtid.Set, error) {
+func findUndecided(log Log, at checkpoint, have, ordered, voided *gtid.Set) (*gtid.Set, error) {
 	u := undecided{
-		gaps: newGaps(have, proof, at.executed),
+		gaps: newGaps(have, ordered, at.executed),
 		open: map[string]gtid.GTID{}, set: &gtid.Set{},
 	}
 	defer u.xa.Close()
-	w := walk{log: log, fold: at.fold}
+	w := walk{log: log, classifier: at.classifier, voided: voided}
 	for i, end := at.next, log.Chosen(); i <= end && u.gaps.within(); i++ {
 		if err := w.step(i, u.pass); err != nil {
 			return nil, fmt.Errorf("find XA commits and rollbacks at instance %d: %w", i, err)
@@ -89,41 +87,6 @@ type xaMark struct {
 	id   string
 	kind queryevent.XAKind
 	at   paxos.Instance // the first instance of the transaction
-}
-
-// examine finds the XA PREPARE, XA COMMIT and XA ROLLBACK transactions in a log value, before the
-// journal applies that value. It may read the log, so the caller must hold j.advancing, and must
-// not hold j.mu.
-func (j *Journal) examine(i paxos.Instance, v *entry.Value) []xaMark {
-	f := j.fold
-	verdict := f.apply(i, v)
-	if v.Kind == entry.Chunk && v.Offset == 0 {
-		j.largeXA = queryevent.MayBeXA(v.Events)
-	}
-	var marks []xaMark
-	note := func(at paxos.Instance, g gtid.GTID, events io.Reader) {
-		id, kind, err := j.xa.Read(events)
-		if err != nil {
-			j.logger.Error("transaction_unreadable", "instance", i, "gtid", g.String(), "error", err)
-		}
-		if kind == queryevent.XAPrepared || kind == queryevent.XADecided {
-			marks = append(marks, xaMark{id, kind, at})
-		}
-	}
-	switch {
-	case verdict == finalChunk && j.largeXA:
-		note(f.first, v.Txns[0].GTID, newChunks(j.log, f, v.Txns[0], i))
-	case verdict == wholeTxns:
-		rest := v.Events
-		for k := range v.Txns {
-			events := rest[:v.Txns[k].Size]
-			rest = rest[v.Txns[k].Size:]
-			if queryevent.MayBeXA(events) {
-				note(i, v.Txns[k].GTID, bytes.NewReader(events))
-			}
-		}
-	}
-	return marks
 }
 
 // openXA holds the prepared, undecided XA transactions. It is guarded by the journal's mu.

@@ -12,16 +12,16 @@ import (
 
 // Prepared returns the XA transactions that must be in the prepared state on a server with the
 // given executed GTID set. The result maps each XID to the GTID of its XA PREPARE. Prepared returns
-// ErrLogShort if the log does not yet contain all transactions of the set.
+// ErrLogBehind if the log does not yet contain all transactions of the set.
 func Prepared(ctx context.Context, j *Journal, have *gtid.Set) (map[string]gtid.GTID, error) {
 	if err := j.WaitThrough(ctx, j.log.Chosen()); err != nil {
 		return nil, err
 	}
 	if !j.Contains(have) {
-		return nil, fmt.Errorf("find prepared XA transactions: %w", ErrLogShort)
+		return nil, fmt.Errorf("find prepared XA transactions: %w", ErrLogBehind)
 	}
-	at, proof := beforeUndecided(j, have)
-	gaps, open := newGaps(have, proof, at.executed), map[string]gtid.GTID{}
+	at, ordered := beforeUndecided(j, have)
+	gaps, open := newGaps(have, ordered, at.executed), map[string]gtid.GTID{}
 	var xa queryevent.XAReader
 	defer xa.Close()
 	pass := func(g gtid.GTID, events io.Reader) error {
@@ -34,7 +34,7 @@ func Prepared(ctx context.Context, j *Journal, have *gtid.Set) (map[string]gtid.
 		}
 		return err
 	}
-	w := walk{log: j.log, fold: at.fold}
+	w := walk{log: j.log, classifier: at.classifier, voided: Voided(j)}
 	for i, end := at.next, j.Through(); i <= end && gaps.within(); i++ {
 		err := ctx.Err()
 		if err == nil {
@@ -51,18 +51,18 @@ func Prepared(ctx context.Context, j *Journal, have *gtid.Set) (map[string]gtid.
 // with the given GTID set. The checkpoint precedes the server's last transaction, and the XA
 // PREPARE of every XA transaction that the server has not committed or rolled back yet. The second
 // result holds those of the server's GTIDs that show how far it has applied the log; see
-// Journal.proof.
+// Journal.orderedGTIDs.
 func beforeUndecided(j *Journal, have *gtid.Set) (checkpoint, *gtid.Set) {
 	first := j.log.First()
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	list, proof := j.index.list, j.proof(have)
-	n := max(0, sort.Search(len(list), func(i int) bool { return list[i].executed.ContainsSet(proof) })-1)
+	list, ordered := j.index.list, j.orderedGTIDs(have)
+	n := max(0, sort.Search(len(list), func(i int) bool { return list[i].executed.ContainsSet(ordered) })-1)
 	for undecided := list[n].undecided; undecided != 0 && n > 0 && list[n].next > undecided; {
 		n--
 	}
 	for n < len(list)-1 && list[n].next < first {
 		n++
 	}
-	return list[n], proof
+	return list[n], ordered
 }

@@ -101,11 +101,11 @@ func TestXATransactionsMissingFromReplicaAreFound(t *testing.T) {
 			}
 			return s
 		}
-		at, forgotten, proof, err := j.start(set(c.have))
+		at, forgotten, ordered, err := j.start(set(c.have))
 		if err != nil || !forgotten.Empty() {
 			t.Fatalf("%v: forgotten %v, %v", c.have, forgotten, err)
 		}
-		got, err := findUndecided(l, at, set(c.have), proof)
+		got, err := findUndecided(l, at, set(c.have), ordered, &gtid.Set{})
 		if err != nil || !got.Equal(set(c.want)) {
 			t.Errorf("with %v undecided %v (%v), want %v", c.have, got, err, set(c.want))
 		}

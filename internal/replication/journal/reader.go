@@ -40,19 +40,19 @@ type Visitor interface {
 // Reader reads each valid transaction once, in log order. It is not safe for concurrent use. Its
 // memory does not depend on the size of a transaction.
 type Reader struct {
-	journal   *Journal
-	log       Log
-	next      paxos.Instance
-	fold      fold
-	files     Files
-	executed  *gtid.Set
-	settings  *Settings
-	value     entry.Value
-	delivered gtid.Set // the transactions whose events a visitor has received
+	journal    *Journal
+	log        Log
+	next       paxos.Instance
+	classifier classifier
+	files      Files
+	executed   *gtid.Set
+	settings   *Settings
+	value      entry.Value
+	delivered  gtid.Set // the transactions whose events a visitor has received
 }
 
 func newReader(j *Journal, c *checkpoint) *Reader {
-	return &Reader{journal: j, log: j.log, next: c.next, fold: c.fold, files: c.files, executed: c.executed.Clone(), settings: c.settings}
+	return &Reader{journal: j, log: j.log, next: c.next, classifier: c.classifier, files: c.files, executed: c.executed.Clone(), settings: c.settings}
 }
 
 // ReadAt returns a reader that starts at the last checkpoint at or before position p. It returns a
@@ -151,7 +151,7 @@ func (r *Reader) step(i paxos.Instance, v Visitor) error {
 	if err := val.Decode(e.Data); err != nil {
 		return err
 	}
-	switch r.fold.apply(i, val) {
+	switch r.classifier.apply(i, val) {
 	case wholeTxns:
 		rest := val.Events
 		for k := range val.Txns {
@@ -164,7 +164,7 @@ func (r *Reader) step(i paxos.Instance, v Visitor) error {
 		}
 	case finalChunk:
 		t := val.Txns[0]
-		return r.transaction(&t, v, nil, newChunks(r.log, r.fold, t, i))
+		return r.transaction(&t, v, nil, newChunks(r.log, r.classifier, t, i))
 	case settingsChange:
 		return r.applySettings(i, val, v)
 	}
@@ -179,7 +179,7 @@ func (r *Reader) transaction(t *entry.Txn, v Visitor, events []byte, chunks *Chu
 		return nil
 	}
 	before := r.files
-	r.files = before.with(t.Size, r.fold.epoch.Number, r.executed)
+	r.files = before.with(t.Size, r.classifier.epoch.Number, r.executed)
 	r.executed.Add(t.GTID)
 	if r.files.Number != before.Number {
 		if err := v.File(r.files); err != nil {
@@ -241,7 +241,7 @@ func (r *Reader) applySettings(i paxos.Instance, val *entry.Value, v Visitor) er
 		}
 	}
 	before := r.files
-	r.settings, r.files = now, before.withSettings(c, r.fold.epoch.Number, r.executed)
+	r.settings, r.files = now, before.withSettings(c, r.classifier.epoch.Number, r.executed)
 	if r.files.Number != before.Number {
 		return v.File(r.files)
 	}

@@ -20,8 +20,8 @@ func (j *Journal) Held(set *gtid.Set) paxos.Instance {
 	held, undecided := paxos.Instance(0), paxos.Instance(0)
 	if set.ContainsSet(j.executed) {
 		held, undecided = j.next-1, j.undecided()
-		if j.fold.open {
-			held = j.fold.first - 1
+		if j.classifier.open {
+			held = j.classifier.first - 1
 		}
 	} else if n := j.index.within(set); n > 0 {
 		c := &j.index.list[n-1]
@@ -74,15 +74,15 @@ func (j *Journal) Locate(set *gtid.Set) (Base, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	x := &j.index
-	proof := j.proof(set)
-	at, forgotten, err := x.find(set, proof, first)
+	ordered := j.orderedGTIDs(set)
+	at, forgotten, err := x.find(set, ordered, first)
 	if err != nil || !forgotten.Empty() {
 		return at.base(), err
 	}
 	n := x.within(set)
 	undecided := x.list[n-1].undecided
 	before := func() bool { return n > 1 && x.list[n-2].next >= first }
-	if x.list[n-1].executed.ContainsSet(proof) && before() {
+	if x.list[n-1].executed.ContainsSet(ordered) && before() {
 		n--
 	}
 	for undecided != 0 && x.list[n-1].next > undecided && before() {
@@ -100,7 +100,7 @@ func (j *Journal) Distance(set *gtid.Set) (left, passed uint64, err error) {
 	first := j.log.First()
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	at, _, err := j.index.find(set, j.proof(set), first)
+	at, _, err := j.index.find(set, j.orderedGTIDs(set), first)
 	if err != nil {
 		return 0, 0, err
 	}

@@ -37,8 +37,8 @@ const (
 	maxRoutineHead = 64 << 10
 )
 
-// ErrLogShort means that a server has transactions that are not known to be chosen.
-var ErrLogShort = errors.New("the server has transactions that are not yet in the log")
+// ErrLogBehind means that a server has transactions that are not known to be chosen.
+var ErrLogBehind = errors.New("the server has transactions that are not yet in the log")
 
 // Dropped returns the routines that a server has dropped and not created again. A DROP of a missing
 // routine does not count. Dropped scans only the maxRoutineScan bytes of the log that precede the
@@ -48,14 +48,14 @@ func (j *Journal) Dropped(ctx context.Context, have *gtid.Set) ([]queryevent.Rou
 		return nil, err
 	}
 	if !j.Contains(have) {
-		return nil, fmt.Errorf("find dropped routines: %w", ErrLogShort)
+		return nil, fmt.Errorf("find dropped routines: %w", ErrLogBehind)
 	}
 	at := j.checkpointBefore(have, maxRoutineScan)
 	j.mu.Lock()
-	proof := j.proof(have)
+	ordered := j.orderedGTIDs(have)
 	j.mu.Unlock()
-	d := dropped{gaps: newGaps(have, proof, at.executed), found: map[queryevent.Routine]bool{}, head: make([]byte, maxRoutineHead)}
-	w := walk{log: j.log, fold: at.fold}
+	d := dropped{gaps: newGaps(have, ordered, at.executed), found: map[queryevent.Routine]bool{}, head: make([]byte, maxRoutineHead)}
+	w := walk{log: j.log, classifier: at.classifier, voided: Voided(j)}
 	for i, end := at.next, j.Through(); i <= end && d.gaps.within(); i++ {
 		if err := ctx.Err(); err != nil {
 			return nil, fmt.Errorf("find dropped routines: %w", err)

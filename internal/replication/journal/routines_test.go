@@ -42,7 +42,7 @@ func statusOf(collation uint16, effective bool) []byte {
 // ddl returns the events of a transaction that consists of one statement.
 func ddl(g gtid.GTID, schema, sql string, status []byte) []byte {
 	now := time.Unix(1e9, 0)
-	b := binlog.AppendGTID(nil, binlog.Transaction{GTID: g}, 1, now, 0)
+	b := binlog.AppendGTID(nil, binlog.Transaction{GTID: g, Length: 200}, 1, now, 0)
 	body := make([]byte, queryFixed)
 	body[8] = byte(len(schema))
 	binary.LittleEndian.PutUint16(body[11:], uint16(len(status)))
@@ -95,17 +95,17 @@ func TestDroppedRoutinesAreFoundInLog(t *testing.T) {
 		{"dropped", has("CREATE PROCEDURE p()", "GRANT EXECUTE ON PROCEDURE p TO u", "DROP PROCEDURE p", "CREATE TABLE t (a INT)"), "1-4", p},
 		{"of another schema", has("DROP FUNCTION IF EXISTS e.f"), "1", []queryevent.Routine{{Type: queryevent.Function, Schema: "e", Name: "f"}}},
 		{"not executed", has("CREATE PROCEDURE p()", "DROP PROCEDURE p"), "1", nil},
-		{"executed, what stands before it is forgotten", has("DROP PROCEDURE p", "DROP PROCEDURE q"), "2",
+		{"earlier GTID is missing", has("DROP PROCEDURE p", "DROP PROCEDURE q"), "2",
 			[]queryevent.Routine{{Type: queryevent.Procedure, Schema: "d", Name: "q"}}},
-		{"made again", has("DROP PROCEDURE p", "CREATE PROCEDURE d.P()", "DROP DATABASE d"), "1-3", nil},
+		{"recreated", has("DROP PROCEDURE p", "CREATE PROCEDURE d.P()", "DROP DATABASE d"), "1-3", nil},
 		{"a library", has("CREATE LIBRARY IF NOT EXISTS p LANGUAGE JAVASCRIPT AS 'x'", "DROP LIBRARY p"), "1-2",
 			[]queryevent.Routine{{Type: queryevent.Library, Schema: "d", Name: "p"}}},
-		{"a library is made again", has("DROP LIBRARY p", "CREATE LIBRARY p LANGUAGE JAVASCRIPT AS 'x'"), "1-2", nil},
+		{"a library is recreated", has("DROP LIBRARY p", "CREATE LIBRARY p LANGUAGE JAVASCRIPT AS 'x'"), "1-2", nil},
 		{"a function is made", has("DROP PROCEDURE p", "CREATE FUNCTION p() RETURNS INT RETURN 1"), "1-2", p},
-		{"made again, not executed", has("DROP PROCEDURE p", "CREATE PROCEDURE p()"), "1", p},
+		{"recreated, not executed", has("DROP PROCEDURE p", "CREATE PROCEDURE p()"), "1", p},
 		{"without effect", []logged{{sql: "DROP PROCEDURE IF EXISTS p", noop: true}}, "1", nil},
 		{"another character set", []logged{{sql: "DROP PROCEDURE p", latin1: true}}, "1", p},
-		{"characters that cannot be told", []logged{{sql: "DROP PROCEDURE p"}, {sql: "CREATE PROCEDURE ö()", latin1: true}}, "1-2", nil},
+		{"name cannot be converted", []logged{{sql: "DROP PROCEDURE p"}, {sql: "CREATE PROCEDURE ö()", latin1: true}}, "1-2", nil},
 		{"UTF-8", has("DROP PROCEDURE ö"), "1", []queryevent.Routine{{Type: queryevent.Procedure, Schema: "d", Name: "ö"}}},
 		{"a statement that cannot be read", has("DROP PROCEDURE p", "CREATE DEFINER"), "1-2", nil},
 	} {

@@ -7,10 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
-	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/paxos"
 )
 
 // A replica stores every scheduled event with the status REPLICA_SIDE_DISABLED, whether the event
@@ -97,34 +94,4 @@ func (d *DisabledEvents) with(c queryevent.EventChange) *DisabledEvents {
 		return d
 	}
 	return &DisabledEvents{names: n}
-}
-
-// examineStatements inspects a value that has not been applied yet. It returns the value's changes
-// to scheduled events, and the GTIDs of its empty transactions. The caller must hold j.advancing,
-// but not j.mu.
-func (j *Journal) examineStatements(i paxos.Instance, v *entry.Value) ([]queryevent.EventChange, []gtid.GTID) {
-	f := j.fold
-	verdict := f.apply(i, v)
-	if v.Kind == entry.Chunk && v.Offset == 0 {
-		j.large = nil
-		j.Statements.firstChunk(v.Events)
-		if c, ok := queryevent.ReadEventChange(v.Events); ok {
-			j.large = []queryevent.EventChange{c}
-		}
-	}
-	switch verdict {
-	case finalChunk:
-		return j.large, nil
-	case wholeTxns:
-		var changes []queryevent.EventChange
-		rest := v.Events
-		for k := range v.Txns {
-			if c, ok := queryevent.ReadEventChange(rest[:v.Txns[k].Size]); ok {
-				changes = append(changes, c)
-			}
-			rest = rest[v.Txns[k].Size:]
-		}
-		return changes, emptyTransactions(v)
-	}
-	return nil, nil
 }

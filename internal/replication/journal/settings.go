@@ -128,7 +128,7 @@ func (j *Journal) changeSettings(i paxos.Instance, c entry.Change) {
 	j.counts.Settings++
 	j.setSettings(now)
 	j.reportSettings(i, false)
-	if f := j.files.withSettings(c, j.fold.epoch.Number, j.executed); f.Number != j.files.Number {
+	if f := j.files.withSettings(c, j.classifier.epoch.Number, j.executed); f.Number != j.files.Number {
 		j.setFiles(f)
 		j.index.due = true // force a checkpoint: readers start at checkpoints, and earlier checkpoints may lack file coordinates
 	}
@@ -176,7 +176,7 @@ func (p *currentSettings) setSettings(s *Settings) {
 func (j *Journal) Point() Point {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return Point{Instance: j.next - 1, Epoch: j.fold.epoch.Instance, Settings: j.settings}
+	return Point{Instance: j.next - 1, Epoch: j.classifier.epoch.Instance, Settings: j.settings}
 }
 
 // Settings returns the settings in effect, and a channel that is closed when they change.

@@ -100,7 +100,7 @@ func FromSnapshot(log Log, base Base, s *Snapshot, logger *slog.Logger) *Journal
 	x.add(oldest)
 	for _, c := range s.Checkpoints[after:] {
 		x.add(checkpoint{
-			next: c.Next, fold: fold{epoch: c.Epoch}, executed: c.Executed, members: c.Members, bytes: c.Bytes, undecided: c.Undecided,
+			next: c.Next, classifier: classifier{epoch: c.Epoch}, executed: c.Executed, members: c.Members, bytes: c.Bytes, undecided: c.Undecided,
 			settings: c.Settings, disabled: c.Disabled, files: c.Files,
 		})
 	}

@@ -13,8 +13,8 @@ import (
 // describe formats the parts of a journal's state that do not depend on the positions of its
 // checkpoints.
 func describe(j *Journal) string {
-	return fmt.Sprint(j.next, j.fold.epoch, j.executed, j.empty, string(j.members), j.open, string(j.settings.Encode()), string(j.disabled.Encode()),
-		j.Binlog(), string(j.files.Encode()), j.AppliedBefore(j.fold.epoch.Number, j.executed))
+	return fmt.Sprint(j.next, j.classifier.epoch, j.executed, j.empty, string(j.members), j.open, string(j.settings.Encode()), string(j.disabled.Encode()),
+		j.Binlog(), string(j.files.Encode()), j.AppliedBefore(j.classifier.epoch.Number, j.executed))
 }
 
 // followDensely builds a journal from a log, and forces a checkpoint and a snapshot at every log
@@ -70,7 +70,7 @@ func TestResumingFromSnapshotMatchesFullReplay(t *testing.T) {
 func requireCheckpointsOf(t *testing.T, whole, resumed *Journal) {
 	t.Helper()
 	text := func(c checkpoint) string {
-		return fmt.Sprint(c.executed, c.fold.epoch, c.undecided, c.files.Position())
+		return fmt.Sprint(c.executed, c.classifier.epoch, c.undecided, c.files.Position())
 	}
 	want := map[paxos.Instance]string{}
 	for _, c := range whole.index.list {

@@ -12,7 +12,7 @@ type Transactions struct{ walk walk }
 
 // NewTransactions returns a reader that begins at base.Next.
 func NewTransactions(log Log, base Base) *Transactions {
-	return &Transactions{walk{log: log, fold: fold{epoch: base.Epoch}}}
+	return &Transactions{walk{log: log, classifier: classifier{epoch: base.Epoch}}}
 }
 
 // At calls the callback for each valid transaction that ends at instance i. At must be called for

@@ -3,6 +3,8 @@ package journal
 import (
 	"bytes"
 	"errors"
+	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
@@ -45,6 +47,63 @@ func Voided(j *Journal) *gtid.Set {
 
 // Voided reports whether a transaction is voided.
 func (c *Cursor) Voided(g gtid.GTID) bool { return Voided(c.journal).Contains(g) }
+
+// undoVoided removes the effects of newly voided transactions from the disabled events and the
+// prepared XA transactions, both in the current state and in the checkpoints. It reads the affected
+// part of the log again, with a second journal that ignores these transactions. The argument holds
+// all voided transactions. The caller holds j.advancing, but not j.mu.
+func (j *Journal) undoVoided(voided *gtid.Set) error {
+	if j.ignored.ContainsSet(voided) {
+		return nil
+	}
+	list, affected := j.checkpointsToReplay(voided.Minus(j.ignored))
+	replay := New(j.log, list[0].base(), slog.New(slog.DiscardHandler))
+	defer replay.xa.Close()
+	replay.ignored = voided
+	corrected := map[paxos.Instance]checkpoint{}
+	for i := list[0].next; i < j.next; i++ {
+		if err := replay.step(i); err != nil {
+			return err
+		}
+		if affected < len(list) && list[affected].next == i+1 {
+			corrected[i+1] = checkpoint{disabled: replay.disabled, undecided: replay.undecided()}
+			affected++
+		}
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.ignored, j.disabled, j.open = voided, replay.disabled, replay.open
+	for n := range j.index.list {
+		c := &j.index.list[n]
+		if now, ok := corrected[c.next]; ok {
+			c.disabled, c.undecided = now.disabled, now.undecided
+		}
+	}
+	return nil
+}
+
+// checkpointsToReplay returns the checkpoints from the one at which undoVoided must start. As far
+// as the log reaches back, that checkpoint precedes the given transactions, and also the XA
+// transactions that were undecided before them. The second result is the index of the first later
+// checkpoint that includes one of the given transactions, or the length of the list.
+func (j *Journal) checkpointsToReplay(voided *gtid.Set) (list []checkpoint, affected int) {
+	first := j.log.First()
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	list = j.index.list
+	for len(list) > 1 && list[0].next < first {
+		list = list[1:]
+	}
+	affected = len(list)
+	for affected > 1 && !voided.Minus(list[affected-1].executed).Equal(voided) {
+		affected--
+	}
+	n := affected - 1
+	for undecided := list[n].undecided; undecided != 0 && n > 0 && list[n].next > undecided; {
+		n--
+	}
+	return slices.Clone(list[n:]), affected - n
+}
 
 // emptyReplacement returns an empty transaction to send in place of a voided transaction. The
 // argument holds the first events of the voided transaction.

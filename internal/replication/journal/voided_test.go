@@ -2,6 +2,7 @@ package journal
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/paxos"
 )
 
 // emptiness records whether each transaction is empty.
@@ -75,5 +77,57 @@ func TestVoidedTransactionIsEmptyUnlessAlreadyRead(t *testing.T) {
 	}
 	if _, empty, err := read(nil); err != nil || !slices.Equal(empty, []bool{false, true, true}) {
 		t.Errorf("a later reader: %v, %v", empty, err)
+	}
+}
+
+// No server applies a voided transaction, so it has no effect on what the journal derives from the
+// log: the disabled events, the prepared XA transactions and the dropped routines.
+func TestVoidedTransactionsHaveNoEffect(t *testing.T) {
+	const kept, canceled = "X'61',X'',1", "X'62',X'',1"
+	l := memlog.New(t)
+	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
+	all := &gtid.Set{}
+	add := func(what, text string) paxos.Instance {
+		g := memlog.GTID(int64(all.Count()) + 1)
+		all.Add(g)
+		events := xaEvents(g.GNO, what, text)
+		switch what {
+		case "statement":
+			events = ddl(g, "d", text, statusOf(255, true))
+		case "rows": // large enough to be followed by a checkpoint
+			events = append(events, make([]byte, checkpointBytes)...)
+		}
+		return l.Add(&entry.Value{Kind: entry.Transactions, Epoch: 1, Node: 1, Events: events, Txns: []entry.Txn{{GTID: g, Size: uint64(len(events))}}})
+	}
+	prepare := add("prepare", kept)
+	add("statement", "ALTER EVENT a DISABLE")
+	add("rows", "")
+	applied := all.Clone()
+	add("commit", kept)
+	add("prepare", canceled)
+	add("statement", "ALTER EVENT a ENABLE")
+	add("rows", "")
+	add("statement", "ALTER EVENT b DISABLE")
+	add("statement", "DROP PROCEDURE p")
+	addChange(t, l, 0, string(VoidKey), all.Minus(applied).String())
+
+	j := New(l, Base{}, quiet())
+	if got, err := Prepared(t.Context(), j, all); err != nil || !maps.Equal(got, map[string]gtid.GTID{kept: memlog.GTID(1)}) {
+		t.Errorf("prepared: %v, %v", got, err)
+	}
+	if got, err := j.Dropped(t.Context(), all); err != nil || len(got) > 0 {
+		t.Errorf("dropped: %v, %v", got, err)
+	}
+	if last := j.index.list[len(j.index.list)-1]; j.Undecided() != prepare || last.undecided != prepare {
+		t.Errorf("undecided at %d, and at %d in the last checkpoint; want %d", j.Undecided(), last.undecided, prepare)
+	}
+	restarted := New(l, j.Newest(), quiet()) // starts among the voided transactions
+	if err := restarted.Advance(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for _, d := range []*DisabledEvents{j.Disabled(), restarted.Disabled()} {
+		if !d.Has("d", "a") || d.Has("d", "b") {
+			t.Errorf("disabled: %s", d.Encode())
+		}
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The scenarios in testdata/fold check which values are valid. Commands:
+// The scenarios in testdata/classifier check which values are valid. Commands:
 //
 //	epoch n=1 node=2             an Epoch value
 //	txns e=1 node=2 gno=(5,6)    a Transactions value
@@ -29,7 +29,7 @@ import (
 //	state                        what the journal knows
 //	settled                      the settings
 func TestLogValuesAreClassifiedAsValidOrVoid(t *testing.T) {
-	datadriven.Walk(t, "testdata/fold", func(t *testing.T, path string) {
+	datadriven.Walk(t, "testdata/classifier", func(t *testing.T, path string) {
 		l := memlog.New(t)
 		j := New(l, Base{}, quiet())
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -42,18 +42,18 @@ func TestLogValuesAreClassifiedAsValidOrVoid(t *testing.T) {
 			if d.Cmd == "noop" {
 				l.Append(paxos.Entry{Kind: paxos.Noop})
 			} else {
-				l.Add(storyValue(t, d))
+				l.Add(scenarioValue(t, d))
 			}
 			before := j.Counts()
 			if err := j.WaitThrough(t.Context(), l.Chosen()); err != nil {
 				t.Fatal(err)
 			}
-			return storyVerdict(before, j.Counts())
+			return scenarioResult(before, j.Counts())
 		})
 	})
 }
 
-func storyValue(t *testing.T, d *datadriven.TestData) *entry.Value {
+func scenarioValue(t *testing.T, d *datadriven.TestData) *entry.Value {
 	v := &entry.Value{}
 	var gnos []int
 	var at, length, size int
@@ -102,16 +102,16 @@ func storyValue(t *testing.T, d *datadriven.TestData) *entry.Value {
 	return v
 }
 
-func storyVerdict(a, b Counts) string {
+func scenarioResult(a, b Counts) string {
 	switch {
 	case b.Settings > a.Settings:
-		return "settles\n"
+		return "settings\n"
 	case b.Notices > a.Notices:
-		return "aside\n"
+		return "notice\n"
 	case b.Void > a.Void:
 		return "void\n"
 	case b.Epochs > a.Epochs:
-		return "begins\n"
+		return "epoch\n"
 	case b.Repeated > a.Repeated:
 		return "repeated\n"
 	case b.Transactions > a.Transactions:
@@ -139,7 +139,7 @@ func formatSettings(j *Journal) string {
 func journalState(j *Journal) string {
 	text := strings.ReplaceAll(j.Executed().String(), gtid.UUID{0xaa}.String(), "A")
 	e := j.Epoch()
-	return fmt.Sprintf("epoch %d of node %d at %d, executed %q, open chunk %v\n", e.Number, e.Node, e.Instance, text, j.fold.open)
+	return fmt.Sprintf("epoch %d of node %d at %d, executed %q, open chunk %v\n", e.Number, e.Node, e.Instance, text, j.classifier.open)
 }
 
 func TestIndexFindsNewestCheckpointForGTIDSet(t *testing.T) {
@@ -261,5 +261,5 @@ func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 func (j *Journal) AppliedBefore(epoch uint64, set *gtid.Set) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.fold.epoch.Number == epoch && set.ContainsSet(j.before)
+	return j.classifier.epoch.Number == epoch && set.ContainsSet(j.before)
 }

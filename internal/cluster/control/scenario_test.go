@@ -21,10 +21,10 @@ import (
 // switchLimit is the time after which a switchover in a test is aborted.
 const switchLimit = 15 * time.Second
 
-// story is the state of one data-driven test: a loop, its fake environment, and the result of the
+// scenario is the state of one data-driven test: a loop, its fake environment, and the result of the
 // pending request.
-type story struct {
-	w      *world
+type scenario struct {
+	w      *fakeEnv
 	l      *loop
 	answer chan error
 }
@@ -42,7 +42,7 @@ type story struct {
 //	hold ACTION          that slow action blocks until release
 //	release ACTION
 //	fail ACTION          that slow action fails from now on; without ACTION, none fails
-//	set KEY=VALUE...     sets the field lacks, has, chosen, errno or unplaced of the type world
+//	set KEY=VALUE...     sets the field lacks, has, chosen, errno or unplaced of the type fakeEnv
 //	switchover N [LIMIT] to node N; answer waits for the result
 //	answer
 //	stop                 stops the node and waits for it
@@ -61,7 +61,7 @@ func TestControlLoopScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		synctest.Test(t, func(t *testing.T) {
 			w, l := newTestLoop(t)
-			s := &story{w: w, l: l, answer: make(chan error, 1)}
+			s := &scenario{w: w, l: l, answer: make(chan error, 1)}
 			settle()
 			w.take()
 			datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -100,7 +100,7 @@ func describe(s *Snapshot) string {
 	return text
 }
 
-func (s *story) command(what string, args []string) (said string, err error) {
+func (s *scenario) command(what string, args []string) (said string, err error) {
 	w, l := s.w, s.l
 	n, _ := strconv.ParseUint(args[0], 10, 64)
 	id := paxos.NodeID(n)
@@ -197,7 +197,7 @@ func (s *story) command(what string, args []string) (said string, err error) {
 }
 
 // set changes a property of the fake environment.
-func (w *world) set(key, value string) {
+func (w *fakeEnv) set(key, value string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch key {

@@ -16,23 +16,22 @@ type Epoch struct {
 	Instance paxos.Instance
 }
 
-// verdict classifies a value of the log.
-type verdict uint8
+// valueClass classifies a value of the log.
+type valueClass uint8
 
 const (
-	void           verdict = iota // ignored
-	epochStart                    // an epoch begins
-	wholeTxns                     // valid, complete transactions
-	partialChunk                  // a chunk of a transaction that is not complete yet
-	finalChunk                    // the chunk that completes a transaction
-	notice                        // a notice, which has no effect on the state
-	settingsChange                // a settings change, which the Journal validates
-	numVerdicts    = iota
+	void           valueClass = iota // ignored
+	epochStart                       // an epoch begins
+	wholeTxns                        // valid, complete transactions
+	partialChunk                     // a chunk of a transaction that is not complete yet
+	finalChunk                       // the chunk that completes a transaction
+	notice                           // a notice, which has no effect on the state
+	settingsChange                   // a settings change, which the Journal validates
 )
 
-// fold is the state needed to classify the next log value as valid or void. The state results from
-// applying all earlier values in order. A fold is small, so it is cheap to copy.
-type fold struct {
+// classifier is the state needed to classify the next log value as valid or void. The state results
+// from applying all earlier values in order. A classifier is small, so it is cheap to copy.
+type classifier struct {
 	epoch Epoch
 
 	// These fields describe the unfinished chunked transaction. They are valid only if open is
@@ -45,7 +44,7 @@ type fold struct {
 
 // apply classifies the value at instance i and updates the state. Values must be applied in log
 // order.
-func (f *fold) apply(i paxos.Instance, v *entry.Value) verdict {
+func (f *classifier) apply(i paxos.Instance, v *entry.Value) valueClass {
 	if v.Kind.Notice() {
 		return notice
 	}
@@ -56,7 +55,7 @@ func (f *fold) apply(i paxos.Instance, v *entry.Value) verdict {
 		if v.Epoch <= f.epoch.Number {
 			return void
 		}
-		*f = fold{epoch: Epoch{Number: v.Epoch, Node: v.Node, ServerUUID: v.ServerUUID, Instance: i}}
+		*f = classifier{epoch: Epoch{Number: v.Epoch, Node: v.Node, ServerUUID: v.ServerUUID, Instance: i}}
 		return epochStart
 	}
 	if f.epoch.Number == 0 || v.Epoch != f.epoch.Number || v.Node != f.epoch.Node {
@@ -73,7 +72,7 @@ func (f *fold) apply(i paxos.Instance, v *entry.Value) verdict {
 // a new transaction, and discards any unfinished transaction. This is necessary because the
 // master's node proposes a transaction again from the start after it loses the connection to
 // mysqld.
-func (f *fold) chunk(i paxos.Instance, v *entry.Value) verdict {
+func (f *classifier) chunk(i paxos.Instance, v *entry.Value) valueClass {
 	if v.Offset == 0 {
 		f.open, f.txn, f.first, f.next = true, v.Txns[0], i, 0
 	}
@@ -90,7 +89,7 @@ func (f *fold) chunk(i paxos.Instance, v *entry.Value) verdict {
 }
 
 // continues reports whether v is the next chunk of the unfinished transaction.
-func (f *fold) continues(v *entry.Value) bool {
+func (f *classifier) continues(v *entry.Value) bool {
 	return f.open && v.Kind == entry.Chunk && v.Epoch == f.epoch.Number && v.Node == f.epoch.Node &&
 		v.Txns[0] == f.txn && v.Offset == f.next
 }
