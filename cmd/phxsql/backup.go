@@ -230,7 +230,7 @@ func checkArchive(ctx context.Context, io stdio, a *archive.Archive, keys archiv
 		problems = append(problems, fmt.Errorf("the latest point in time cannot be restored: %w", err))
 	}
 	if v.Trial.Wrong != "" {
-		problems = append(problems, fmt.Errorf("the last trial restore failed: %q", v.Trial.Wrong))
+		problems = append(problems, fmt.Errorf("the last test restore failed: %q", v.Trial.Wrong))
 	}
 	return problems, nil
 }
@@ -314,10 +314,10 @@ func backupLine(st api.Status, b api.Backup) string {
 	}
 	s += fmt.Sprintf("; the latest full backup is %s old", shortTime(max(0, st.Time.Sub(b.LastFullBackup))))
 	if b.TrialProgress != nil {
-		return s + "; a trial restore is running, " + restoreLine(restore.Progress(*b.TrialProgress))
+		return s + "; a test restore is running, " + restoreLine(restore.Progress(*b.TrialProgress))
 	}
 	if b.TrialRunning {
-		return s + "; a trial restore is running"
+		return s + "; a test restore is running"
 	}
 	return s + "; " + trialText(b.Trial, func(t time.Time) string { return shortTime(max(0, st.Time.Sub(t))) + " ago" })
 }
@@ -326,7 +326,7 @@ func backupLine(st api.Status, b api.Backup) string {
 func trialText(t *api.BackupTrial, when func(time.Time) string) string {
 	switch {
 	case t == nil:
-		return "no trial restore has run yet"
+		return "no test restore has run yet"
 	case t.Defect == "" && t.Partial:
 		return "restored on trial " + when(t.At) + "; only some rows were compared, and they matched"
 	case t.Defect == "":

@@ -35,7 +35,7 @@ test restore could not be completed.`,
 					return err
 				}
 				return output.print(std.out, res, func() {
-					fmt.Fprintf(std.out, "node %d is starting a trial restore: 'phxsql status' shows the result\n", res.Member)
+					fmt.Fprintf(std.out, "node %d is starting a test restore: 'phxsql status' shows the result\n", res.Member)
 				})
 			})
 		},
@@ -56,7 +56,7 @@ func verifyAndWait(ctx context.Context, c *api.Client, std stdio, output format)
 	case err != nil:
 		return err
 	case v.Error != "":
-		return fmt.Errorf("complete the trial restore: %q", v.Error)
+		return fmt.Errorf("complete the test restore: %q", v.Error)
 	case output == formatJSON:
 		err = printJSON(std.out, v)
 	case v.Defect != "":

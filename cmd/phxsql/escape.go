@@ -10,6 +10,7 @@ import (
 // escaper is a writer that prevents names, statements and values from controlling the user's
 // terminal. It replaces control characters with \uXXXX, a notation that is also valid in JSON.
 // Characters that change the text direction are escaped too; newlines and tabs are not.
+// A character must not be split between two writes.
 type escaper struct{ w io.Writer }
 
 func (e escaper) Write(p []byte) (int, error) {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"io"
 	"strings"
 	"testing"
 	"unicode"
@@ -27,5 +28,25 @@ func TestEscapedJSONKeepsItsValues(t *testing.T) {
 	}
 	if err := json.Unmarshal([]byte(out.String()), &got); err != nil || got != want {
 		t.Errorf("%s is read as %q, %v", &out, got, err)
+	}
+}
+
+func TestStreamedItemsAreEscapedAndPrintedAtOnce(t *testing.T) {
+	const items = 3000 // the output is longer than a typical buffer
+	var out strings.Builder
+	text := func(w io.Writer, s string) error { _, err := io.WriteString(w, s); return err }
+	err := printStream(escaper{&out}, formatText, text, func(emit func(string) error) error {
+		for range items {
+			if err := emit("\u202e"); err != nil {
+				return err
+			}
+		}
+		if n := strings.Count(out.String(), `\u202e`); n != items {
+			t.Errorf("%d of %d items are escaped and printed", n, items)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -23,7 +23,7 @@ func eventsCommand(io stdio) *cobra.Command {
 		Short: "Show a node's recent events",
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return t.use(func(c *api.Client) error { return printEvents(cmd.Context(), c, io.out, output, follow) })
+			return t.use(func(c *api.Client) error { return printEvents(cmd.Context(), c, io, output, follow) })
 		},
 	}
 	t.flags(cmd)
@@ -33,27 +33,60 @@ func eventsCommand(io stdio) *cobra.Command {
 }
 
 // printEvents prints the recent events and, if follow is set, new ones until ctx ends.
-func printEvents(ctx context.Context, c *api.Client, w io.Writer, output format, follow bool) error {
-	var after uint64
-	var wait time.Duration
-	for {
-		res, err := api.GetEvents.Call(ctx, c, api.EventsQuery{After: after, Wait: wait})
+func printEvents(ctx context.Context, c *api.Client, std stdio, output format, follow bool) error {
+	cursor := eventCursor{get: func(q api.EventsQuery) (api.EventsResult, error) { return api.GetEvents.Call(ctx, c, q) }}
+	for wait := time.Duration(0); ; wait = 30 * time.Second {
+		events, gap, err := cursor.next(wait)
 		if err != nil {
 			if follow && ctx.Err() != nil {
 				return nil //nolint:nilerr // an interrupt is the normal end of --follow
 			}
 			return err
 		}
-		for _, e := range res.Events {
-			if err := printEvent(w, e, output); err != nil {
+		if gap {
+			fmt.Fprintln(std.err, "warning: the sequence of events is interrupted: another node responds, the node has restarted, or it has dropped events")
+		}
+		for _, e := range events {
+			if err := printEvent(std.out, e, output); err != nil {
 				return err
 			}
 		}
 		if !follow {
 			return nil
 		}
-		after, wait = res.Last, 30*time.Second
 	}
+}
+
+// eventCursor reads events in order. Sequence numbers are valid only within one process, but any
+// request may reach another node or a restarted one. The cursor detects this by reading the last
+// event again.
+type eventCursor struct {
+	get  func(api.EventsQuery) (api.EventsResult, error)
+	last telemetry.Event // the last event that next has returned; zero if there is none
+}
+
+// next returns the new events, and waits for up to the given time if there are none. If the
+// responding node does not have the last event, next returns all its events and reports a gap.
+func (c *eventCursor) next(wait time.Duration) (events []telemetry.Event, gap bool, err error) {
+	res, err := c.get(api.EventsQuery{After: c.last.Seq, Wait: wait})
+	if err == nil && c.last.Seq != 0 {
+		res, err = c.get(api.EventsQuery{After: c.last.Seq - 1})
+		switch {
+		case err != nil:
+		case len(res.Events) > 0 && res.Events[0].Seq == c.last.Seq && res.Events[0].Time.Equal(c.last.Time):
+			res.Events = res.Events[1:]
+		default:
+			gap, c.last = true, telemetry.Event{}
+			res, err = c.get(api.EventsQuery{})
+		}
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	if n := len(res.Events); n > 0 {
+		c.last = res.Events[n-1]
+	}
+	return res.Events, gap, nil
 }
 
 // printEvent writes one event on one line, as text or as a JSON object.

@@ -14,16 +14,11 @@ import (
 )
 
 func failbackCommand(io stdio) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "failback",
-		Short: "Keep the source of a migration up to date, and return to it",
-		Long: `After 'phxsql import finish', 'failback start' makes the source server a replica of the cluster.
+	cmd := group("failback", "Keep the source of a migration up to date, and return to it",
+		failbackStartCommand(io), failbackFinishCommand(io), failbackStopCommand(io))
+	cmd.Long = `After 'phxsql import finish', 'failback start' makes the source server a replica of the cluster.
 'failback finish' returns to that server without losing a transaction, which rolls the migration back.
-'failback stop' ends the replication instead.`,
-		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(failbackStartCommand(io), failbackFinishCommand(io), failbackStopCommand(io))
+'failback stop' ends the replication instead.`
 	return cmd
 }
 

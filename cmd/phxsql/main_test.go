@@ -20,9 +20,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/apiserver"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/harness/golden"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -180,6 +182,47 @@ func TestEventsCommandPrintsEvents(t *testing.T) {
 	}
 }
 
+func TestFollowedEventsContinueAtAnotherProcess(t *testing.T) {
+	var stored []telemetry.Event
+	cursor := eventCursor{get: func(q api.EventsQuery) (api.EventsResult, error) {
+		return api.EventsResult{Events: stored[min(int(q.After), len(stored)):]}, nil
+	}}
+	for _, c := range []struct {
+		process     int64 // distinguishes the processes by the time of their events
+		has, want   int   // the number of events that the process has, and that are new
+		interrupted bool
+	}{{1, 3, 3, false}, {1, 3, 0, false}, {1, 5, 2, false}, {2, 7, 7, true}, {3, 2, 2, true}, {4, 0, 0, true}, {4, 1, 1, false}} {
+		stored = nil
+		for i := range c.has {
+			stored = append(stored, telemetry.Event{Seq: uint64(i + 1), Time: time.Unix(c.process, int64(i))})
+		}
+		if got, gap, err := cursor.next(0); err != nil || gap != c.interrupted || len(got) != c.want || c.want > 0 && got[c.want-1].Seq != uint64(c.has) {
+			t.Errorf("%+v: got %v, gap %v, error %v", c, got, gap, err)
+		}
+	}
+}
+
+func TestMemberSetIgnoresOnlyOutages(t *testing.T) {
+	for refusal, want := range map[*api.Error]int{
+		api.Unavailable("no_leader", "there is no leader", ""):   exitDone,
+		api.Unauthenticated("bad_token", "the token is bad", ""): exitFailed,
+		api.Refused("manual_membership", "there is no list", ""): exitFailed,
+	} {
+		cfg := node(t, &fakeNode{}, apiserver.Handle(api.SetHosts, func(_ context.Context, r api.HostsRequest) (api.HostsRequest, error) { return r, refusal }))
+		text, err := os.ReadFile(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text = append(bytes.Replace(text, []byte("id = 1\n"), nil, 1), "[bootstrap]\npassword_file = \"secret\"\nmembers = \"127.0.0.1\"\n"...)
+		if err := os.WriteFile(cfg, text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if code, _, errOut := phxsql(t, "", "member", "set", "127.0.0.1", "--ignore-outage", "--config", cfg); code != want {
+			t.Errorf("%s: exit %d: %s", refusal.Name, code, errOut)
+		}
+	}
+}
+
 func TestSwitchoverCommand(t *testing.T) {
 	n := &fakeNode{status: healthy()}
 	code, out, errOut := phxsql(t, "", "switchover", "--to", "node2", "--config", node(t, n))
@@ -234,7 +277,7 @@ func TestJoinProgressShowsStepsAndProblems(t *testing.T) {
 	}{
 		{func() {
 			m.State, m.Problems = api.StateJoining, []api.Problem{{Name: "joining"}, {Name: "member_unreachable", Reason: "node 2 does not answer"}}
-		}, progress{step: "asks", line: "node2 (member_unreachable: node 2 does not answer): requesting admission"}},
+		}, progress{step: "admission", line: "node2 (member_unreachable: node 2 does not answer): requesting admission"}},
 		{func() {
 			m.Problems = []api.Problem{{Name: "id_taken", Reason: "member 2 is another machine"}}
 		}, progress{step: "refused", line: "node2: id_taken", refused: api.Problem{Name: "id_taken", Reason: "member 2 is another machine"}}},
@@ -349,6 +392,7 @@ func TestInvalidCommandLinesGiveUsageErrors(t *testing.T) {
 		{"log", "dump", "--from", "9", "--to", "3"}, {"log", "tail"}, {"config", "check"},
 		{"engine", "exec"}, {"status", "--config", t.TempDir()},
 		{"status", "--json"}, {"config", "get", "log.keep"}, {"stop"}, {"logs"}, {"switchover", "node2"},
+		{"config", "unset"}, {"top", "a", "b"}, {"import", "--no-copy", "--copy-only"},
 	} {
 		code, out, errOut := phxsql(t, "", args...)
 		if code != exitUsage || out != "" {

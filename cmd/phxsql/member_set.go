@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -38,7 +40,7 @@ machines can then be stopped.`,
 		if err == nil {
 			return awaitRemovals(ctx, c, hosts)
 		}
-		if cs, _ := t.configs(); ignoreOutage && len(cs) > 0 && slices.Equal(cs[0].Bootstrap.Hosts(), hosts) {
+		if cs, _ := t.configs(); ignoreOutage && isOutage(err) && len(cs) > 0 && slices.Equal(cs[0].Bootstrap.Hosts(), hosts) {
 			fmt.Fprintln(io.err, "the list is unchanged, so this error is ignored:", err)
 			return api.MembersResult{Members: []api.Member{}}, nil
 		}
@@ -47,6 +49,16 @@ machines can then be stopped.`,
 	cmd.Flags().DurationVar(&limit, "timeout", 4*time.Minute, "maximum time to wait for the removals, which continue afterward")
 	cmd.Flags().BoolVar(&ignoreOutage, "ignore-outage", false, "succeed although the cluster is unavailable, if the list equals bootstrap.members")
 	return cmd
+}
+
+// isOutage reports whether a request has failed because the cluster is unavailable, rather than
+// because the request or its credentials are wrong.
+func isOutage(err error) bool {
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Status == 0 { // no node has responded
+		return e.Name == "unreachable" || e.Name == "timeout"
+	}
+	e := api.ToError(err)
+	return e.Status >= http.StatusInternalServerError || e.Name == "blank" // a blank node has not joined the cluster yet
 }
 
 // awaitRemovals waits until the cluster has removed all members whose hosts are not in the given

@@ -1,8 +1,7 @@
 package main
 
 import (
-	"bufio"
-	"cmp"
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -54,18 +53,21 @@ func printJSON(w io.Writer, v any) error {
 	return e.Encode(v)
 }
 
-// printStream prints each item that produce emits, through a buffer. In JSON format, it prints one
-// object per line. In text format, it calls the function text for each item.
+// printStream prints each item that produce emits. In JSON format, it prints one object per line. In
+// text format, it calls the function text for each item. Each item is written at once and in one
+// call, so that no character is split; see escaper.
 func printStream[T any](w io.Writer, f format, text func(io.Writer, T) error, produce func(func(T) error) error) error {
-	buf := bufio.NewWriter(w)
-	enc := json.NewEncoder(buf)
-	err := produce(func(item T) error {
-		if f == formatJSON {
-			return enc.Encode(item)
+	if f == formatJSON {
+		text = func(w io.Writer, item T) error { return json.NewEncoder(w).Encode(item) }
+	}
+	var buf bytes.Buffer
+	return produce(func(item T) error {
+		if err := text(&buf, item); err != nil {
+			return err
 		}
-		return text(buf, item)
+		_, err := buf.WriteTo(w)
+		return err
 	})
-	return cmp.Or(err, buf.Flush())
 }
 
 // newTable returns a writer that aligns tab-separated columns when it is flushed.

@@ -59,9 +59,9 @@ func progressOf(st api.Status, id paxos.NodeID, role string) progress {
 	}
 	switch serves := m.State == api.StateFollower || m.State == api.StateMaster || m.State == api.StateWitness; {
 	case st.Cluster == "" || m.State == api.StateJoining:
-		return progress{step: "asks", line: who + ": requesting admission"}
+		return progress{step: "admission", line: who + ": requesting admission"}
 	case m.Rebuild != nil:
-		return progress{step: m.Rebuild.Phase, line: who + ": " + copyLine(*m.Rebuild) + lagText(m)}
+		return progress{step: m.Rebuild.Phase, line: who + ": " + rebuildProgressText(*m.Rebuild) + lagText(m)}
 	case m.Role == role && serves:
 		return progress{step: "done", line: fmt.Sprintf("%s is a %s of cluster %s now: %s", m.DisplayName(), role, st.Cluster, m.State), done: true}
 	}

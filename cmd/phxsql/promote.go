@@ -17,7 +17,7 @@ func promoteCommand(std stdio) *cobra.Command {
 		Short: "Make a member the master although its data may be wrong",
 		Long: `Promote a member whose data differs or is unverified, when 'phxsql status' reports
 no_eligible_member. Its rows then replace those of all other members, so acknowledged changes may be
-lost. Without --accept-data-loss, the command only says what is at stake.`,
+lost. Without --accept-data-loss, the command only describes the possible data loss.`,
 		Args: oneArg,
 	}, std.out, func(ctx context.Context, c *api.Client, args []string) (api.PromoteResult, error) {
 		req.Member = args[0]

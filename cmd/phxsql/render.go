@@ -19,17 +19,11 @@ func isHealthy(st api.Status) bool {
 		return false
 	}
 	for _, m := range st.Members {
-		if len(m.Problems) > 0 || !serves(m.State) {
+		if len(m.Problems) > 0 || !m.State.Steady() {
 			return false
 		}
 	}
 	return true
-}
-
-// serves reports whether s is a steady state: master, follower, witness or blank. It is false for a
-// member that is starting or changing its role.
-func serves(s api.State) bool {
-	return s == api.StateMaster || s == api.StateFollower || s == api.StateWitness || s == api.StateBlank
 }
 
 // renderStatus writes the status as text. The notes are printed after the headline.
@@ -53,7 +47,7 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 	renderReadOnly(w, st)
 	for _, m := range st.Members {
 		if m.Rebuild != nil && m.Alive {
-			fmt.Fprintf(w, "\n%s: %s\n", m.DisplayName(), copyLine(*m.Rebuild))
+			fmt.Fprintf(w, "\n%s: %s\n", m.DisplayName(), rebuildProgressText(*m.Rebuild))
 		}
 		if m.Audit != nil && m.Alive {
 			fmt.Fprintf(w, "\n%s: consistency check, %s\n", m.DisplayName(), auditProgressText(*m.Audit))
@@ -73,7 +67,7 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 	}
 	for _, m := range st.Members {
 		if m.ID == st.Self && len(m.Log.RetainedFor)+len(m.Log.RetainedForReaders) > 0 {
-			fmt.Fprintf(w, "\n%s retains its log (%s) for %s\n", m.DisplayName(), display.Size(m.Log.Bytes), heldFor(st, m.Log))
+			fmt.Fprintf(w, "\n%s retains its log (%s) for %s\n", m.DisplayName(), display.Size(m.Log.Bytes), retainedForText(st, m.Log))
 		}
 	}
 	for _, m := range st.Members {
@@ -155,9 +149,9 @@ func flowReason(f api.Flow) string {
 	return fmt.Sprintf("the most up-to-date follower is %s behind", shortTime(time.Duration(f.Lag)))
 }
 
-// heldFor returns a text that names the binary log readers and members that still need the log.
+// retainedForText returns a text that names the binary log readers and members that still need the log.
 // Each member is followed by the reason, such as replication lag.
-func heldFor(st api.Status, l api.Log) string {
+func retainedForText(st api.Status, l api.Log) string {
 	var list []string
 	for _, name := range l.RetainedForReaders {
 		list = append(list, "the reader "+tableCell(name))
@@ -259,8 +253,8 @@ func number(n uint64) string {
 	return strconv.FormatUint(n, 10)
 }
 
-// copyLine describes the progress of a member that is loading its data.
-func copyLine(c api.RebuildProgress) string {
+// rebuildProgressText describes the progress of a member that is loading its data.
+func rebuildProgressText(c api.RebuildProgress) string {
 	if c.Phase == "proving" {
 		return "verifying its new data against the master: " + comparedText(c.Verification())
 	}

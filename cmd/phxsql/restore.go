@@ -98,12 +98,12 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 	if err != nil {
 		return err
 	}
-	loader, err := o.loader(ctx, io)
+	partial, err := o.preparePartialRestore(ctx, io)
 	if err != nil {
 		return err
 	}
-	if loader != nil {
-		defer loader.Close() //nolint:errcheck // the restore has already ended when Close runs
+	if partial != nil {
+		defer partial.Close() //nolint:errcheck // the restore has already ended when Close runs
 	}
 	_, missing := os.Stat(filepath.Join(o.dir, "node.toml"))
 	creates := o.dir != "" && missing != nil
@@ -134,8 +134,8 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 		Config: cfg, Group: datadir.LogGroup, Install: in, Upgrade: o.series != "",
 		Backup: o.backup, AtBackup: o.backup != "", OnProgress: showRestore(io.err), Logger: log,
 	}
-	if loader != nil {
-		return o.restorePartial(ctx, io, options, loader)
+	if partial != nil {
+		return o.restorePartial(ctx, io, options, partial)
 	}
 	res, err := restore.Run(ctx, options)
 	if err != nil {
@@ -213,9 +213,12 @@ func parseGTID(text string) (gtid.GTID, error) {
 // node returns the path of the restored node's configuration file. With --dir, it creates that file
 // and a cluster secret, unless an earlier attempt has left the file there.
 func (o *restoreOptions) node() (string, error) {
-	if (o.dir == "") == (o.config == "") {
-		return "", hint.Usage("the location of the restored node is not specified",
-			"--dir DIR creates a node in a new directory; --config FILE uses an existing node configuration")
+	const choices = "--dir DIR creates a node in a new directory; --config FILE uses an existing node configuration"
+	if o.dir == "" && o.config == "" {
+		return "", hint.Usage("the location of the restored node is not specified", choices)
+	}
+	if o.dir != "" && o.config != "" {
+		return "", hint.Usage("--dir and --config are mutually exclusive", choices)
 	}
 	if o.basePort != 0 && o.config != "" || o.basePort < 0 || o.basePort > 65532 {
 		return "", hint.Usage(fmt.Sprintf("--base-port %d is invalid", o.basePort),

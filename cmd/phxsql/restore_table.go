@@ -15,6 +15,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 	"github.com/spf13/cobra"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -77,10 +78,10 @@ type restoreTarget interface {
 	Close() error
 }
 
-// loader prepares the restore of a table or a database: it validates the flags, checks the running
-// cluster, and changes o.dir to the subdirectory tempDirName. It returns nil if the flags request
-// the restore of a whole cluster.
-func (o *restoreOptions) loader(ctx context.Context, io stdio) (*partialRestore, error) {
+// preparePartialRestore sets up the restore of a table or a database: it validates the flags,
+// checks the running cluster, and changes o.dir to the subdirectory tempDirName. It returns nil if
+// the flags request the restore of a whole cluster.
+func (o *restoreOptions) preparePartialRestore(ctx context.Context, io stdio) (*partialRestore, error) {
 	t := &o.table
 	if !t.given() {
 		return nil, nil
@@ -124,7 +125,7 @@ func (t *restoreTable) account(io stdio) (*mysql.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	return endpoint.Endpoint{Addrs: []string{withMySQLPort(t.to)}, User: t.user, Password: password}.Config()
+	return endpoint.Endpoint{Addrs: []string{api.WithPort(t.to, mysqlPort)}, User: t.user, Password: password}.Config()
 }
 
 func (t *restoreTable) tableRestore(io stdio) (*partialRestore, error) {

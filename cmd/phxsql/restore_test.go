@@ -49,22 +49,23 @@ func TestRestoreRejectsInvalidArguments(t *testing.T) {
 		t.Fatal(err)
 	}
 	for line, want := range map[string]string{
-		"restore":                                                         "exactly one point in time must be specified",
-		"restore --latest --at 2026-12-18":                                "exactly one point in time must be specified",
-		"restore --at noon --from " + dir:                                 "not a valid time",
-		"restore --before abc --from " + dir:                              "not a single GTID",
-		"restore --latest":                                                "no backup target",
-		"restore --latest --from " + dir:                                  "location of the restored node",
-		"restore --latest --from " + dir + " --key /none":                 "read the key",
-		"restore --latest --from " + dir + " --dir " + full:               "not empty",
-		"restore --latest --from " + dir + " --base-port 4306 --config x": "the file sets the ports",
-		"restore --latest --from " + dir + " --table shop.a":              "--into, --to and --user",
+		"restore":                            "exactly one point in time must be specified",
+		"restore --latest --at 2026-12-18":   "exactly one point in time must be specified",
+		"restore --at noon --from " + dir:    "not a valid time",
+		"restore --before abc --from " + dir: "not a single GTID",
+		"restore --latest":                   "no backup target",
+		"restore --latest --from " + dir:     "location of the restored node",
+		"restore --latest --from " + dir + " --config x --dir " + full:                                        "mutually exclusive",
+		"restore --latest --from " + dir + " --key /none":                                                     "read the key",
+		"restore --latest --from " + dir + " --dir " + full:                                                   "not empty",
+		"restore --latest --from " + dir + " --base-port 4306 --config x":                                     "the file sets the ports",
+		"restore --latest --from " + dir + " --table shop.a":                                                  "--into, --to and --user",
 		"restore --latest --from " + dir + " --table shop.a --into shop.b --to db1 --user ann":                "requires --dir",
 		"restore --latest --from " + dir + " --table a --into shop.b --to db1 --user ann --dir " + dir:        "not a table name",
 		"restore --latest --from " + dir + " --table shop.a --into a.b.c --to db1 --user ann --dir " + dir:    "not a table name",
 		"restore --latest --from " + dir + " --table a.b --into a.c --to 127.0.0.1:1 --user ann --dir " + dir: "connect to the cluster",
-		"backup list --from " + dir + "/none": "open target",
-		"backup key " + full:                  "already exists",
+		"backup list --from " + dir + "/none":                                                                 "open target",
+		"backup key " + full:                                                                                  "already exists",
 	} {
 		var out, errs bytes.Buffer
 		if code := run(t.Context(), strings.Fields(line), stdio{strings.NewReader(""), &out, &errs}); code == exitDone ||
@@ -186,7 +187,7 @@ func TestBackupSummaryLineInStatus(t *testing.T) {
 		"backups: the contents of /b are not known yet":                           {Unexamined: true},
 		"backups: the log is archived up to 2.0s ago in /b; a full backup is in progress, 1.0 GiB of 4.0 GiB": {At: now.Add(-2 * time.Second),
 			FullBackupProgress: &api.FullBackupProgress{Bytes: 1 << 30, Total: 4 << 30}},
-		"backups: the log is archived up to 2.0s ago in /b; the latest full backup is 3h00m old; no trial restore has run yet": {
+		"backups: the log is archived up to 2.0s ago in /b; the latest full backup is 3h00m old; no test restore has run yet": {
 			At:          now.Add(-2 * time.Second),
 			FullBackups: 1, LastFullBackup: now.Add(-3 * time.Hour),
 		},

@@ -86,13 +86,15 @@ To try it, run 'phxsql demo'.`,
 		SilenceUsage:  true,
 		Args:          noArgs,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		// cobra checks for conflicting flags too, but later, and does not return a usage error.
+		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error { return usageError(cmd, cmd.ValidateFlagGroups()) },
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if err.Error() == "unknown flag: --json" && cmd.Flags().Lookup("output") != nil {
 			return hint.Usage(err.Error(), "use -o json")
 		}
-		return hint.Usage(err.Error(), "see '"+cmd.CommandPath()+" --help'")
+		return usageError(cmd, err)
 	})
 	root.SetVersionTemplate("{{.Version}}\n")
 	group := func(title string, commands ...*cobra.Command) {
@@ -113,6 +115,19 @@ To try it, run 'phxsql demo'.`,
 		undoCommand(io), recoverCommand(io), forkCommand(io), standbyCommand(io), importCommand(io), failbackCommand(io))
 	root.AddCommand(versionCommand(io), manCommand(io))
 	return root
+}
+
+// usageError converts an error from one of cobra's checks to a usage error. It returns nil for nil.
+func usageError(cmd *cobra.Command, err error) error {
+	if err == nil {
+		return nil
+	}
+	return hint.Usage(err.Error(), "see '"+cmd.CommandPath()+" --help'")
+}
+
+// checkArgs wraps one of cobra's argument checks, so that it returns a usage error.
+func checkArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error { return usageError(cmd, check(cmd, args)) }
 }
 
 // missingCommands holds hints for commands that users often try, but that do not exist. For these

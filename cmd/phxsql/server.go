@@ -67,7 +67,7 @@ func serve(ctx context.Context, path string, cfg config.Config, io stdio) error 
 	}
 	sd := systemd.Find()
 	defer context.AfterFunc(ctx, func() { sd.Notify(log, "STOPPING=1") })()
-	go proc.Adapt(ctx)
+	go proc.AdaptGOMAXPROCS(ctx)
 	starting, started := context.WithCancel(ctx)
 	defer started()
 	go systemd.ExtendStart(starting, func() uint64 {

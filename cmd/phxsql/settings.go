@@ -88,7 +88,7 @@ func configUnsetCommand(io stdio) *cobra.Command {
 	return apiCommand(&cobra.Command{
 		Use:   "unset KEY...",
 		Short: "Remove cluster-wide settings, so that each member's configuration file applies",
-		Args:  cobra.MinimumNArgs(1),
+		Args:  checkArgs(cobra.MinimumNArgs(1)),
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.SettingsResult, error) {
 		keys = args
 		return api.ChangeSettings.Call(ctx, c, api.SettingsRequest{Unset: args, By: c.By})

@@ -3,10 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/migration/migrate"
 	"github.com/phxsql/phxsql/internal/mysql/endpoint"
@@ -31,7 +31,7 @@ func (f *sourceFlags) resolve(ctx context.Context, io stdio, flag string) (s mig
 	}
 	addrs := strings.Split(f.address[at+1:], ",")
 	for i, a := range addrs {
-		addrs[i] = withMySQLPort(a)
+		addrs[i] = api.WithPort(a, mysqlPort)
 	}
 	e := endpoint.Endpoint{Addrs: addrs, User: f.address[:at], TLS: endpoint.TLSMode(f.tls)}
 	if f.ca != "" {
@@ -60,10 +60,5 @@ func (f *sourceFlags) readPassword(ctx context.Context, io stdio, e endpoint.End
 	return askPassword(ctx, io, "password of "+e.User+" at "+e.Addrs[0]+": ")
 }
 
-// withMySQLPort adds the default port of MySQL to an address that has none.
-func withMySQLPort(addr string) string {
-	if _, _, err := net.SplitHostPort(addr); err == nil {
-		return addr
-	}
-	return net.JoinHostPort(strings.Trim(addr, "[]"), "3306")
-}
+// mysqlPort is the default port of a MySQL server.
+const mysqlPort = "3306"

@@ -46,7 +46,7 @@ a sample and its plan. The sample is explained, but never executed.`,
 		Example: `  phxsql top --watch
   phxsql top --last 6h --limit 30
   phxsql top 3f9c01ab --last 1h`,
-		Args: cobra.MaximumNArgs(1),
+		Args: checkArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.limit < 1 || o.limit > 100 || o.last <= 0 || o.last > api.HistoryLength {
 				return hint.Usage(fmt.Sprintf("--limit is %d and --last is %v", o.limit, o.last), "use a limit from 1 to 100, and a period of up to 24h")

@@ -113,7 +113,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: phxsql}
             exp_annotations:
-              summary: No trial restore has succeeded for 4d 0h 0m 0s
+              summary: No test restore has succeeded for 4d 0h 0m 0s
               description: Run 'phxsql backup verify --wait'.
   - name: backups of an idle standby cluster
     interval: 1m

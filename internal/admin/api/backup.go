@@ -32,13 +32,13 @@ type Backup struct {
 	LastFullBackup time.Time `json:"copied,omitzero"`
 	// FullBackupProgress is present while a full backup is running.
 	FullBackupProgress *FullBackupProgress `json:"copying,omitempty"`
-	// Trial is the result of the latest trial restore, or nil if none has run. TrialRunning reports
-	// that a trial restore is in progress.
+	// Trial is the result of the latest test restore, or nil if none has run. TrialRunning reports
+	// that a test restore is in progress.
 	Trial        *BackupTrial `json:"trial,omitempty"`
 	TrialRunning bool         `json:"trying,omitempty"`
 	// TrialProgress is present once a running trial has begun to restore.
 	TrialProgress *RestoreProgress `json:"trial_progress,omitempty"`
-	// Verification describes the latest trial restore that this member was asked to run.
+	// Verification describes the latest test restore that this member was asked to run.
 	Verification *BackupVerification `json:"verification,omitempty"`
 }
 
@@ -55,7 +55,7 @@ type BackupTimeline struct {
 // ProblemBackupStopped is the name of the problem that a member reports if it cannot write backups.
 const ProblemBackupStopped = "backup_stopped"
 
-// BackupVerification describes a trial restore that was run on request. The restore succeeded if it
+// BackupVerification describes a test restore that was run on request. The restore succeeded if it
 // has ended and the fields Defect and Error are both empty.
 type BackupVerification struct {
 	Requested time.Time       `json:"requested"`
@@ -67,7 +67,7 @@ type BackupVerification struct {
 }
 
 // BackupRestorable reports whether the latest backup can be restored: backups are running, the end
-// of the archived log is restorable, and the last trial restore has not failed. The result known is
+// of the archived log is restorable, and the last test restore has not failed. The result known is
 // false if no live member reports either a restorable point in time or a failure.
 func (s *Status) BackupRestorable() (restorable, known bool) {
 	for _, m := range s.Members {
@@ -84,11 +84,11 @@ func (s *Status) BackupRestorable() (restorable, known bool) {
 	return known, known
 }
 
-// BackupTrial is the result of a trial restore, in which a follower restores the latest backup and
+// BackupTrial is the result of a test restore, in which a follower restores the latest backup and
 // compares all rows.
 type BackupTrial struct {
 	At time.Time `json:"at"`
-	// LastSuccess is when the last successful trial restore ended; zero if none has succeeded.
+	// LastSuccess is when the last successful test restore ended; zero if none has succeeded.
 	LastSuccess time.Time `json:"good,omitzero"`
 	// Partial is set if the comparison ended before it covered all rows.
 	Partial bool `json:"partial,omitempty"`
@@ -111,7 +111,7 @@ func (s *Status) LatestRestorePoint() time.Time {
 	return at
 }
 
-// LastTrialRestore returns the time of the last successful trial restore that any member reports, or
+// LastTrialRestore returns the time of the last successful test restore that any member reports, or
 // zero.
 func (s *Status) LastTrialRestore() time.Time {
 	var at time.Time
@@ -166,7 +166,7 @@ type BackupCluster struct {
 	// CopyBytes and LogBytes are the sizes of the full backups and of the archived log.
 	CopyBytes int64 `json:"copy_bytes"`
 	LogBytes  int64 `json:"log_bytes"`
-	// Trial is the result of the latest trial restore; nil if there was none.
+	// Trial is the result of the latest test restore; nil if there was none.
 	Trial *BackupTrial `json:"trial,omitempty"`
 }
 
@@ -183,15 +183,15 @@ type BackupRange struct {
 	To   time.Time `json:"to"`
 }
 
-// BackupRequest requests a full backup or a trial restore.
+// BackupRequest requests a full backup or a test restore.
 type BackupRequest struct {
 	By string `json:"by,omitempty"`
 }
 
-// BackupResult names the member that runs the requested backup or trial restore.
+// BackupResult names the member that runs the requested backup or test restore.
 type BackupResult struct {
 	Member paxos.NodeID `json:"member"`
-	// Requested is the time of the request. It identifies the trial restore in Backup.Verification.
+	// Requested is the time of the request. It identifies the test restore in Backup.Verification.
 	Requested time.Time `json:"requested,omitzero"`
 }
 

@@ -118,12 +118,13 @@ func (c *Client) send(ctx context.Context, method, path string, q url.Values, in
 	}
 	var failed []error
 	for _, addr := range c.addrs {
-		u := url.URL{Scheme: "https", Host: withPort(addr), Path: path, RawQuery: q.Encode()}
+		addr = WithPort(addr, defaultPort)
+		u := url.URL{Scheme: "https", Host: addr, Path: path, RawQuery: q.Encode()}
 		resp, err := c.try(ctx, method, u.String(), body, c.headerTimeout(method, path, q))
 		if err == nil {
 			return resp, nil
 		}
-		failed = append(failed, fmt.Errorf("ask %s: %w", withPort(addr), cause(err)))
+		failed = append(failed, fmt.Errorf("query %s: %w", addr, cause(err)))
 		if !neverSent(err) && !errors.Is(err, errNoResponse) || ctx.Err() != nil {
 			break
 		}
@@ -131,12 +132,15 @@ func (c *Client) send(ctx context.Context, method, path string, q url.Values, in
 	return nil, unreachable(failed)
 }
 
-// withPort adds the default admin port to an address that has no port.
-func withPort(addr string) string {
+// defaultPort is the default admin port.
+const defaultPort = "3309"
+
+// WithPort adds the given port to an address that has none.
+func WithPort(addr, port string) string {
 	if _, _, err := net.SplitHostPort(addr); err == nil {
 		return addr
 	}
-	return net.JoinHostPort(strings.Trim(addr, "[]"), "3309")
+	return net.JoinHostPort(strings.Trim(addr, "[]"), port)
 }
 
 // errNoResponse means that a node has received a request and has not responded in time.

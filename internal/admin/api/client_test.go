@@ -71,7 +71,7 @@ func TestClientRetriesOnlyReadsOnAnotherNode(t *testing.T) {
 
 func TestAddressWithoutPortUsesTheAdminPort(t *testing.T) {
 	for addr, want := range map[string]string{"db1": "db1:3309", "db1:1": "db1:1", "::1": "[::1]:3309", "[::1]": "[::1]:3309", "[::1]:1": "[::1]:1"} {
-		if got := withPort(addr); got != want {
+		if got := WithPort(addr, defaultPort); got != want {
 			t.Errorf("%s becomes %s", addr, got)
 		}
 	}

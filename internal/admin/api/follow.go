@@ -156,9 +156,9 @@ type FollowCompared struct {
 	Tables    int64 `json:"tables"`
 	// Done is when the last complete comparison ended.
 	Done time.Time `json:"done,omitzero"`
-	// Differ has one sentence for each table whose rows differ from the source's.
+	// Differ has one sentence for each chunk of rows that differs from the source's.
 	Differ []string `json:"differ,omitempty"`
-	// Differences describes the same tables as Differ, but keeps the row keys in a separate field.
+	// Differences describes the same chunks as Differ, but keeps the row keys in a separate field.
 	// Earlier releases send only Differ.
 	Differences []RowDifference `json:"differences,omitempty"`
 	// Skipped are tables that cannot be compared, with reasons.

@@ -247,9 +247,9 @@ var (
 	// StartBackup starts a full backup on the member that writes backups.
 	StartBackup = post[BackupRequest, BackupResult]("/v1/backups/now", AccessOperate, commitTimeout,
 		Route{Summary: "Start a full backup", LogMessage: "backup requested", Console: true})
-	// VerifyBackup starts a trial restore of the latest backup, on the member that writes backups.
+	// VerifyBackup starts a test restore of the latest backup, on the member that writes backups.
 	VerifyBackup = post[BackupRequest, BackupResult]("/v1/backups/verify", AccessOperate, commitTimeout,
-		Route{Summary: "Start a trial restore", LogMessage: "trial restore requested", Console: true})
+		Route{Summary: "Start a test restore", LogMessage: "test restore requested", Console: true})
 )
 
 // The routes for replication from an external MySQL server.

@@ -116,7 +116,7 @@ func (r *Rule) fault() string {
 	case !isName(r.User) || !isName(r.Database) || !isName(r.Digest):
 		return "the user, the database or the digest is too long, or has control characters"
 	case accountHost.MatchString(r.User):
-		return "the user is a name without quotes and without a host"
+		return "the user must be a name without quotes and without a host"
 	case !r.Refuse && !throttles && r.Timeout == 0 && r.IdleTransaction == 0:
 		return "the rule does nothing: give it a concurrency, a rate, a timeout or an idle time, or let it refuse"
 	case r.Refuse && (throttles || r.Timeout != 0):

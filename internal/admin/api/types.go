@@ -55,6 +55,12 @@ const (
 	StateUnknown   State = "unknown"   // the member is not reachable
 )
 
+// Steady reports whether s is master, follower, witness or blank. It is false for a member that is
+// starting or changing its role.
+func (s State) Steady() bool {
+	return s == StateMaster || s == StateFollower || s == StateWitness || s == StateBlank
+}
+
 // Status is one node's view of the whole cluster.
 type Status struct {
 	// Cluster is the identity of the cluster; empty on a blank node.

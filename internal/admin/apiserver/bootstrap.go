@@ -27,7 +27,7 @@ func HandleDiscovery(report func(known []string) (api.Discovery, error)) Handler
 // probes and discovery requests, and refuses all other requests. The function waiting explains why
 // the node has not joined or created a cluster yet; the refusals report that reason.
 func NewBootstrap(t func() *tls.Config, log *slog.Logger, report func(known []string) api.Discovery, waiting func() api.Problem) *Server {
-	s := &Server{o: Options{TLS: t}, log: log, mux: http.NewServeMux(), bodyTimeout: bodyLimit}
+	s := &Server{o: Options{TLS: t}, log: log, mux: http.NewServeMux(), bodyTimeout: defaultBodyTimeout}
 	s.register([]Handler{
 		{api.GetLiveness.Route, (*Server).live},
 		HandleResource(api.GetHealth, func(context.Context) (api.Health, error) { return api.Health{OK: true, State: api.StateBlank}, nil }),

@@ -80,11 +80,18 @@ func HandleStream[Request, Item any](e api.Stream[Request, Item], f func(ctx con
 			return
 		}
 		out := &lineWriter{w: w, r: r}
-		if e.EarlyHeader {
-			out.begin()
-			_ = http.NewResponseController(w).Flush() // flushing is unsupported only in tests, which have no connection
+		flush := func() {
+			if e.EarlyHeader { // such a stream can pause for a long time, so its items must not wait in a buffer
+				out.begin()
+				_ = http.NewResponseController(w).Flush() // if the connection has failed, the next write reports it
+			}
 		}
-		switch err := f(r.Context(), req, func(item Item) error { return out.write(e.ItemField, item) }); {
+		flush()
+		send := func(item Item) error {
+			defer flush()
+			return out.write(e.ItemField, item)
+		}
+		switch err := f(r.Context(), req, send); {
 		case err == nil:
 			_ = out.write("end", true)
 		case out.begun:

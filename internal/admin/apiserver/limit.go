@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// bodyLimit is how long a client may take to send the body of a request.
-const bodyLimit = 10 * time.Second
+// defaultBodyTimeout is how long a client may take to send the body of a request.
+const defaultBodyTimeout = 10 * time.Second
 
 // withBodyTimeout sets a deadline for receiving each request's body. The function readJSON clears
 // the deadline once the body has arrived, so that the operation itself may take longer.
@@ -26,23 +26,23 @@ func withBodyTimeout(next http.Handler, limit time.Duration) http.Handler {
 	})
 }
 
-// sharedListener limits each client address to api.MaxConnections connections. At the limit, a new
+// limitedListener limits each client address to api.MaxConnections connections. At the limit, a new
 // connection replaces the oldest idle connection. If no connection is idle, the new connection is
 // closed.
-type sharedListener struct {
+type limitedListener struct {
 	net.Listener
 	mu   sync.Mutex
-	held map[string][]*sharedConn // open connections by client address, oldest first
+	held map[string][]*limitedConn // open connections by client address, oldest first
 }
 
 // Accept returns the next connection that the per-address limit permits.
-func (l *sharedListener) Accept() (net.Conn, error) {
+func (l *limitedListener) Accept() (net.Conn, error) {
 	for {
 		raw, err := l.Listener.Accept()
 		if err != nil {
 			return nil, err
 		}
-		c := &sharedConn{Conn: raw, listener: l}
+		c := &limitedConn{Conn: raw, listener: l}
 		if c.host, _, err = net.SplitHostPort(raw.RemoteAddr().String()); err != nil {
 			c.host = raw.RemoteAddr().String()
 		}
@@ -58,39 +58,39 @@ func (l *sharedListener) Accept() (net.Conn, error) {
 
 // add registers a new connection. If the client's address now has too many connections, add returns
 // a connection to close, which may be the new connection itself.
-func (l *sharedListener) add(c *sharedConn) *sharedConn {
+func (l *limitedListener) add(c *limitedConn) *limitedConn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	list := append(l.held[c.host], c)
 	if l.held[c.host] = list; len(list) <= api.MaxConnections {
 		return nil
 	}
-	return list[slices.IndexFunc(list, func(c *sharedConn) bool { return !c.busy.Load() })]
+	return list[slices.IndexFunc(list, func(c *limitedConn) bool { return !c.busy.Load() })]
 }
 
-// trackRequests records whether a connection is serving a request, so that sharedListener closes
+// trackRequests records whether a connection is serving a request, so that limitedListener closes
 // only idle connections. It is the ConnState hook of the HTTP server.
 func trackRequests(c net.Conn, state http.ConnState) {
 	if secure, ok := c.(*tls.Conn); ok {
 		c = secure.NetConn()
 	}
-	if shared, ok := c.(*sharedConn); ok {
+	if shared, ok := c.(*limitedConn); ok {
 		shared.busy.Store(state == http.StateActive || state == http.StateHijacked)
 	}
 }
 
-type sharedConn struct {
+type limitedConn struct {
 	net.Conn
-	listener *sharedListener
+	listener *limitedListener
 	host     string
 	busy     atomic.Bool
 }
 
 // Close closes the connection and releases its slot.
-func (c *sharedConn) Close() error {
+func (c *limitedConn) Close() error {
 	l := c.listener
 	l.mu.Lock()
-	if l.held[c.host] = slices.DeleteFunc(l.held[c.host], func(other *sharedConn) bool { return other == c }); len(l.held[c.host]) == 0 {
+	if l.held[c.host] = slices.DeleteFunc(l.held[c.host], func(other *limitedConn) bool { return other == c }); len(l.held[c.host]) == 0 {
 		delete(l.held, c.host)
 	}
 	l.mu.Unlock()

@@ -58,10 +58,10 @@ func TestSlowRequestBodyTimesOut(t *testing.T) {
 }
 
 func TestConnectionLimitClosesIdleConnectionsFirst(t *testing.T) {
-	l := &sharedListener{held: map[string][]*sharedConn{}}
-	open := func(host string, state http.ConnState) (c, excess *sharedConn) {
+	l := &limitedListener{held: map[string][]*limitedConn{}}
+	open := func(host string, state http.ConnState) (c, excess *limitedConn) {
 		pipe, _ := net.Pipe()
-		c = &sharedConn{Conn: pipe, listener: l, host: host}
+		c = &limitedConn{Conn: pipe, listener: l, host: host}
 		if excess = l.add(c); excess != nil {
 			excess.Close()
 		}

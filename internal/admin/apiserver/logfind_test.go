@@ -45,3 +45,18 @@ func TestResultsOfLogSearchAreStreamed(t *testing.T) {
 		t.Errorf("the caller's error: %v", err)
 	}
 }
+
+func TestResultOfLogSearchArrivesBeforeSearchEnds(t *testing.T) {
+	find := HandleStream(api.FindChanges, func(ctx context.Context, _ api.LogQuery, f func(api.LogChange) error) error {
+		err := f(api.LogChange{GTID: "u:1", Kind: api.LogStatement, Text: "x"})
+		<-ctx.Done() // the search continues until the client disconnects
+		return err
+	})
+	c := client(t, serve(t, &fakeNode{}, Options{Handlers: []Handler{find}}))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	received := errors.New("received")
+	if err := api.FindChanges.Call(ctx, c, api.LogQuery{}, func(api.LogChange) error { return received }); !errors.Is(err, received) {
+		t.Errorf("no result arrived: %v", err)
+	}
+}

@@ -12,7 +12,7 @@ import (
 // master.
 func (s *Server) health(w http.ResponseWriter, r *http.Request) {
 	m := s.self(r)
-	writeHealth(w, r, m, m.State == api.StateBlank || m.State == api.StateWitness || m.State == api.StateFollower || m.State == api.StateMaster)
+	writeHealth(w, r, m, m.State.Steady())
 }
 
 // primary responds with 200 on the master. During an import, it also responds with 200 on the node

@@ -40,8 +40,8 @@ var (
 		telemetry.KeyAddr, telemetry.KeyAttempt, telemetry.KeyBallot, telemetry.KeyBytes, telemetry.KeyClient, telemetry.KeyCluster,
 		telemetry.KeyComponent, telemetry.KeyConn, telemetry.KeyCount, telemetry.KeyDir, telemetry.KeyDuration, telemetry.KeyEngine,
 		telemetry.KeyEpoch, telemetry.KeyFile, telemetry.KeyFrom, telemetry.KeyGTIDs, telemetry.KeyHint, telemetry.KeyInstance,
-		telemetry.KeyLeader, telemetry.KeyLeftOut, telemetry.KeyMember, telemetry.KeyMembers, telemetry.KeyName, telemetry.KeyNode,
-		telemetry.KeyOffset, telemetry.KeyPID, telemetry.KeyProblem, telemetry.KeyQuietTill, telemetry.KeySegment, telemetry.KeyServerUUID,
+		telemetry.KeyLeader, telemetry.KeySuppressed, telemetry.KeyMember, telemetry.KeyMembers, telemetry.KeyName, telemetry.KeyNode,
+		telemetry.KeyOffset, telemetry.KeyPID, telemetry.KeyProblem, telemetry.KeyQuietUntil, telemetry.KeySegment, telemetry.KeyServerUUID,
 		telemetry.KeyState, telemetry.KeyTo, telemetry.KeyUser, telemetry.KeyVersion, telemetry.KeyWait, "by", "crashes", "port", "took",
 	}
 )

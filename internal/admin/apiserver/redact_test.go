@@ -129,7 +129,7 @@ func TestRedactionDoesNotHideFailuresOrRequestErrors(t *testing.T) {
 	n.status = api.Status{Members: []api.MemberStatus{{Alive: true, Backup: &api.Backup{Trial: &api.BackupTrial{Defect: "id = 7"}}}}}
 	st, _ := visibleTo(context.WithValue(t.Context(), callerKey{}, api.Caller{Role: api.AccessLook}), n.status).(api.Status)
 	if restorable, known := st.BackupRestorable(); restorable || !known {
-		t.Errorf("a failed trial restore is hidden: %+v", st.Members[0].Backup.Trial)
+		t.Errorf("a failed test restore is hidden: %+v", st.Members[0].Backup.Trial)
 	}
 	if body := requestWithToken(newServer(n, Options{}), "GET /v1/why?last=x", "look", true).Body.String(); !strings.Contains(body, "not a number") {
 		t.Errorf("a refusal is redacted: %s", body)

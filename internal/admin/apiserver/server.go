@@ -74,7 +74,8 @@ func New(o Options) *Server {
 	if l == nil {
 		l = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{o: o, log: l.With(telemetry.KeyComponent, "api"), mux: http.NewServeMux(), bodyTimeout: bodyLimit, actions: make(chan *Action, maxActions)}
+	s := &Server{o: o, log: l.With(telemetry.KeyComponent, "api"), mux: http.NewServeMux(),
+		bodyTimeout: defaultBodyTimeout, actions: make(chan *Action, maxActions)}
 	handlers := append(s.ownHandlers(), o.Handlers...)
 	s.register(handlers)
 	if o.Console != nil {
@@ -168,7 +169,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		ConnState:         trackRequests,
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 	}
-	l = &sharedListener{Listener: l, held: map[string][]*sharedConn{}}
+	l = &limitedListener{Listener: l, held: map[string][]*limitedConn{}}
 	if s.o.TLS != nil {
 		l = tls.NewListener(l, s.o.TLS())
 	}

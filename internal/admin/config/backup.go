@@ -52,7 +52,7 @@ func stagingFaults(c *Config) Faults {
 	}
 	trial.Node.DataDir = filepath.Join(StagingDirOf(c), "trial")
 	if n := len(trial.SocketPath()); n > maxSocketPath {
-		return Faults{{key, fmt.Sprintf("makes the path of a trial restore's socket %d bytes long, the limit is %d", n, maxSocketPath), "use a shorter path"}}
+		return Faults{{key, fmt.Sprintf("makes the path of a test restore's socket %d bytes long, the limit is %d", n, maxSocketPath), "use a shorter path"}}
 	}
 	return nil
 }

@@ -81,6 +81,6 @@ func (b Backup) checkSchedule(k *checker) {
 	k.fault("backup.time", err)
 	if interval := b.Interval.D(); interval > 0 {
 		k.add(day%interval == 0 || interval%day == 0, "backup.interval",
-			fmt.Sprintf("is %v, which does not fit backup.time", b.Interval), "use a divisor or a multiple of 24h")
+			fmt.Sprintf("is %v, which is incompatible with backup.time", b.Interval), "use a divisor or a multiple of 24h")
 	}
 }

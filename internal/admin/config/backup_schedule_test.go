@@ -34,7 +34,7 @@ func TestNextFullBackupFollowsSchedule(t *testing.T) {
 func TestRetentionSettingsAreValidated(t *testing.T) {
 	for setting, want := range map[string]string{
 		"backup.time=25:00": "not a time of day", "backup.time=02:00 Mars/Olympus": "not a time of day", "backup.time=02:00 Local": "not a time of day",
-		"backup.interval=7h": "does not fit", "backup.keep_weekly=5000": "between 0 and", "backup.member=1,2": "one member",
+		"backup.interval=7h": "is incompatible", "backup.keep_weekly=5000": "between 0 and", "backup.member=1,2": "one member",
 		"backup.staging_dir=/mnt": "per-node", "log.keep_for=7d": `write "168h"`, "log.keep_for=-1h": "between",
 	} {
 		key, value, _ := strings.Cut(setting, "=")

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"filippo.io/age"
@@ -116,14 +117,10 @@ func query(u *url.URL, known ...string) (url.Values, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read target: %w", err)
 	}
-next:
 	for key := range q {
-		for _, k := range known {
-			if key == k {
-				continue next
-			}
+		if !slices.Contains(known, key) {
+			return nil, hint.Add(fmt.Errorf("the target has an unknown option %q", key), "valid options are "+strings.Join(known, ", "))
 		}
-		return nil, hint.Add(fmt.Errorf("the target has an unknown option %q", key), "valid options are "+strings.Join(known, ", "))
 	}
 	return q, nil
 }

@@ -2,6 +2,7 @@ package config
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -89,16 +90,15 @@ func optionKey(key string) (option string, ok bool) {
 	return canonical, canonical == name && !fixedAtInit[name] && (common || !isMachineSpecific(name))
 }
 
+// machineSpecific matches the names of options that apply to one machine only. "file" and "dir" must
+// be whole words, because names such as innodb_open_files and innodb_max_dirty_pages_pct contain them.
+var machineSpecific = regexp.MustCompile(`_(file|filename|dir|directory|directories)(_|$)|tmpdir|_path|_home|ssl_|report_|` +
+	`plugin|keyring|component|large_pages|memlock|numa`)
+
 // isMachineSpecific reports whether an option applies to one machine only, such as a path or a key
 // file.
 func isMachineSpecific(name string) bool {
-	for _, part := range []string{"_file", "_dir", "tmpdir", "_path", "_home", "ssl_", "report_",
-		"plugin", "keyring", "component", "large_pages", "memlock", "numa"} {
-		if strings.Contains(name, part) {
-			return name != "innodb_file_per_table"
-		}
-	}
-	return false
+	return name != "innodb_file_per_table" && machineSpecific.MatchString(name)
 }
 
 // IsOption reports whether a key sets a mysqld option cluster-wide.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -62,12 +63,12 @@ type Backup struct {
 	// Member is the ID or name of the member that should write the backups. The choice applies only
 	// while that member is a follower.
 	Member string `toml:"member" scope:"cluster"`
-	// StagingDir is the directory for the temporary files of full backups and trial restores. Empty
+	// StagingDir is the directory for the temporary files of full backups and test restores. Empty
 	// means the data directory.
 	StagingDir string `toml:"staging_dir"`
 	// Interval is the time between two full backups. The log is archived continuously.
 	Interval Duration `toml:"interval" scope:"cluster"`
-	// Verify is the interval between trial restores of the latest backup; 0 disables them.
+	// Verify is the interval between test restores of the latest backup; 0 disables them.
 	Verify Duration `toml:"verify" scope:"cluster"`
 	// CredentialsFile is the file that holds the access keys for an object store.
 	CredentialsFile string `toml:"credentials_file"`
@@ -405,7 +406,7 @@ func (c *Config) Advertised() (Addresses, error) {
 		if host == "" && err == nil {
 			host, err = os.Hostname()
 		}
-		return joinAddr(host, port)
+		return net.JoinHostPort(host, port)
 	}
 	a := Addresses{
 		RW:    pick(c.Listen.RW, c.Advertise.RW),

@@ -41,7 +41,7 @@ func InEnvironment() bool {
 }
 
 // bufferPoolWithin returns the buffer pool size that fits a memory limit. The remaining memory is
-// left for sessions, the agent and the temporary mysqld of a trial restore.
+// left for sessions, the agent and the temporary mysqld of a test restore.
 func bufferPoolWithin(limit Size) Size {
 	const step, reserved = 128 << 20, 1 << 30
 	return max((limit-reserved)/3*2/step, 1) * step

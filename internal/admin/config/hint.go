@@ -2,45 +2,49 @@ package config
 
 import (
 	"reflect"
+	"slices"
 	"strings"
 )
 
 // didYouMean suggests a correction for an unknown key. It first looks for a similar key in the same
 // TOML table, and then for a key with exactly the same name in any table.
 func didYouMean(key, prefix string, names []string) string {
-	best, dist := "", len(key)/3+2
-	for _, n := range names {
-		if strings.EqualFold(n, key) {
-			return "write \"" + prefix + n + "\""
-		}
-		if d := distance(key, n); d < dist {
-			best, dist = n, d
-		}
+	if i := slices.IndexFunc(names, func(n string) bool { return strings.EqualFold(n, key) }); i >= 0 {
+		return "write \"" + prefix + names[i] + "\""
 	}
-	if best != "" {
+	if best := nearest(key, names); best != "" {
 		return "did you mean \"" + prefix + best + "\"?"
 	}
-	if full := findKey(reflect.TypeFor[Config](), "", key); full != "" {
-		return "did you mean \"" + full + "\"?"
+	for _, full := range keysOf(reflect.TypeFor[Config](), "") {
+		if strings.HasSuffix(full, "."+key) {
+			return "did you mean \"" + full + "\"?"
+		}
 	}
 	return "see 'phxsql config sample' for all keys"
 }
 
-func findKey(t reflect.Type, prefix, key string) string {
-	for i := range t.NumField() {
-		f := t.Field(i)
-		name := prefix + f.Tag.Get("toml")
-		if f.Type.Kind() == reflect.Struct {
-			if full := findKey(f.Type, name+".", key); full != "" {
-				return full
-			}
-			continue
-		}
-		if f.Tag.Get("toml") == key {
-			return name
+// nearest returns the name that is most similar to key, or "" if none is similar.
+func nearest(key string, names []string) string {
+	best, dist := "", len(key)/3+2
+	for _, n := range names {
+		if d := distance(key, n); d < dist {
+			best, dist = n, d
 		}
 	}
-	return ""
+	return best
+}
+
+// keysOf returns the full names of all sections and keys that the struct type t defines, such as
+// consensus and consensus.lease.
+func keysOf(t reflect.Type, prefix string) (keys []string) {
+	for f := range t.Fields() {
+		name := prefix + f.Tag.Get("toml")
+		keys = append(keys, name)
+		if f.Type.Kind() == reflect.Struct {
+			keys = append(keys, keysOf(f.Type, name+".")...)
+		}
+	}
+	return keys
 }
 
 // distance returns the Levenshtein distance between two words.

@@ -17,11 +17,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
-// The limits of the secret file's length in bytes.
-const (
-	MinSecret = 32
-	MaxSecret = 4096
-)
+// MaxSecret is the maximum length of the secret file in bytes.
+const MaxSecret = 4096
 
 // CheckMachine checks the configuration against the machine: the data directory is writable, the
 // secret is private and long enough, and the ports are free. It changes nothing, but binds each
@@ -60,11 +57,12 @@ func (c *Config) checkFiles() Faults {
 	return faults
 }
 
-// CheckStart checks that the TLS files are valid, and that the data directory does not belong to
-// another node. CheckMachine does not find these faults, but they would stop the node later during
-// startup.
+// CheckStart checks that the TLS files are valid, that the path of mysqld's socket is not too long,
+// and that the data directory does not belong to another node. CheckMachine does not find these
+// faults, but they would stop the node later during startup.
 func CheckStart(c *Config) Faults {
 	k := &checker{}
+	c.checkSocketPath(k) // Load checks the path before it has resolved a relative node.data_dir
 	t := ClientTLSOf(c)
 	k.fault("proxy.tls_cert", pki.CheckPair(t.Cert, t.Key))
 	k.fault("proxy.tls_client_ca", pki.CheckAuthorities(t.ClientCA))
@@ -129,8 +127,8 @@ func SecretFault(path string) (why, hint string) {
 		return path + " is not a regular file", ""
 	case !identity.Private(fi.Mode()):
 		return fmt.Sprintf("%s is readable or writable by other users (mode %04o)", path, fi.Mode().Perm()), "chmod 600 " + path
-	case fi.Size() < MinSecret:
-		return fmt.Sprintf("%s has %d bytes, but at least %d are required", path, fi.Size(), MinSecret), "create one with 'phxsql secret create'"
+	case fi.Size() < identity.MinSecret:
+		return fmt.Sprintf("%s has %d bytes, but at least %d are required", path, fi.Size(), identity.MinSecret), "create one with 'phxsql secret create'"
 	case fi.Size() > MaxSecret:
 		return fmt.Sprintf("%s has %d bytes, but at most %d are allowed", path, fi.Size(), MaxSecret), "create one with 'phxsql secret create'"
 	}

@@ -133,3 +133,18 @@ func TestNonLocalListenAddressIsReported(t *testing.T) {
 		t.Errorf("got %q", why)
 	}
 }
+
+func TestSocketPathOfRelativeDataDirIsChecked(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), strings.Repeat("d", 100))
+	path := filepath.Join(dir, "node.toml")
+	if err := errors.Join(os.Mkdir(dir, 0o750), os.WriteFile(path, []byte("[node]\nid = 1\ndata_dir = \"data\"\n"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	c, err := Load(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if faults := CheckStart(&c); len(faults) != 1 || !strings.Contains(faults[0].Reason, "mysqld's socket") {
+		t.Errorf("got %v", faults)
+	}
+}

@@ -105,19 +105,13 @@ func whyNotShared(key string) (why, hint string) {
 	if canonical, _ := mysqld.CommonOption(option); isOption && canonical != option {
 		return "is not the canonical spelling", "write " + optionPrefix + canonical
 	}
-	if isOption || hasKey(reflect.TypeFor[Config](), "", key) {
+	if isOption || slices.Contains(keysOf(reflect.TypeFor[Config](), ""), key) {
 		return "is a per-node setting", "change the node's configuration file, then run 'phxsql rolling-restart'"
 	}
 	if !strings.Contains(key, ".") {
 		return "unknown key", qualify(key)
 	}
-	best, dist := "", len(key)/3+2
-	for _, n := range SharedKeys() {
-		if d := distance(key, n); d < dist {
-			best, dist = n, d
-		}
-	}
-	if best != "" {
+	if best := nearest(key, SharedKeys()); best != "" {
 		return "unknown key", "did you mean \"" + best + "\"?"
 	}
 	return "unknown key", "'phxsql config show' lists the keys"
@@ -142,18 +136,6 @@ func qualify(name string) string {
 		return "for an option of mysqld, write " + optionPrefix + option + "; 'phxsql config show' lists the other keys"
 	}
 	return "did you mean " + strings.Join(keys, " or ") + "?"
-}
-
-// hasKey reports whether the struct type t defines the given full configuration key, such as
-// consensus.lease.
-func hasKey(t reflect.Type, prefix, key string) bool {
-	for f := range t.Fields() {
-		name := prefix + f.Tag.Get("toml")
-		if name == key || f.Type.Kind() == reflect.Struct && hasKey(f.Type, name+".", key) {
-			return true
-		}
-	}
-	return false
 }
 
 func setText(field any, text string) error {

@@ -98,3 +98,15 @@ func TestClusterWideMySQLOptionsOverrideConfigFile(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyMachineSpecificOptionsArePerNode(t *testing.T) {
+	for name, want := range map[string]bool{
+		"innodb_max_dirty_pages_pct": true, "innodb_open_files": true, "open_files_limit": true, "innodb_file_per_table": true,
+		"init_file": false, "secure_file_priv": false, "innodb_buffer_pool_filename": false, "innodb_doublewrite_dir": false,
+		"innodb_undo_directory": false, "innodb_directories": false, "innodb_tmpdir": false,
+	} {
+		if got := IsOption(OptionKey(name)); got != want {
+			t.Errorf("%s: cluster-wide is %v, want %v", name, got, want)
+		}
+	}
+}

@@ -130,8 +130,6 @@ func splitAddr(a string) (host, port string, ok bool) {
 	return host, port, err == nil
 }
 
-func joinAddr(host, port string) string { return net.JoinHostPort(host, port) }
-
 func isWildcard(host string) bool {
 	if host == "" {
 		return true

@@ -127,6 +127,10 @@ func (c *Config) checkNode(k *checker) {
 	for key, path := range map[string]string{"node.data_dir": c.Node.DataDir, "cluster.secret_file": c.Cluster.SecretFile, "engine.basedir": c.Engine.Basedir} {
 		k.add(!strings.Contains("/"+path+"/", "/~/"), key, path+": ~ is not expanded to a home directory", "use the full path")
 	}
+	c.checkSocketPath(k)
+}
+
+func (c *Config) checkSocketPath(k *checker) {
 	sock := c.SocketPath()
 	k.add(len(sock) <= maxSocketPath, "node.data_dir",
 		fmt.Sprintf("makes the path of mysqld's socket %d bytes long, the limit is %d", len(sock), maxSocketPath), "use a shorter path")

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/phxsql/phxsql/paxos"
@@ -36,15 +37,7 @@ func (b *Buffer) Add(e Event) bool {
 	if known {
 		b.pending = slices.DeleteFunc(b.pending, func(p Event) bool { return p.ID == e.ID })
 	}
-	n, _ := slices.BinarySearchFunc(b.list, e.Instance, func(o Event, i paxos.Instance) int {
-		switch {
-		case o.Instance < i:
-			return -1
-		case o.Instance > i:
-			return 1
-		}
-		return 0
-	})
+	n, _ := slices.BinarySearchFunc(b.list, e.Instance, func(o Event, i paxos.Instance) int { return cmp.Compare(o.Instance, i) })
 	b.list = slices.Insert(b.list, n, e)
 	b.trim(&b.list)
 	return true

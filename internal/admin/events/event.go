@@ -73,7 +73,7 @@ const (
 	ReaderLost Kind = "reader_lost"
 	// StatementSkipped: a statement from the source server of an import was not applied.
 	StatementSkipped Kind = "left_out"
-	// TrialRestoreRan: a trial restore of the latest backup ran. Reason describes the defect, if any.
+	// TrialRestoreRan: a test restore of the latest backup ran. Reason describes the defect, if any.
 	TrialRestoreRan Kind = "backup_tried"
 	// BackupTimeline: a new series of backups (a timeline) began, because the cluster's current log
 	// could not be appended to the archived log.

@@ -85,7 +85,7 @@ func FailoverReports(list []Event) (reports []FailoverReport, rest []Event) {
 // preceding MasterStarted event. The report draws on the events from the previous master's epoch up
 // to the new epoch, and their IDs are added to used.
 func buildReport(began, previous Event, list []Event, used map[string]bool) FailoverReport {
-	began = afterPreviousMaster(began, previous)
+	began = correctPreviousMaster(began, previous)
 	a := FailoverReport{
 		Epoch: began.Epoch, Old: began.Peer, New: began.Node, At: began.At, Took: began.Took, Phases: began.Phases,
 		Cause: began.Cause, Reason: began.Reason, Reporter: began.Node, Observed: began.Reason, OutageStart: began.At.Add(-began.Took),
@@ -122,11 +122,11 @@ func buildReport(began, previous Event, list []Event, used map[string]bool) Fail
 	return a
 }
 
-// afterPreviousMaster corrects a MasterStarted event whose node never observed the previous master.
+// correctPreviousMaster corrects a MasterStarted event whose node never observed the previous master.
 // The event's Peer field should name the previous master, but then names an earlier master, or a
 // leader that may never have accepted writes. The correct node is taken from previous, the
 // preceding MasterStarted event.
-func afterPreviousMaster(began, previous Event) Event {
+func correctPreviousMaster(began, previous Event) Event {
 	if began.LastEpoch >= previous.Epoch || began.Peer == 0 {
 		return began
 	}
@@ -262,16 +262,16 @@ func (a *FailoverReport) Text() string {
 		fmt.Fprintf(&b, "epoch %d: node %d took over from node %d\n", a.Epoch, a.New, a.Old)
 	}
 	if a.Old != 0 {
-		line("lost", "%s", stamp(a.OutageStart))
-		line("why", "%s: %s (%s)", a.Cause, orNone(a.Reason), reporterText(a))
+		line("outage", "%s", stamp(a.OutageStart))
+		line("cause", "%s: %s (%s)", a.Cause, reasonOrUnknown(a.Reason), reporterText(a))
 	}
 	if a.Reporter != a.New && a.Observed != "" {
-		line("seen", "node %d: %s", a.New, a.Observed)
+		line("observed", "node %d: %s", a.New, a.Observed)
 	}
 	for _, e := range a.Related {
-		line("and", "%s", e.Line())
+		line("related", "%s", e.Line())
 	}
-	line("open", "%s, after %s", stamp(a.At), round(a.Took))
+	line("serving", "%s, after %s", stamp(a.At), round(a.Took))
 	if len(a.Phases) > 0 {
 		line("phases", "%s", phases(a.Phases))
 	}
@@ -290,9 +290,9 @@ func (a *FailoverReport) Text() string {
 func (a *FailoverReport) writeRollbacks(line func(key, format string, args ...any)) {
 	for _, u := range a.Rollbacks {
 		if u.Discard.Count > 0 {
-			line("undone", "node %d rolled back %s: %s", u.Node, count(u.Discard.Count, "transaction"), u.Discard.GTIDs)
+			line("rollback", "node %d rolled back %s: %s", u.Node, count(u.Discard.Count, "transaction"), u.Discard.GTIDs)
 		}
-		line("proof", "node %d: %s", u.Node, u.Description)
+		line("check", "node %d: %s", u.Node, u.Description)
 		if u.Discard.Evidence != "" {
 			line("evidence", "node %d: %s", u.Node, u.Discard.Evidence)
 		}
@@ -300,9 +300,9 @@ func (a *FailoverReport) writeRollbacks(line func(key, format string, args ...an
 	switch {
 	case len(a.Rollbacks) > 0 || a.Old == 0 || a.Cause == CauseSwitchover:
 	case a.Reporter == a.Old:
-		line("undone", "node %d has reported no rollback", a.Old)
+		line("rollback", "node %d has reported no rollback", a.Old)
 	default:
-		line("undone", "node %d has not reported yet: it has not returned, or it wrote nothing", a.Old)
+		line("rollback", "node %d has not reported yet: it has not returned, or it wrote nothing", a.Old)
 	}
 }
 
@@ -371,7 +371,7 @@ func count(n uint64, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-func orNone(s string) string {
+func reasonOrUnknown(s string) string {
 	if s == "" {
 		return "the reason is unknown"
 	}

@@ -37,7 +37,8 @@ func (c *checker) engine(ctx context.Context) error {
 			Name: "engine_series", Severity: Warning,
 			What: "MySQL " + compatibleSeries + " is recommended: " + latestSeries +
 				" has no mysql_native_password, and its MD5() and SHA1() reject numbers and cannot be used in table definitions",
-			Do: "create the cluster with MySQL " + compatibleSeries + " (phxsql setup --engine DIR); it can be upgraded later, but not downgraded",
+			Do: "create the cluster with MySQL " + compatibleSeries + " (phxsql setup --series " + compatibleSeries +
+				"); it can be upgraded later, but not downgraded",
 		})
 	}
 	return nil

@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// cpus is the number of usable CPUs, taken from GOMAXPROCS before Adapt changes that setting. The
-// runtime derives the initial GOMAXPROCS from the CPU limit of the cgroup.
+// cpus is the number of usable CPUs, taken from GOMAXPROCS before AdaptGOMAXPROCS changes that
+// setting. The runtime derives the initial GOMAXPROCS from the CPU limit of the cgroup.
 var cpus = min(runtime.GOMAXPROCS(0), runtime.NumCPU())
 
 // CPUs returns how many processors this process and its children can keep busy.

@@ -1,10 +1,10 @@
 // Package proc reads process statistics from /proc and limits the CPU overhead of the Go runtime.
 //
-// Adapt saves CPU time by lowering GOMAXPROCS to 1 while the load is low. With an idle processor,
-// the Go runtime wakes a thread for each goroutine that becomes runnable. These wakeups take an
-// eighth of the CPU time of a lightly loaded agent. They gain nothing, because the steps of a
-// commit are sequential. Changing GOMAXPROCS briefly stops all goroutines, so Adapt changes it
-// infrequently.
+// AdaptGOMAXPROCS saves CPU time by lowering GOMAXPROCS to 1 while the load is low. With an idle
+// processor, the Go runtime wakes a thread for each goroutine that becomes runnable. These wakeups
+// take an eighth of the CPU time of a lightly loaded agent. They gain nothing, because the steps of
+// a commit are sequential. Changing GOMAXPROCS briefly stops all goroutines, so AdaptGOMAXPROCS
+// changes it infrequently.
 package proc
 
 import (
@@ -29,9 +29,9 @@ const (
 	idleSamples = 25
 )
 
-// Adapt adjusts GOMAXPROCS to the load until ctx ends. It does nothing if the GOMAXPROCS
+// AdaptGOMAXPROCS adjusts GOMAXPROCS to the load until ctx ends. It does nothing if the GOMAXPROCS
 // environment variable is set.
-func Adapt(ctx context.Context) {
+func AdaptGOMAXPROCS(ctx context.Context) {
 	if os.Getenv("GOMAXPROCS") != "" {
 		return
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// An idle process is limited to one processor until Adapt returns.
+// An idle process is limited to one processor until AdaptGOMAXPROCS returns.
 func TestIdleProcessUsesOneProcessor(t *testing.T) {
 	t.Setenv("GOMAXPROCS", "")
 	runtime.SetDefaultGOMAXPROCS()
@@ -16,7 +16,7 @@ func TestIdleProcessUsesOneProcessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
-		go func() { Adapt(ctx); close(ended) }()
+		go func() { AdaptGOMAXPROCS(ctx); close(ended) }()
 		time.Sleep((idleSamples + 1) * sampleInterval)
 		synctest.Wait()
 		if n := runtime.GOMAXPROCS(0); n != 1 {

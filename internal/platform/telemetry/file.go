@@ -57,9 +57,12 @@ func (f *File) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// rotate renames the existing files and opens a new one.
+// rotate renames the existing files and opens a new one. If an earlier call has renamed the files
+// and then failed to open the new one, they are not renamed again.
 func (f *File) rotate() error {
-	for i := oldFiles; i > 0; i-- {
+	_, err := os.Lstat(f.path)
+	renamed := os.IsNotExist(err)
+	for i := oldFiles; i > 0 && !renamed; i-- {
 		from := f.path
 		if i > 1 {
 			from = fmt.Sprintf("%s.%d", f.path, i-1)

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -37,5 +38,36 @@ func TestLogFileIsRotatedAtSizeLimit(t *testing.T) {
 	}
 	if !strings.HasPrefix(all, "line   20\n") || !strings.HasSuffix(all, "line   69\n") || strings.Count(all, "\n") != 50 {
 		t.Errorf("what is left is not the newest, in order: %s", all)
+	}
+}
+
+func TestFailedRotationKeepsOlderFiles(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "actions.log")
+	f, err := OpenFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	f.limit = 1 // one write per file
+	var limit syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range []string{"a", "b", "-", "-", "-", "-", "c"} {
+		now := limit
+		if text == "-" { // no file can be opened during this write
+			now.Cur = 0
+		}
+		if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &now); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := fmt.Fprint(f, text); (err != nil) != (text == "-") {
+			t.Errorf("write %q: %v", text, err)
+		}
+	}
+	for suffix, want := range map[string]string{"": "c", ".1": "b", ".2": "a"} {
+		if b, err := os.ReadFile(path + suffix); string(b) != want {
+			t.Errorf("actions.log%s has %q, want %q: %v", suffix, b, want, err)
+		}
 	}
 }

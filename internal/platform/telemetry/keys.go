@@ -1,7 +1,7 @@
 package telemetry
 
-// These are the attribute keys of log records. Every key in use is listed here, so that searching
-// for a key finds all records that use it.
+// These are the attribute keys of log records. Use them wherever one fits, so that searching for a
+// key finds all related records. Keys that are specific to a few records are not listed.
 const (
 	KeyAddr       = "addr"        // a network address, host:port
 	KeyAttempt    = "attempt"     // attempt number, from 1
@@ -24,11 +24,11 @@ const (
 	KeyHint       = "hint"        // a suggested remedy
 	KeyInstance   = "instance"    // a log position
 	KeyLeader     = "leader"      // the leader's ID
-	KeyLeftOut    = "left_out"    // number of similar records that were suppressed
+	KeySuppressed = "left_out"    // number of similar records that were suppressed
 	KeyMember     = "member"      // another member's id
 	KeyMembers    = "members"     // the members of a cluster
 	KeyName       = "name"        // a display name
-	KeyQuietTill  = "quiet_until" // similar records are suppressed until this time
+	KeyQuietUntil = "quiet_until" // similar records are suppressed until this time
 	KeyNode       = "node"        // this node's id
 	KeyOffset     = "offset"      // a position in a file
 	KeyPID        = "pid"         // a process ID
@@ -50,7 +50,7 @@ func Keys() []string {
 	return []string{
 		KeyAction, KeyAddr, KeyAttempt, KeyBallot, KeyBytes, KeyClient, KeyCluster, KeyComponent, KeyConn, KeyCount,
 		KeyDir, KeyDuration, KeyEngine, KeyEpoch, KeyError, KeyExit, KeyFile, KeyFrom, KeyGTIDs, KeyHint, KeyInstance,
-		KeyLeader, KeyLeftOut, KeyMember, KeyMembers, KeyName, KeyQuietTill, KeyNode, KeyOffset, KeyPID, KeyProblem, KeyReason, KeySegment,
+		KeyLeader, KeySuppressed, KeyMember, KeyMembers, KeyName, KeyQuietUntil, KeyNode, KeyOffset, KeyPID, KeyProblem, KeyReason, KeySegment,
 		KeyServerUUID, KeyState, KeyStatement, KeyTo, KeyUser, KeyVersion, KeyWait,
 	}
 }

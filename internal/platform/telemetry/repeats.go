@@ -66,10 +66,10 @@ func (h *repeats) Handle(ctx context.Context, r slog.Record) error {
 		r = r.Clone()
 	}
 	if left > 0 {
-		r.AddAttrs(slog.Int(KeyLeftOut, left))
+		r.AddAttrs(slog.Int(KeySuppressed, left))
 	}
 	if count == limit {
-		r.AddAttrs(slog.Time(KeyQuietTill, until.UTC()))
+		r.AddAttrs(slog.Time(KeyQuietUntil, until.UTC()))
 	}
 	return h.out.Handle(ctx, r)
 }

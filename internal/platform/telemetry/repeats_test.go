@@ -29,7 +29,7 @@ func TestRepeatedRecordsAreSuppressed(t *testing.T) {
 	if n := strings.Count(out, "msg=asked"); n != repeatInfo {
 		t.Errorf("%d notes", n)
 	}
-	if n := strings.Count(out, KeyQuietTill+"="); n != 2 {
+	if n := strings.Count(out, KeyQuietUntil+"="); n != 2 {
 		t.Errorf("%d records say that there will be no more like them", n)
 	}
 	if !strings.Contains(out, "wrong_cluster") {

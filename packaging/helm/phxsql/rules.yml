@@ -93,7 +93,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: No trial restore has succeeded for {{ $value | humanizeDuration }}
+          summary: No test restore has succeeded for {{ $value | humanizeDuration }}
           description: Run 'phxsql backup verify --wait'.
       - alert: PhxSQLCertificateNotRenewed
         expr: phxsql_certificate_expiry_timestamp_seconds{job="phxsql"} - time() < 20 * 86400

@@ -47,7 +47,7 @@ backup:
     stsEndpoint: ""
     roleArn: ""
     audience: sts.amazonaws.com
-  # A volume of each pod for staging full backups and for trial restores; it needs the size of the
+  # A volume of each pod for staging full backups and for test restores; it needs the size of the
   # data. If the size is empty, they use the data volume.
   staging:
     size: ""

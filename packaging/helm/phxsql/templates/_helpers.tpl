@@ -183,7 +183,7 @@ Requiring three nodes would leave the first restarted member pending.
 {{- end -}}
 
 {{/*
-The members' resources. A member needs about 500 MiB, and a trial restore starts a second mysqld.
+The members' resources. A member needs about 500 MiB, and a test restore starts a second mysqld.
 The buffer pool is sized from the memory limit, so that is also the default request.
 */}}
 {{- define "phxsql.resources" -}}
