@@ -52,5 +52,5 @@ func TestSeparatelyStartedNodesEchoLines(t *testing.T) {
 	for _, w := range stdins { // the leader accepts the line; the other nodes reject it and name the leader
 		fmt.Fprintln(w, "hello")
 	}
-	out.Wait(t, "agreed on", "leads, type it there", "node 1, instance", "node 2, instance", "node 3, instance")
+	out.Wait(t, "agreed on", "is the leader; enter the line there", "node 1, instance", "node 2, instance", "node 3, instance")
 }

@@ -87,6 +87,8 @@ func TestKeysAreReplicatedAndSurviveARestart(t *testing.T) {
 	s.want("PUT", s.http[1], "/key8?if=value48", "swapped", 200, `"before":"value48"`)
 	s.want("PUT", s.http[2], "/key8?if=", "never", 412, `"before":"swapped"`)
 	s.want("PUT", s.http[2], "/fresh?if=", "first", 200, `"before":""`)
+	s.want("PUT", s.http[0], "/key9", "\xff", 400, "UTF-8")
+	s.want("PUT", s.http[0], "/%ff", "value", 400, "UTF-8")
 	s.want("DELETE", s.http[0], "/key7", "", 200, `"before":"value47"`)
 	for id := 1; id <= 3; id++ {
 		runtest.Until(t, "snapshot", func() bool {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"time"
+	"unicode/utf8"
 
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/paxos/node"
@@ -27,6 +28,8 @@ const (
 //	GET /KEY?stale the same from this node's own state, which may be stale
 //	GET /          status as JSON
 //	GET /?snapshot this node's newest snapshot, for other nodes
+//
+// Keys and values must be valid UTF-8.
 //
 // Requests that need the leader are redirected to it with 307. Status 503 means that nothing was
 // done, because there is no leader or too many requests are in flight; retry. Status 504 means that
@@ -80,6 +83,10 @@ func (s *server) get(ctx context.Context, w http.ResponseWriter, r *http.Request
 }
 
 func (s *server) change(ctx context.Context, w http.ResponseWriter, r *http.Request, c change) {
+	if !utf8.ValidString(c.Key) || !utf8.ValidString(c.Value) || c.If != nil && !utf8.ValidString(*c.If) {
+		http.Error(w, "keys and values must be valid UTF-8", http.StatusBadRequest) // JSON would replace the invalid bytes
+		return
+	}
 	b, err := json.Marshal(c)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)

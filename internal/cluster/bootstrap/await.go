@@ -27,8 +27,8 @@ import (
 )
 
 const (
-	// vetoPause is the retry delay after Origin.Check has returned an error.
-	vetoPause = 5 * time.Second
+	// refusalRetryDelay is the retry delay after Origin.Check has returned an error.
+	refusalRetryDelay = 5 * time.Second
 	// listenFor is how long a node waits before it creates a cluster. The wait gives the members of
 	// an existing cluster time to contact the node, even members that are missing from the node's
 	// host list; see Manager.step.
@@ -93,7 +93,7 @@ type waiter struct {
 func (w *waiter) learn(hosts []string) api.Discovery {
 	var former string
 	if w.cfg.Bootstrap.RestoreFrom == "" { // setting restore_from means that the operator wants a new cluster, so a former membership is ignored
-		former = readTrace(&w.cfg, w.self.Host)
+		former = readMembershipRecord(&w.cfg, w.self.Host)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -102,7 +102,7 @@ func (w *waiter) learn(hosts []string) api.Discovery {
 	}
 	self := w.self
 	if former != "" {
-		self.Former, self.FormerFile = former, tracePath(&w.cfg, self.Host)
+		self.Former, self.FormerFile = former, membershipRecordPath(&w.cfg, self.Host)
 	}
 	return self
 }
@@ -152,7 +152,7 @@ func (w *waiter) wait(ctx context.Context) (Plan, error) {
 		}
 		if p.ID != 0 && p.Cluster == "" {
 			if err := w.origin.Check(ctx); err != nil {
-				p, problem, pause = Plan{}, api.Problem{Name: "creation_refused", Reason: err.Error(), Hint: hint.Of(err)}, vetoPause
+				p, problem, pause = Plan{}, api.Problem{Name: "creation_refused", Reason: err.Error(), Hint: hint.Of(err)}, refusalRetryDelay
 			}
 		}
 		if p.ID != 0 {

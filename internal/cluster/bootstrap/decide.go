@@ -166,10 +166,10 @@ func admissions(leader api.Discovery, now reports) []admission {
 	return list
 }
 
-// surplus returns the next member that the leader must remove, or 0 if there is none. A member is
+// nextToRemove returns the next member that the leader must remove, or 0 if there is none. A member is
 // removed if its host is missing from the list that 'phxsql member set' has committed. Removals
 // begin only when all listed hosts have joined and are responding. The leader removes itself last.
-func surplus(leader api.Discovery, now reports) paxos.NodeID {
+func nextToRemove(leader api.Discovery, now reports) paxos.NodeID {
 	for _, h := range leader.Hosts {
 		m, ok := memberOn(leader.Leader, h)
 		if r := now[h]; !ok || r.ID != m.ID || r.Log != m.Log || r.Joining {

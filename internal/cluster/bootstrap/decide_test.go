@@ -66,15 +66,15 @@ func TestRiskySettingsAreReported(t *testing.T) {
 	for name, c := range map[string]struct {
 		listed, members string
 		committed       bool
-		traceErr        error
+		recordErr       error
 		want            string
 	}{
-		"current":                 {"a,b,c", "c,b,a", true, nil, ""},
-		"a host has yet to join":  {"a,b,c", "a,b", false, nil, ""},
-		"a member is missing":     {"a", "a,b,c", false, nil, "outdated_member_list"},
-		"a host was removed":      {"a,b,c", "a,b", true, nil, "outdated_member_list"},
-		"no trace":                {"a,b,c", "a,b,c", false, os.ErrPermission, "creation_allowed"},
-		"no trace, but not first": {"b,a,c", "a,b,c", false, os.ErrPermission, ""},
+		"current":                  {"a,b,c", "c,b,a", true, nil, ""},
+		"a host has yet to join":   {"a,b,c", "a,b", false, nil, ""},
+		"a member is missing":      {"a", "a,b,c", false, nil, "outdated_member_list"},
+		"a host was removed":       {"a,b,c", "a,b", true, nil, "outdated_member_list"},
+		"no record":                {"a,b,c", "a,b,c", false, os.ErrPermission, "creation_allowed"},
+		"no record, but not first": {"b,a,c", "a,b,c", false, os.ErrPermission, ""},
 	} {
 		cfg := config.Default()
 		cfg.Bootstrap.Members = c.listed
@@ -83,7 +83,7 @@ func TestRiskySettingsAreReported(t *testing.T) {
 			self.Hosts = self.Known
 		}
 		got := ""
-		for _, p := range risks(&cfg, self, c.committed, c.traceErr) {
+		for _, p := range risks(&cfg, self, c.committed, c.recordErr) {
 			got += p.Name
 		}
 		if got != c.want {

@@ -12,7 +12,7 @@
 //     hosts were empty and had the same list. It waits indefinitely for a host that does not
 //     respond, because that host may hold a cluster.
 //   - For that decision, the hosts of an existing cluster count as listed once a member has
-//     reported them. A host that was once a member does not count as empty (see trace.go).
+//     reported them. A host that was once a member does not count as empty (see membership_record.go).
 //   - Every other node derives its ID from the report of a leader, and enters the cluster as a learner
 //     with that new ID. An ID that has voted is never reused with a different log.
 //   - Only a leader changes the membership, so nothing changes without a quorum.

@@ -75,11 +75,11 @@ type Options struct {
 // Manager adds and removes members so that the membership matches the configured host list. It does
 // nothing unless bootstrap.members is set. It is safe for concurrent use.
 type Manager struct {
-	o        Options
-	problem  atomic.Pointer[api.Problem]
-	risks    atomic.Pointer[[]api.Problem]
-	tidied   bool      // used only by Run
-	assessed time.Time // used only by Run
+	o         Options
+	problem   atomic.Pointer[api.Problem]
+	risks     atomic.Pointer[[]api.Problem]
+	cleanedUp bool      // used only by Run
+	assessed  time.Time // used only by Run
 }
 
 // NewManager returns the Manager of a node, and registers the peer calls.
@@ -200,18 +200,18 @@ func (m *Manager) Risks() []api.Problem {
 	return nil
 }
 
-// assess writes the trace file, which records that this host is a member of a fully formed cluster
-// (see tracePath). It also updates the warnings that Risks returns.
+// assess writes the membership record, which shows that this host is a member of a fully formed
+// cluster (see membershipRecordPath). It also updates the warnings that Risks returns.
 func (m *Manager) assess(self api.Discovery) {
 	if time.Since(m.assessed) < assessEvery || m.Forming() || self.Joining {
 		return
 	}
 	m.assessed = time.Now()
-	traceErr := writeTrace(m.o.Config, self.Host, self.Cluster)
-	ps := risks(m.o.Config, self, m.has(HostsKey), traceErr)
+	recordErr := writeMembershipRecord(m.o.Config, self.Host, self.Cluster)
+	ps := risks(m.o.Config, self, m.has(HostsKey), recordErr)
 	if len(ps) > 0 && m.o.Reload != nil {
 		if next, err := m.o.Reload(); err == nil {
-			ps = risks(&next, self, m.has(HostsKey), traceErr)
+			ps = risks(&next, self, m.has(HostsKey), recordErr)
 		}
 	}
 	m.risks.Store(&ps)
@@ -255,9 +255,9 @@ func (m *Manager) step(ctx context.Context, c *api.Client) error {
 	case self.Cluster == "" && datadir.Creating(dir):
 		return m.o.Members.CreateAlone(ctx)
 	case self.Leader != nil:
-		return errors.Join(m.tidy(self), m.reconcile(ctx, c, self), m.complete(ctx, self))
+		return errors.Join(m.cleanUp(self), m.reconcile(ctx, c, self), m.complete(ctx, self))
 	case member && view.Leader != 0 && m.o.Peers.Reaches(view.Leader):
-		return m.tidy(self)
+		return m.cleanUp(self)
 	}
 	self.Hosts = union(self.Hosts, m.o.Config.Bootstrap.Hosts()) // also ask the configured hosts, because the list in this node's log may be outdated
 	now, _ := survey(ctx, c, m.o.Config, self)
@@ -276,14 +276,14 @@ func (m *Manager) step(ctx context.Context, c *api.Client) error {
 	return ErrSuperseded
 }
 
-// tidy cleans up the data directory once the node has finished joining. It removes the marker of a
+// cleanUp cleans up the data directory once the node has finished joining. It removes the marker of a
 // cluster creation, and any data that the node had under its previous ID.
-func (m *Manager) tidy(self api.Discovery) error {
-	if m.tidied || self.Joining {
+func (m *Manager) cleanUp(self api.Discovery) error {
+	if m.cleanedUp || self.Joining {
 		return nil
 	}
 	err := errors.Join(datadir.EndCreation(m.o.Config.Node.DataDir), datadir.RemoveFormer(m.o.Config.Node.DataDir))
-	m.tidied = err == nil
+	m.cleanedUp = err == nil
 	return err
 }
 
@@ -311,7 +311,7 @@ func (m *Manager) reconcile(ctx context.Context, c *api.Client, self api.Discove
 			errs = append(errs, fmt.Errorf("admit %s: %w", a.host, err))
 		}
 	}
-	if id := surplus(self, now); shrink && id != 0 {
+	if id := nextToRemove(self, now); shrink && id != 0 {
 		if _, err := m.o.Members.RemoveMember(ctx, fmt.Sprint(id), false); err != nil {
 			errs = append(errs, fmt.Errorf("remove member %d: %w", id, err))
 		}

@@ -200,7 +200,7 @@ func (w *world) lead(n *modelNode, self api.Discovery, now reports) {
 			w.add(other, false)
 		}
 	}
-	if id := surplus(self, now); c.hosts != nil && id != 0 {
+	if id := nextToRemove(self, now); c.hosts != nil && id != 0 {
 		w.counts["removed"]++
 		c.remove(id)
 		for _, h := range c.hosts {

@@ -75,7 +75,7 @@ type Log struct {
 	wake notify.Wakeup
 
 	mu       sync.Mutex
-	book     events.Buffer
+	history  events.Buffer
 	received []receivedNotice // events from the log that are not on disk yet
 	local    []events.Event   // this node's events that are not on disk yet
 	writing  paxos.Instance   // log position of the first event that flush is writing, or 0
@@ -105,7 +105,7 @@ func Open(o Options) (*Log, error) {
 		return nil, err
 	}
 	for _, e := range list {
-		l.book.Add(e)
+		l.history.Add(e)
 	}
 	if l.past, err = readMasterState(o.Dir); err != nil {
 		return nil, err
@@ -171,7 +171,7 @@ func (l *Log) Saved() paxos.Instance {
 func (l *Log) Newest(n int) []events.Event {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.book.Newest(n)
+	return l.history.Newest(n)
 }
 
 // Run stores and publishes events until ctx is canceled. It then stores the events that are still
@@ -197,17 +197,17 @@ func (l *Log) Run(ctx context.Context) {
 // flush writes the queued events to disk.
 func (l *Log) flush() {
 	l.mu.Lock()
-	heard, happened, state, dropped := l.received, l.local, l.present, l.dropped
+	received, local, state, dropped := l.received, l.local, l.present, l.dropped
 	l.received, l.local, l.dropped, l.present.changed = nil, nil, 0, false
-	if len(heard) > 0 {
-		l.writing = heard[0].at
+	if len(received) > 0 {
+		l.writing = received[0].at
 	}
 	l.mu.Unlock()
 	if dropped > 0 {
-		l.o.Logger.Warn("events dropped", telemetry.KeyCount, dropped, telemetry.KeyReason, "the event queue is full")
+		l.o.Logger.Warn("events dropped", telemetry.KeyCount, dropped, telemetry.KeyReason, "the rate limit for events was exceeded")
 	}
 	var fresh []events.Event
-	for _, n := range heard {
+	for _, n := range received {
 		e, err := events.Decode(n.text, n.at)
 		if err != nil {
 			l.o.Logger.Warn("event cannot be read", telemetry.KeyInstance, uint64(n.at), telemetry.KeyError, err)
@@ -215,7 +215,7 @@ func (l *Log) flush() {
 		}
 		fresh = append(fresh, e)
 	}
-	l.store(append(fresh, happened...))
+	l.store(append(fresh, local...))
 	if err := state.write(l.o.Dir); err != nil {
 		l.o.Logger.Warn("master state not recorded", telemetry.KeyError, err)
 	}
@@ -229,11 +229,11 @@ func (l *Log) store(list []events.Event) {
 	l.mu.Lock()
 	var fresh []events.Event
 	for _, e := range list {
-		if l.book.Add(e) {
+		if l.history.Add(e) {
 			fresh = append(fresh, e)
 		}
 	}
-	all := l.book.Newest(0)
+	all := l.history.Newest(0)
 	l.mu.Unlock()
 	if len(fresh) == 0 {
 		return
@@ -256,7 +256,7 @@ func (l *Log) store(list []events.Event) {
 // older release cannot read past the first one.
 func (l *Log) Readable() bool {
 	l.mu.Lock()
-	known := l.book.LastInstance() != 0
+	known := l.history.LastInstance() != 0
 	l.mu.Unlock()
 	return known || l.o.Peers.Require(peers.Capability{Has: func(an peers.Announcement) bool { return an.Notices }, IfDown: peers.UseLastKnown}) == nil
 }
@@ -265,7 +265,7 @@ func (l *Log) Readable() bool {
 // unknown outcome, the event is proposed again. Duplicates are recognized by the event ID.
 func (l *Log) publish(ctx context.Context) {
 	l.mu.Lock()
-	pending := l.book.Pending()
+	pending := l.history.Pending()
 	l.mu.Unlock()
 	if len(pending) == 0 || !l.Readable() {
 		return

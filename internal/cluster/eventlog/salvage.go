@@ -66,7 +66,7 @@ func (s *Salvage) Judge(newest uint64, through paxos.Instance, log, engine *gtid
 		defer s.mu.Unlock()
 		waiting, err := s.folder.Pending()
 		if err != nil {
-			s.events.o.Logger.Warn("evidence not listed", telemetry.KeyError, err)
+			s.events.o.Logger.Warn("saved binary logs not listed", telemetry.KeyError, err)
 		}
 		for _, p := range waiting {
 			if p.Epoch >= newest {
@@ -74,7 +74,7 @@ func (s *Salvage) Judge(newest uint64, through paxos.Instance, log, engine *gtid
 				continue
 			}
 			if err := s.judgeOne(p, through, discarded.Known{Log: log, Engine: engine}); err != nil {
-				s.events.o.Logger.Warn("evidence not checked", telemetry.KeyError, err)
+				s.events.o.Logger.Warn("saved binary logs not checked", telemetry.KeyError, err)
 			}
 		}
 	}()

@@ -1,6 +1,9 @@
 package readers
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -111,5 +114,19 @@ func TestUnregisteredReaderIsDropped(t *testing.T) {
 	a.tell(b)
 	if got := b.positions["cdc"].Through; got != 0 {
 		t.Errorf("registered again, it is at %d", got)
+	}
+}
+
+func TestFailedWriteOfPositionsIsRepeated(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "missing")
+	k := &Kept{o: Options{Dir: dir}, positions: positions{}, changed: true}
+	if k.save(noon) == nil {
+		t.Fatal("the write to a missing directory succeeded")
+	}
+	if err := errors.Join(os.Mkdir(dir, 0o750), k.save(noon.Add(saveEvery))); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(filepath.Join(dir, fileName)); err != nil {
+		t.Error(err)
 	}
 }

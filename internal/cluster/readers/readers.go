@@ -184,7 +184,13 @@ func (k *Kept) save(now time.Time) error {
 	if !due {
 		return nil
 	}
-	return datadir.Save(filepath.Join(k.o.Dir, fileName), current)
+	err := datadir.Save(filepath.Join(k.o.Dir, fileName), current)
+	if err != nil {
+		k.mu.Lock()
+		k.changed = true // try again when the next write is due
+		k.mu.Unlock()
+	}
+	return err
 }
 
 // Known returns the reader positions that this node knows, for its announcements.

@@ -3,6 +3,7 @@
 package retention
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -279,7 +280,7 @@ func (r *Retention) trim(u usage, b budget) {
 	base, ok := r.o.Journal.Cut(through, keep)
 	most, more := r.o.Journal.Cut(expired, keep)
 	r.holders.Store(heldBy(hs, readers, most.Next))
-	r.full.Store(alarmed(r.full.Load(), size, limit, more, ok))
+	r.full.Store(shouldWarn(r.full.Load(), size, limit, more, ok))
 	r.space.note(time.Now(), u, limit, more, ok)
 	r.publishSpace(hs)
 	if !ok {
@@ -297,7 +298,7 @@ func (r *Retention) trim(u usage, b budget) {
 	r.o.Logger.Info("log trimmed", telemetry.KeyInstance, uint64(base.Next), telemetry.KeyBytes, r.o.WAL.Size())
 }
 
-// alarmed reports whether to warn that the log is near its size limit and cannot be trimmed. The
+// shouldWarn reports whether to warn that the log is near its size limit and cannot be trimmed. The
 // parameter was is the previous result. The parameter more is true if log.keep and log.keep_for
 // would allow some entries to be trimmed. The parameter now is true if some of those entries can be
 // trimmed now.
@@ -305,7 +306,7 @@ func (r *Retention) trim(u usage, b budget) {
 // The warning starts when the log exceeds three quarters of its limit, and members or readers still
 // need all of those entries. A small trim does not end the warning. It ends when the log is back
 // within three quarters of its limit, or has no such entries left.
-func alarmed(was bool, size, limit int64, more, now bool) bool {
+func shouldWarn(was bool, size, limit int64, more, now bool) bool {
 	return more && size > limit/4*3 && (was || !now)
 }
 
@@ -348,7 +349,7 @@ func lowest(hs []memberPosition) paxos.Instance {
 	if len(hs) == 0 {
 		return 0
 	}
-	return slices.MinFunc(hs, func(x, y memberPosition) int { return cmpInstance(x.held, y.held) }).held
+	return slices.MinFunc(hs, func(x, y memberPosition) int { return cmp.Compare(x.held, y.held) }).held
 }
 
 // forcedTrimPosition returns how far the log may be trimmed when it exceeds its size limit, even
@@ -374,18 +375,8 @@ func forcedTrimPosition(hs []memberPosition) paxos.Instance {
 	if len(engines) < need {
 		return 0
 	}
-	slices.SortFunc(engines, func(x, y paxos.Instance) int { return cmpInstance(y, x) })
+	slices.SortFunc(engines, func(x, y paxos.Instance) int { return cmp.Compare(y, x) })
 	return min(bound, engines[need-1])
-}
-
-func cmpInstance(x, y paxos.Instance) int {
-	switch {
-	case x < y:
-		return -1
-	case x > y:
-		return 1
-	}
-	return 0
 }
 
 // heldBy returns the members and readers that prevent trimming. The last parameter is the position
@@ -406,8 +397,8 @@ func heldBy(hs []memberPosition, readers map[string]paxos.Instance, most paxos.I
 	return &by
 }
 
-// large returns the problem to report when the log is near its limit and cannot be trimmed.
-func (r *Retention) large(l api.Log) api.Problem {
+// logLargeProblem returns the problem to report when the log is near its limit and cannot be trimmed.
+func (r *Retention) logLargeProblem(l api.Log) api.Problem {
 	p := api.Problem{Name: "log_large", Reason: fmt.Sprintf("the log size is %v, and its limit is %v", config.Size(l.Bytes), config.Size(l.Limit>>20<<20))}
 	if len(l.RetainedFor) > 0 || len(l.RetainedForReaders) == 0 {
 		p.Reason += fmt.Sprintf("; it is needed by members %v", l.RetainedFor)

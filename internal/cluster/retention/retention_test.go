@@ -54,7 +54,7 @@ func TestAlarmForLargeLogFiresEarlyWithoutFlapping(t *testing.T) {
 		{"nearly full of what is kept anyway", true, 90, false, false, false},
 		{"small again", true, 60, true, true, false},
 	} {
-		if got := alarmed(c.was, c.size, 100, c.more, c.now); got != c.want {
+		if got := shouldWarn(c.was, c.size, 100, c.more, c.now); got != c.want {
 			t.Errorf("%s: alarm %v", c.what, got)
 		}
 	}

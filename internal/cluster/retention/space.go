@@ -97,7 +97,7 @@ func (r *Retention) RefusesWrites() bool {
 // space or refusal of writes.
 func (r *Retention) Problems(l api.Log, master bool) (ps []api.Problem) {
 	if r.full.Load() {
-		ps = append(ps, r.large(l))
+		ps = append(ps, r.logLargeProblem(l))
 	}
 	const hint = "remove the cause of the log retention (see log_large), or grow the volume"
 	if r.exhausted.Load() {

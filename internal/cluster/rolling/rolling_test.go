@@ -3,6 +3,7 @@ package rolling
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -99,6 +100,15 @@ func TestPlainRestartRefusesNewMySQLSeries(t *testing.T) {
 	for next, refused := range map[string]bool{"9.6.0": false, "9.6.1": false, "9.7.4": true, "": false} {
 		if err := refuseNewSeries([]api.MemberEngine{{Member: 1}, {Member: 2, Running: "9.6.0", Next: next}}); (err != nil) != refused {
 			t.Errorf("with %q installed: %v", next, err)
+		}
+	}
+}
+
+func TestUpToDateMessageNamesVersionsOfSelectedMembers(t *testing.T) {
+	engines := []api.MemberEngine{{Member: 1}, {Member: 2, Running: "8.4.2", Next: "8.4.2"}, {Member: 3, Running: "8.4.3", Next: "8.4.3"}}
+	for first, want := range map[string]string{"": "all members already run MySQL 8.4.2 or 8.4.3,", "3": "3 already runs MySQL 8.4.3,"} {
+		if got := (&Upgrade{First: first}).upToDate(healthy(), engines); !strings.HasPrefix(got, want) {
+			t.Errorf("--first %q: %s", first, got)
 		}
 	}
 }

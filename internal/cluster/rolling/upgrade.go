@@ -34,7 +34,7 @@ func (u *Upgrade) Run(ctx context.Context, c *api.Client) error {
 		return err
 	}
 	if len(todo) == 0 {
-		fmt.Fprintf(u.Out, "all members already run MySQL %s, the version installed on their machines\n", engines[0].Next)
+		fmt.Fprintln(u.Out, u.upToDate(st, engines))
 		return nil
 	}
 	r := restarter{Options: u.Options, client: c, only: map[paxos.NodeID]bool{}, series: map[paxos.NodeID]string{}}
@@ -52,14 +52,33 @@ func (u *Upgrade) Run(ctx context.Context, c *api.Client) error {
 	return err
 }
 
+// upToDate returns the message for a plan that restarts no member.
+func (u *Upgrade) upToDate(st api.Status, engines []api.MemberEngine) string {
+	var versions []string
+	for _, e := range u.selected(st, engines) {
+		if !slices.Contains(versions, e.Running) {
+			versions = append(versions, e.Running)
+		}
+	}
+	list := strings.Join(versions, " or ")
+	if u.First != "" {
+		return fmt.Sprintf("%s already runs MySQL %s, the version installed on its machine", u.First, list)
+	}
+	return fmt.Sprintf("all members already run MySQL %s, the version installed on their machines", list)
+}
+
+// selected returns the members that the upgrade applies to: the one in u.First, or else all. It omits
+// witnesses, which run no MySQL.
+func (u *Upgrade) selected(st api.Status, engines []api.MemberEngine) []api.MemberEngine {
+	return slices.DeleteFunc(slices.Clone(engines), func(e api.MemberEngine) bool {
+		return e.Running == "" && e.Problem == "" || u.First != "" && u.First != fmt.Sprint(e.Member) && u.First != st.NameOf(e.Member)
+	})
+}
+
 // plan returns the members to restart.
 func (u *Upgrade) plan(st api.Status, engines []api.MemberEngine) ([]api.MemberEngine, error) {
-	// Drop witnesses, which run no MySQL.
-	engines = slices.DeleteFunc(slices.Clone(engines), func(e api.MemberEngine) bool { return e.Running == "" && e.Problem == "" })
+	engines = u.selected(st, engines)
 	if u.First != "" {
-		engines = slices.DeleteFunc(engines, func(e api.MemberEngine) bool {
-			return u.First != fmt.Sprint(e.Member) && u.First != st.NameOf(e.Member)
-		})
 		if len(engines) == 0 {
 			return nil, api.NotFound("unknown_member", u.First+" is not a member that runs MySQL", "'phxsql member list' shows the members")
 		}

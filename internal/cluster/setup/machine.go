@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/bootstrap"
 )
 
 // dataSpace is the free disk space, in bytes, that setup expects in addition to log.limit.
@@ -71,8 +71,9 @@ func (s *setup) checkNames(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	for _, m := range s.members {
-		if _, err := net.DefaultResolver.LookupHost(ctx, hostOf(m)); err != nil {
-			s.warn("member %d: the name %s does not resolve on this machine", m.ID, hostOf(m))
+		host := bootstrap.HostOf(m.Peer)
+		if _, err := net.DefaultResolver.LookupHost(ctx, host); err != nil {
+			s.warn("member %d: the name %s does not resolve on this machine", m.ID, host)
 		}
 	}
 }
@@ -86,12 +87,4 @@ func (s *setup) checkServices(ctx context.Context) {
 			s.warn("the service %s starts at boot and may use the node's ports: systemctl disable --now %s", name, name)
 		}
 	}
-}
-
-func hostOf(m api.InitMember) string {
-	host, _, err := net.SplitHostPort(m.Peer)
-	if err != nil {
-		return m.Peer
-	}
-	return host
 }

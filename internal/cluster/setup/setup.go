@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -58,8 +59,19 @@ func Run(ctx context.Context, o Options) error {
 	return nil
 }
 
-// complete prompts for missing options, and determines the node's ID from the member list.
+// complete prompts for missing options, and determines the node's ID from the member list. It
+// also makes paths absolute, because the service and the commands of setup run in another directory.
 func (o *Options) complete() ([]api.InitMember, error) {
+	for _, path := range []*string{&o.Join.Config, &o.Engine, &o.DataDir} {
+		if *path == "" {
+			continue
+		}
+		abs, err := filepath.Abs(*path)
+		if err != nil {
+			return nil, fmt.Errorf("resolve %s: %w", *path, err)
+		}
+		*path = abs
+	}
 	if o.Members == "" && len(o.Join.Seeds) == 0 {
 		o.Members = o.ask("All members of a new cluster, including this machine, such as db1,db2,db3 (empty: join a cluster)")
 		if o.Members == "" {
@@ -97,7 +109,7 @@ func (o *Options) complete() ([]api.InitMember, error) {
 }
 
 func (o *Options) completeJoin() error {
-	if o.Join.TokenFile == "" && o.SecretFile == "" {
+	if o.Join.Token == "" && o.Join.TokenFile == "" && o.SecretFile == "" {
 		o.Join.Token = o.ask("Join token ('phxsql token create' on a member prints one)")
 	}
 	if o.ID == 0 {
@@ -148,9 +160,7 @@ func ParseMembers(text string) ([]api.InitMember, error) {
 		} else if named {
 			return nil, hint.Usage(fmt.Sprintf("member %q has no ID, but other members do", part), syntax)
 		}
-		if _, _, err := net.SplitHostPort(m.Peer); err != nil {
-			m.Peer = net.JoinHostPort(strings.Trim(m.Peer, "[]"), DefaultPeerPort)
-		}
+		m.Peer = api.WithPort(m.Peer, DefaultPeerPort)
 		if host, _, err := net.SplitHostPort(m.Peer); err != nil || host == "" {
 			return nil, hint.Usage(fmt.Sprintf("%q is not an address", part), syntax)
 		}

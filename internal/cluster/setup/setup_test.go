@@ -145,6 +145,15 @@ func TestSetupDerivesSizesFromMachineResources(t *testing.T) {
 	}
 }
 
+func TestSetupMakesPathsAbsolute(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	o := Options{Members: "a1", ID: 1, Join: Join{Config: "node.toml"}, Engine: "mysql", DataDir: "data"}
+	if _, err := o.complete(); err != nil || o.Join.Config != dir+"/node.toml" || o.Engine != dir+"/mysql" || o.DataDir != dir+"/data" {
+		t.Errorf("%+v, %v", o, err)
+	}
+}
+
 func TestSetupPromptsForMissingOptions(t *testing.T) {
 	o := Options{Prompt: scriptedPrompter("a1,a2,a3\n3\n")}
 	members, err := o.complete()

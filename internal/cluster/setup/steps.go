@@ -16,6 +16,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/bootstrap"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
@@ -86,13 +87,12 @@ func (s *setup) asUser(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, s.program, args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(s.uid), Gid: uint32(s.gid)}}
 	cmd.Dir = "/"
-	configFile, _ := filepath.Abs(s.Join.Config) // if this fails, the command searches the default locations
 	for _, kv := range os.Environ() {
 		if name, _, _ := strings.Cut(kv, "="); name != "HOME" && name != "USER" && !strings.HasPrefix(name, "XDG_") {
 			cmd.Env = append(cmd.Env, kv)
 		}
 	}
-	cmd.Env = append(cmd.Env, "HOME="+s.home, "USER="+s.User, config.FileVariable+"="+configFile)
+	cmd.Env = append(cmd.Env, "HOME="+s.home, "USER="+s.User, config.FileVariable+"="+s.Join.Config)
 	return cmd
 }
 
@@ -169,7 +169,7 @@ func (s *setup) getSecret(ctx context.Context) error {
 	case s.members != nil:
 		return hint.Usage("the cluster secret is missing", fmt.Sprintf(
 			"copy it from the first member: ssh %s sudo cat %s | phxsql setup --members %s --secret-file -",
-			hostOf(s.members[0]), path, s.Members))
+			bootstrap.HostOf(s.members[0].Peer), path, s.Members))
 	}
 	if err != nil {
 		return err

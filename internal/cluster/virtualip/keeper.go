@@ -73,20 +73,20 @@ type Keeper struct {
 	calls   sync.WaitGroup
 
 	// Only Run uses these fields.
-	address       netip.Addr
-	link          Interface // nil while this node cannot hold the address
-	stopListening func()    // nil unless the client ports are listening on the address
-	nextInspect   time.Time
-	notBefore     time.Time // the earliest time at which this node asks for the lease again
-	seq           uint64
-	term          *term // nil unless this node has the lease
-	stranded      bool  // this node has removed the address, and sessions on it may remain
+	address        netip.Addr
+	link           Interface // nil while this node cannot hold the address
+	stopListening  func()    // nil unless the client ports are listening on the address
+	nextInspect    time.Time
+	notBefore      time.Time // the earliest time at which this node asks for the lease again
+	seq            uint64
+	term           *term // nil unless this node has the lease
+	sessionsRemain bool  // this node has removed the address, and sessions on it may remain
 
-	mu        sync.Mutex
-	voter     voter
-	fitness   Response // whether this node could hold the address; sent in its responses
-	responses map[paxos.NodeID]response
-	faults    faults
+	mu          sync.Mutex
+	voter       voter
+	eligibility Response // whether this node could hold the address; sent in its responses
+	responses   map[paxos.NodeID]response
+	faults      faults
 }
 
 // term is the state of a member that has the lease.
@@ -153,7 +153,7 @@ func (k *Keeper) step(ctx context.Context) time.Time {
 	}
 	v, next := k.o.View(), now.Add(renewEvery)
 	k.inspect(ctx, v, now)
-	if k.stranded && k.lastHolder() != k.o.Self {
+	if k.sessionsRemain && k.lastHolder() != k.o.Self {
 		k.disconnect()
 	}
 	if k.term != nil {
@@ -184,7 +184,7 @@ func (k *Keeper) configure(ctx context.Context, address netip.Addr, reason strin
 	if k.term != nil {
 		k.resign(ctx, k.o.View(), reason)
 	}
-	if k.stranded {
+	if k.sessionsRemain {
 		k.disconnect()
 	}
 	if k.stopListening != nil {
@@ -195,7 +195,7 @@ func (k *Keeper) configure(ctx context.Context, address netip.Addr, reason strin
 	k.notBefore = now.Add(renewEvery) // wait, because other members see the new setting slightly later
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.fitness, k.faults = Response{}, faults{configured: now}
+	k.eligibility, k.faults = Response{}, faults{configured: now}
 }
 
 // inspect checks whether this node can hold the address.
@@ -215,7 +215,7 @@ func (k *Keeper) inspect(ctx context.Context, v View, now time.Time) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.fitness = Response{Able: k.link != nil && !v.Stopping, Routed: v.Routed}
+	k.eligibility = Response{Able: k.link != nil && !v.Stopping, Routed: v.Routed}
 }
 
 // reasonToResign returns why this node should give up the lease, or "". Moving the address
@@ -287,7 +287,7 @@ func (k *Keeper) acquire(v View) error {
 	if owner != nil || time.Now().After(t.expires) {
 		return nil
 	}
-	t.holding, t.nextProbe, k.stranded = true, time.Now().Add(announceEvery), false
+	t.holding, t.nextProbe, k.sessionsRemain = true, time.Now().Add(announceEvery), false
 	if err := k.renew(v); err != nil {
 		return err
 	}
@@ -343,7 +343,7 @@ func (k *Keeper) resign(ctx context.Context, v View, reason string) {
 		if !interrupted {
 			k.disconnect() // the clients can be notified only while the machine has the address
 		}
-		k.stranded = true // new clients can still connect until the address is removed, so disconnect again later
+		k.sessionsRemain = true // new clients can still connect until the address is removed, so disconnect again later
 		if err := t.link.Remove(); err != nil {
 			k.o.Logger.Warn("virtual IP not removed; it expires instead", telemetry.KeyAddr, k.address.String(), telemetry.KeyError, err)
 		}
@@ -363,7 +363,7 @@ func (k *Keeper) resign(ctx context.Context, v View, reason string) {
 
 // disconnect ends the sessions on the address.
 func (k *Keeper) disconnect() {
-	k.stranded = false
+	k.sessionsRemain = false
 	k.o.Disconnect(k.address)
 }
 

@@ -40,7 +40,7 @@ func (k *Keeper) Vote(_ context.Context, from paxos.NodeID, r Request) (Response
 		k.noteMismatch(from, r.Address, now)
 		return Response{}, nil
 	}
-	res := k.fitness
+	res := k.eligibility
 	res.Granted = k.voter.vote(from, r, now)
 	if r.For <= 0 {
 		k.Wake()

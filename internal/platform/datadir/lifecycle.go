@@ -21,7 +21,7 @@ const (
 // Settle prepares the data directory of a node with automatic membership for a start. It returns
 // the node's ID, or 0 if the node must choose a new ID. If Discard was called or the replicated log
 // is missing, Settle moves the directory's content to a hidden subdirectory, and returns 0. It also
-// returns 0 after an interrupted restore or cluster creation.
+// returns 0 after an interrupted restore, join or cluster creation.
 func Settle(dir string) (paxos.NodeID, error) {
 	id, err := Owner(dir)
 	switch {
@@ -37,6 +37,8 @@ func Settle(dir string) (paxos.NodeID, error) {
 		if blank, err := Blank(dir); err != nil || blank {
 			return 0, err
 		}
+	case !HasLog(dir) && HasFormer(dir):
+		return 0, abandonJoin(dir)
 	case !HasLog(dir):
 		if err := Discard(dir); err != nil {
 			return 0, err
@@ -95,6 +97,27 @@ func setAside(dir string) error {
 	}
 	if err != nil {
 		return fmt.Errorf("set the former data aside: %w", err)
+	}
+	return Sync(dir)
+}
+
+// abandonJoin deletes the files of a join that has no log, and keeps the content that was moved aside
+// before that join. The node file is removed last, so that the deletion is repeated after a crash.
+func abandonJoin(dir string) error {
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if err == nil && isContent(e) && e.Name() != nodeFileName {
+			err = os.RemoveAll(filepath.Join(dir, e.Name()))
+		}
+	}
+	if err == nil {
+		err = Sync(dir)
+	}
+	if err == nil {
+		err = os.Remove(filepath.Join(dir, nodeFileName))
+	}
+	if err != nil {
+		return fmt.Errorf("delete the files of an interrupted join: %w", err)
 	}
 	return Sync(dir)
 }

@@ -47,6 +47,22 @@ func TestReuseOfNodeIDDependsOnStateOfDirectory(t *testing.T) {
 	}
 }
 
+func TestInterruptedJoinKeepsFormerData(t *testing.T) {
+	dir := t.TempDir()
+	if err := errors.Join(Claim(dir, 7), os.Mkdir(LogDir(dir), 0o750), Discard(dir)); err != nil {
+		t.Fatal(err)
+	}
+	for range 3 {
+		if id, err := Settle(dir); id != 0 || err != nil || !HasLog(filepath.Join(dir, formerName)) {
+			t.Fatalf("ID %d, former log %v, error %v", id, HasLog(filepath.Join(dir, formerName)), err)
+		}
+		// A join begins, and the process ends before it has created the log.
+		if err := errors.Join(Claim(dir, 107), WriteFile(filepath.Join(dir, "join"), nil)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 func TestDataDirWithLogButNoOwnerIsRejected(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(LogDir(dir), 0o750); err != nil {

@@ -404,7 +404,10 @@ func (p *Ports) reload() error {
 		ca = filepath.Join(p.opt.Made, "ca.pem")
 	}
 	if ca != "" {
-		if err := p.clients.read(ca); err != nil && p.opt.ClientCA != "" {
+		switch err := p.clients.read(ca); {
+		case err != nil && p.opt.ClientCA == "":
+			p.clients = bundle{} // mysqld's generated CA is trusted only while its file exists
+		case err != nil:
 			errs = append(errs, err)
 		}
 	}

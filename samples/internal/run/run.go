@@ -147,7 +147,7 @@ func (c *Cluster) Propose(ctx context.Context, value []byte) (paxos.Instance, an
 			return i, result, err
 		}
 		if c.Nodes[leader] == nil {
-			return 0, nil, fmt.Errorf("node %d leads, type it there: %w", leader, node.ErrNotLeader)
+			return 0, nil, fmt.Errorf("node %d is the leader; enter the line there: %w", leader, node.ErrNotLeader)
 		}
 		if ctx.Err() != nil {
 			return 0, nil, ctx.Err()

@@ -11,34 +11,34 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
-// tracePath returns the path of the trace file, which records that a host has been a member of a
-// cluster. The file must survive the loss of the data directory. It is therefore stored next to the
-// cluster secret, without which the node cannot start.
-func tracePath(cfg *config.Config, host string) string {
+// membershipRecordPath returns the path of the membership record, which shows that a host has been
+// a member of a cluster. The file must survive the loss of the data directory. It is therefore
+// stored next to the cluster secret, without which the node cannot start.
+func membershipRecordPath(cfg *config.Config, host string) string {
 	return cfg.Cluster.SecretFile + "." + host + ".member"
 }
 
-// readTrace returns the ID of the cluster that a host has been a member of, or "" if none is
-// recorded.
-func readTrace(cfg *config.Config, host string) string {
-	text, _ := os.ReadFile(tracePath(cfg, host)) // treat an error as no record; Risks has already warned if the file cannot be written
+// readMembershipRecord returns the ID of the cluster that a host has been a member of, or "" if
+// none is recorded.
+func readMembershipRecord(cfg *config.Config, host string) string {
+	text, _ := os.ReadFile(membershipRecordPath(cfg, host)) // treat an error as no record; Risks has already warned if the file cannot be written
 	return strings.TrimSpace(string(text))
 }
 
-func writeTrace(cfg *config.Config, host, cluster string) error {
-	if readTrace(cfg, host) == cluster {
+func writeMembershipRecord(cfg *config.Config, host, cluster string) error {
+	if readMembershipRecord(cfg, host) == cluster {
 		return nil
 	}
-	return datadir.WriteFile(tracePath(cfg, host), []byte(cluster+"\n"))
+	return datadir.WriteFile(membershipRecordPath(cfg, host), []byte(cluster+"\n"))
 }
 
 // risks returns a warning for each bootstrap setting that would be harmful if this member lost its
 // disk. The member could then fail to find its cluster, or could create a new, empty cluster.
 //
 // The parameter committed is true if self.Hosts comes from the replicated log. The parameter
-// traceErr is the result of writeTrace, which records this host's membership outside its data
-// directory.
-func risks(cfg *config.Config, self api.Discovery, committed bool, traceErr error) []api.Problem {
+// recordErr is the result of writeMembershipRecord, which records this host's membership outside
+// its data directory.
+func risks(cfg *config.Config, self api.Discovery, committed bool, recordErr error) []api.Problem {
 	var ps []api.Problem
 	b, listed := cfg.Bootstrap, cfg.Bootstrap.Hosts()
 	want := self.Hosts
@@ -52,10 +52,10 @@ func risks(cfg *config.Config, self api.Discovery, committed bool, traceErr erro
 			Hint:   "update it, so that the node finds its cluster after the loss of its disk; a change in the environment needs a restart",
 		})
 	}
-	if traceErr != nil && b.Create && b.CreateUntil == "" && cfg.Backup.Target == "" && len(listed) > 0 && listed[0] == self.Host {
+	if recordErr != nil && b.Create && b.CreateUntil == "" && cfg.Backup.Target == "" && len(listed) > 0 && listed[0] == self.Host {
 		ps = append(ps, api.Problem{
 			Name:   "creation_allowed",
-			Reason: "if all disks were lost, this node would create an empty cluster, because it cannot record its membership elsewhere: " + traceErr.Error(),
+			Reason: "if all disks were lost, this node would create an empty cluster, because it cannot record its membership elsewhere: " + recordErr.Error(),
 			Hint:   "set bootstrap.create = false",
 		})
 	}
