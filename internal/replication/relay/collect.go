@@ -108,12 +108,15 @@ func (s *stream) readTxnEvent(h binlog.Header) error {
 			return err
 		}
 	case s.mode == grouping:
-		event := s.bl.Extend(int(h.Size))
-		if err := s.read(event); err != nil {
+		if err := s.readRepaired(h, s.bl.Extend(int(h.Size))); err != nil {
 			return err
 		}
-		queryevent.RepairCharset(event)
-		if err := s.endEvent(h); err != nil {
+	case h.Type == binlog.Query: // the repair needs the whole event, which may not fit in the current chunk
+		event := make([]byte, h.Size)
+		if err := s.readRepaired(h, event); err != nil {
+			return err
+		}
+		if err := s.collect(event); err != nil {
 			return err
 		}
 	default:
@@ -125,6 +128,16 @@ func (s *stream) readTxnEvent(h binlog.Header) error {
 		}
 	}
 	return s.advance(int(h.Size))
+}
+
+// readRepaired reads an event into a buffer of the event's size. If it is a statement that the
+// server has logged in the wrong character set, readRepaired corrects it.
+func (s *stream) readRepaired(h binlog.Header, event []byte) error {
+	if err := s.read(event); err != nil {
+		return err
+	}
+	queryevent.RepairCharset(event)
+	return s.endEvent(h)
 }
 
 // fillChunks reads n bytes of the transaction into as many chunks as needed. A full chunk is proposed
@@ -209,7 +222,9 @@ func (s *stream) proposeGroup() error {
 	}
 	size := s.bl.Len()
 	data := s.bl.Finish()
-	s.group.propose(time.Now(), len(s.bl.Txns()))
+	if s.group.propose(time.Now(), len(s.bl.Txns())) && s.t.o.Grouped != nil {
+		s.t.o.Grouped()
+	}
 	s.t.writers.Store(int32(s.group.concurrentWriters()))
 	return s.t.propose(data, s.bl.Txns(), s.end, size)
 }

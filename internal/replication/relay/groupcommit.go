@@ -77,13 +77,14 @@ func (g *groupCommit) timedOut(now time.Time) bool {
 }
 
 // propose updates the waiting policy when a group of transactions is proposed. The size is the
-// number of transactions in the group.
-func (g *groupCommit) propose(now time.Time, size int) {
+// number of transactions in the group. It reports whether the group has waited, and has grown
+// during that wait.
+func (g *groupCommit) propose(now time.Time, size int) (grew bool) {
 	switch {
 	case g.waiting == 0:
 		g.skip = max(0, g.skip-1)
 	case size > g.waiting:
-		g.misses = 0
+		g.misses, grew = 0, true
 	default:
 		if g.misses++; g.timedOut(now) {
 			g.misses += timeoutMisses - 1
@@ -94,6 +95,7 @@ func (g *groupCommit) propose(now time.Time, size int) {
 	}
 	g.proposed, g.waiting = now, 0
 	g.writers.advance(now)
+	return grew
 }
 
 // concurrentWriters returns the number of sessions that write in parallel. It returns 1 if recent

@@ -63,7 +63,7 @@ func TestRelayWithRealServers(t *testing.T) {
 		{"DroppedRoutines", func(t *testing.T) { droppedRoutines(t, r) }},
 		{"CharactersOfClients", func(t *testing.T) { clientCharacterSets(t, r, follower) }},
 		{"RareCharacterSets", func(t *testing.T) { rareCharacterSets(t, r, follower) }},
-		{"TablesMadeOfQueries", func(t *testing.T) { createTableAsSelect(t, r, follower) }},
+		{"CreateTableAsSelect", func(t *testing.T) { createTableAsSelect(t, r, follower) }},
 		{"XAWithoutRows", func(t *testing.T) { xaWithoutRows(t, r, follower) }},
 		{"DisabledEvents", func(t *testing.T) { disabledEvents(t, r) }},
 		{"ConcurrentStatements", func(t *testing.T) { concurrentStatements(t, r, follower) }},

@@ -38,10 +38,11 @@ func (t *Tail) adaptPolicy(ctx context.Context) {
 	defer useOwnPolicy()
 	idle := 0
 	for range retry.Every(ctx, policyEvery) {
-		if idle++; t.o.Saturated() {
+		writers := t.writers.Swap(0)
+		if idle++; writers >= normalWriters && t.o.Saturated() {
 			idle = 0
 		}
-		switch writers := t.writers.Swap(0); {
+		switch {
 		case writers < normalWriters || idle >= idleChecks:
 			useOwnPolicy()
 		case writers >= batchWriters && restore == nil && idle == 0:

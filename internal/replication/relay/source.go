@@ -197,10 +197,10 @@ func (s *Source) Serve(ctx context.Context, ln net.Listener) error {
 	for {
 		conn, err := ln.Accept()
 		if err != nil {
-			cancel()
-			if ctx.Err() != nil && errors.Is(err, net.ErrClosed) {
-				return fmt.Errorf("serve replicas: %w", context.Cause(ctx))
+			if ctx.Err() != nil {
+				err = context.Cause(ctx)
 			}
+			cancel()
 			return fmt.Errorf("serve replicas: %w", err)
 		}
 		select {

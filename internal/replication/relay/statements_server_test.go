@@ -2,6 +2,7 @@ package relay
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -40,7 +41,11 @@ func rareCharacterSets(_ *testing.T, r *rig, follower *server) {
 func createTableAsSelect(_ *testing.T, r *rig, follower *server) {
 	r.master.mustSession("CREATE DATABASE made", "USE made", "SET NAMES latin1, sql_mode = 'NO_BACKSLASH_ESCAPES,ANSI_QUOTES'",
 		`CREATE TABLE a (e ENUM('\', 'b') DEFAULT '\') SELECT 1 AS n`,
-		"CREATE TABLE IF NOT EXISTS \xe9 (c CHAR(9) DEFAULT '\xe9\\') PARTITION BY HASH (n) PARTITIONS 2 SELECT 1 AS n")
+		"CREATE TABLE IF NOT EXISTS \xe9 (c CHAR(9) DEFAULT '\xe9\\') PARTITION BY HASH (n) PARTITIONS 2 SELECT 1 AS n",
+		// These transactions are split into chunks, because of their rows or their text.
+		"CREATE TABLE big (c CHAR(9) DEFAULT '\xe9\\') SELECT REPEAT('x', 2000000) AS n",
+		"CREATE VIEW v\xe9 AS SELECT LENGTH('"+strings.Repeat("x", 1500000)+"') AS n",
+		"SET binlog_transaction_compression = ON", "CREATE TABLE packed (c CHAR(9) DEFAULT '\xe9\\') SELECT REPEAT('x', 2000000) AS n")
 	r.requireSameResult(follower, `SELECT GROUP_CONCAT(CONCAT_WS(' ', table_name, column_type, column_default) ORDER BY table_name, column_name)
 		FROM information_schema.columns WHERE table_schema = 'made'`)
 	r.master.mustSession("USE made", "SET NAMES latin1, sql_mode = 'NO_BACKSLASH_ESCAPES'",

@@ -85,6 +85,9 @@ type TailOptions struct {
 	// Saturated, if set, reports whether threads are queued for the CPUs. While it returns true,
 	// commits wait briefly for each other; see groupCommit.
 	Saturated func() bool
+	// Grouped, if set, is called whenever a wait for further commits has enlarged a group. This
+	// shows that the CPUs limit the throughput, so the proposer should save CPU time too.
+	Grouped func()
 	// UseBatchPolicy, if set together with Saturated, gives mysqld the CPU scheduling policy
 	// SCHED_BATCH until the returned function is called; see Tail.adaptPolicy.
 	UseBatchPolicy func() (restore func() error, err error)
