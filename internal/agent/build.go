@@ -170,7 +170,7 @@ func (a *Agent) buildLog() (base journal.Base, err error) {
 		return base, err
 	}
 	a.host = host.New(host.Options{
-		Log: a.wal, Clock: clock, Sender: a.transport, Logger: a.component("host"), Guard: true,
+		Log: a.wal, Clock: clock, Sender: a.transport, SendLater: a.transport.SendLater, Logger: a.component("host"), Guard: true,
 		Failed: func(err error) { a.tasks.cancel(fmt.Errorf("the log has failed: %w", err)) },
 	})
 	pc := paxos.Defaults(a.cfg.Node.ID, randBelow)

@@ -182,6 +182,6 @@ func (a *Agent) newTail(ctx context.Context, epoch uint64) *relay.Tail {
 		Socket: a.db.Socket(), User: user, Password: password, ReplicaID: tailServerID, ReplicaUUID: deriveUUID(a.secret, "tail"),
 		Epoch: epoch, Node: uint64(a.cfg.Node.ID), Errant: a.db.errant.Harmless, Amender: a.inputs.NewAmender(ctx), Logger: a.component("tail"),
 		ExpandDeletions: true, Saturated: func() bool { return a.settings.Now().Replication.GroupCommit && proc.Saturated() },
-		UseBatchPolicy: func() (func() error, error) { return proc.UseBatchPolicy(a.db.PID()) },
+		Grouped: a.group.Coalesce, UseBatchPolicy: func() (func() error, error) { return proc.UseBatchPolicy(a.db.PID()) },
 	})
 }

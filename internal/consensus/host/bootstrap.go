@@ -40,7 +40,7 @@ func (g *Group) install(through paxos.Instance, ms paxos.Members) error {
 	}
 	g.rep = r
 	g.recent.reset()
-	g.publishView(g.view.Load(), &View{Leadership: r.Core().Leadership(), Members: r.Core().Members(), Integrity: r.Integrity()})
+	g.publishView(r.Core().Leadership(), new(r.Core().Members()), new(r.Integrity()))
 	g.chosen.Store(uint64(through))
 	g.chosenAdvanced.Send()
 	for i := range answers {

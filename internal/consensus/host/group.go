@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"runtime"
@@ -42,6 +43,8 @@ type Group struct {
 	inbox  inbox
 	recent recent
 	reads  reads
+
+	coalescer coalescer
 
 	view   atomic.Pointer[View]
 	lease  atomic.Int64 // when this member's own lease ends; 0 if it has no lease
@@ -204,7 +207,7 @@ func (g *Group) turn() error {
 	g.publish(&out)
 	// Send the messages before syncing, so that the other members write to their disks in parallel
 	// with this member.
-	g.deliver(out.Messages)
+	g.deliver(now, out.Messages)
 	if out.Sync {
 		g.awaitsSync.Store(true) // set the flag first, so that it is visible when the sync completes
 		g.host.requestSync()
@@ -313,27 +316,29 @@ func (g *Group) stepProposals(now paxos.Time) bool {
 func (g *Group) publish(out *replica.Output) {
 	g.lease.Store(int64(out.Lease))
 	g.barred.Store(int64(g.rep.Core().BarredUntil())) // fetch the core each time, because Install replaces it
-	old := g.view.Load()
-	if old.Leadership != out.Leadership || out.Members != nil || out.Integrity != nil {
-		v := &View{Leadership: out.Leadership, Members: old.Members, Integrity: old.Integrity}
-		if out.Integrity != nil {
-			v.Integrity = *out.Integrity
-		}
-		if out.Members != nil {
-			v.Members = *out.Members
-		}
-		g.publishView(old, v)
+	// A caller that sees a ready leader relies on Chosen to cover all earlier terms. A new leader is
+	// therefore published as ready only after Chosen has advanced.
+	early := out.Leadership
+	if old := g.view.Load(); !old.Ready || old.Term != early.Term {
+		early.Ready = false
 	}
+	g.publishView(early, out.Members, out.Integrity)
 	g.updateCache(out.Chosen)
 	if n := len(out.Chosen); n > 0 {
 		g.chosen.Store(uint64(out.Chosen[n-1].Instance))
 		g.chosenAdvanced.Send()
 	}
+	g.publishView(out.Leadership, nil, nil)
 }
 
-// publishView makes a new View visible to other goroutines. It fails the proposals that were queued
-// in an earlier term.
-func (g *Group) publishView(old, v *View) {
+// publishView makes a new View visible to other goroutines, if anything has changed. A nil argument
+// keeps the current value. publishView fails the proposals that were queued in an earlier term.
+func (g *Group) publishView(l paxos.Leadership, members *paxos.Members, integrity *replica.Integrity) {
+	old := g.view.Load()
+	if old.Leadership == l && members == nil && integrity == nil {
+		return
+	}
+	v := &View{Leadership: l, Members: *cmp.Or(members, &old.Members), Integrity: *cmp.Or(integrity, &old.Integrity)}
 	g.view.Store(v)
 	for _, p := range g.inbox.setLeader(v.Leader == g.cfg.Self, old.Term != v.Term) {
 		p.done(0, replica.ErrTermLost)
@@ -342,14 +347,22 @@ func (g *Group) publishView(old, v *View) {
 }
 
 // deliver sends messages. Consecutive messages to the same member are sent as one batch.
-func (g *Group) deliver(msgs []paxos.Message) {
+func (g *Group) deliver(now paxos.Time, msgs []paxos.Message) {
+	coalesces := g.host.opt.SendLater != nil && g.coalescer.active(now)
+	if coalesces {
+		g.coalescer.choose(g.Leader().Members, g.rep.Core().Progress())
+	}
 	for len(msgs) > 0 {
 		to := msgs[0].To
 		n := 1
 		for n < len(msgs) && msgs[n].To == to {
 			n++
 		}
-		g.host.opt.Sender.Send(to, g.id, msgs[:n:n])
+		if coalesces && g.coalescer.mayDelay(msgs[:n]) {
+			g.host.opt.SendLater(to, g.id, msgs[:n:n])
+		} else {
+			g.host.opt.Sender.Send(to, g.id, msgs[:n:n])
+		}
 		msgs = msgs[n:]
 	}
 }

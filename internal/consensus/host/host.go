@@ -54,6 +54,9 @@ type Options struct {
 	Log    Log
 	Sender Sender
 	Logger *slog.Logger
+	// SendLater, if set, is like Sender.Send, but may delay the messages briefly. It must keep their
+	// order relative to those of Sender.Send. See Group.Coalesce.
+	SendLater func(to paxos.NodeID, group paxos.Group, msgs []paxos.Message)
 	// Clock defaults to Boottime.
 	Clock func() paxos.Time
 	// KeepBytes limits the total size of the recently chosen entries that all groups cache in

@@ -27,6 +27,8 @@ type network struct {
 	keep  int64         // Config.KeepBytes, 0 for the default
 	lease time.Duration // 0 means longLease
 	links sync.Map      // [2]paxos.NodeID -> *link
+
+	delayed map[paxos.NodeID][]paxos.Message // messages from SendLater by receiver, which wait for the next Send
 }
 
 // link delivers the messages from one member to another, in order. Like a real connection, it
@@ -75,11 +77,22 @@ func (p port) Send(to paxos.NodeID, group paxos.Group, msgs []paxos.Message) {
 	p.net.mu.Lock()
 	h := p.net.hosts[to]
 	cut := p.net.cut[to] || p.net.cut[p.from]
+	if held := p.net.delayed[to]; len(held) > 0 && held[0].From == p.from {
+		msgs = append(held, msgs...)
+		delete(p.net.delayed, to)
+	}
 	p.net.mu.Unlock()
 	if h != nil && !cut {
 		l, _ := p.net.links.LoadOrStore([2]paxos.NodeID{p.from, to}, &link{})
 		l.(*link).add(func() { h.HandleMessages(p.from, group, msgs) })
 	}
+}
+
+// SendLater has no timer, so that a test decides when the messages are sent.
+func (p port) SendLater(to paxos.NodeID, _ paxos.Group, msgs []paxos.Message) {
+	p.net.mu.Lock()
+	defer p.net.mu.Unlock()
+	p.net.delayed[to] = append(p.net.delayed[to], msgs...)
 }
 
 type node struct {
@@ -111,7 +124,7 @@ func startNode(t testing.TB, net *network, id paxos.NodeID, fs vfs.FS, dir strin
 			t.Fatal(err)
 		}
 	}
-	h := New(Options{Log: l, Sender: port{net, id}, Logger: slog.New(slog.DiscardHandler)})
+	h := New(Options{Log: l, Sender: port{net, id}, SendLater: port{net, id}.SendLater, Logger: slog.New(slog.DiscardHandler)})
 	cfg := paxos.Defaults(id, jitter(t, id))
 	cfg.Lease, cfg.Heartbeat, cfg.Spread = longLease, 100*time.Millisecond, 100*time.Millisecond
 	if net.lease > 0 {
@@ -139,7 +152,7 @@ func (n *node) close() {
 }
 
 func newNetwork(lease time.Duration) *network {
-	return &network{hosts: map[paxos.NodeID]*Host{}, cut: map[paxos.NodeID]bool{}, lease: lease}
+	return &network{hosts: map[paxos.NodeID]*Host{}, cut: map[paxos.NodeID]bool{}, lease: lease, delayed: map[paxos.NodeID][]paxos.Message{}}
 }
 
 func startThree(t testing.TB, fs func(int) (vfs.FS, string)) (*network, []*node) {
@@ -412,4 +425,25 @@ func TestLeaseDurationCanBeRaisedWhileGroupRuns(t *testing.T) {
 // jitter returns the random source of one group, which differs between nodes.
 func jitter(t testing.TB, id paxos.NodeID) func(int64) int64 {
 	return rand.New(rand.NewPCG(testenv.Seed(t, 1), uint64(id))).Int64N
+}
+
+// A reader that sees a ready leader must also see all entries of earlier terms as chosen.
+func TestLeaderIsReadyOnlyAfterChosenHasAdvanced(t *testing.T) {
+	_, nodes := startThree(t, onDisk(t))
+	leader := waitLeader(t, nodes...)
+	next := nodes[int(leader.group.cfg.Self)%3].group
+	if err := next.WaitChosen(t.Context(), leader.group.Chosen()); err != nil {
+		t.Fatal(err)
+	}
+	// While the cache is locked, the next leader blocks just before it advances Chosen.
+	next.recent.mu.RLock()
+	defer next.recent.mu.RUnlock()
+	for next.recent.mu.TryRLock() { // fails once a writer waits
+		next.recent.mu.RUnlock()
+		_ = leader.group.Transfer(next.cfg.Self) // fails once the transfer has succeeded
+		time.Sleep(10 * time.Millisecond)
+	}
+	if v := next.Leader(); v.Leader != next.cfg.Self || v.Ready {
+		t.Errorf("before its first entry is visible as chosen, the new leader reports %+v", v.Leadership)
+	}
 }

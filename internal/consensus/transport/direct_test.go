@@ -148,8 +148,8 @@ func TestDirectWriteEventuallyYieldsToWriterGoroutine(t *testing.T) {
 	}
 }
 
-// TestDirectAndQueuedWritesKeepOrder sends small and large messages, with occasional idle periods,
-// and checks that they arrive in order.
+// TestDirectAndQueuedWritesKeepOrder sends small and large messages, some of them delayed, with
+// occasional idle periods, and checks that they arrive in order.
 func TestDirectAndQueuedWritesKeepOrder(t *testing.T) {
 	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 1))
 	rec := newRecorder()
@@ -176,7 +176,11 @@ func TestDirectAndQueuedWritesKeepOrder(t *testing.T) {
 		for i := range n {
 			m := accepts(1, 2, 1, rng.IntN(40<<10))
 			m[0].First = next + paxos.Instance(i)
-			one.Send(2, 0, m)
+			if rng.IntN(8) == 0 {
+				one.SendLater(2, 0, m)
+			} else {
+				one.Send(2, 0, m)
+			}
 		}
 		for _, m := range rec.messages(t, n) { // once all have arrived, the connection is idle
 			if m.First != next {

@@ -124,6 +124,13 @@ func (o *outbox) putLarge(group paxos.Group, m *paxos.Message, size int) {
 	o.ordered = append(o.ordered, chunk{large: m.Pieces(appendHeader(head[:0], frameMessage, group, size)), size: headerSize + size})
 }
 
+// queued returns the number of bytes in the ordered lane.
+func (o *outbox) queued() int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.waiting
+}
+
 func (o *outbox) fits(m *paxos.Message, size int) bool {
 	switch {
 	case size > MaxMessage:

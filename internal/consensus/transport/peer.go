@@ -231,7 +231,7 @@ func (p *peer) session() *session {
 	return p.sess
 }
 
-func (p *peer) send(group paxos.Group, msgs []paxos.Message) {
+func (p *peer) send(group paxos.Group, msgs []paxos.Message, flush func(*session)) {
 	s := p.session()
 	if s == nil {
 		p.stats.droppedDown.Add(uint64(len(msgs)))
@@ -239,7 +239,7 @@ func (p *peer) send(group paxos.Group, msgs []paxos.Message) {
 	}
 	n, bytes := s.out.putMessages(group, msgs)
 	if n > 0 {
-		s.flush()
+		flush(s)
 	}
 	p.stats.messagesOut.Add(uint64(n))
 	p.stats.bytesOut.Add(uint64(bytes))

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -15,12 +16,21 @@ import (
 // maxCalls limits the outstanding calls per connection.
 const maxCalls = 1024
 
+// sendDelay and maxDelayed limit how long Transport.SendLater delays messages, and how many bytes
+// it delays.
+const (
+	sendDelay  = 20 * time.Millisecond
+	maxDelayed = 256 << 10
+)
+
 // session is an established connection that this node has dialed.
 type session struct {
 	p     *peer
 	c     *conn
 	out   *outbox
 	start time.Time
+
+	delaying atomic.Bool // a timer will wake the writer; see flushLater
 
 	failed chan struct{} // closed by the first call of fail
 	once   sync.Once
@@ -108,6 +118,20 @@ func (s *session) flush() {
 		n += max(s.c.direct.n, 1)
 	}
 	s.out.release(s.p.t.clock())
+}
+
+// flushLater arranges for the queued data to be written within sendDelay. It writes the data at
+// once if there is so much that a delay would save nothing.
+func (s *session) flushLater() {
+	switch {
+	case s.out.queued() > maxDelayed:
+		s.flush()
+	case !s.delaying.Swap(true):
+		time.AfterFunc(sendDelay, func() {
+			s.delaying.Store(false)
+			s.out.wake.Send()
+		})
+	}
 }
 
 // ping queues a liveness probe. Its token is the send time, relative to the start of the session.

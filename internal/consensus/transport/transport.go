@@ -266,7 +266,15 @@ func (t *Transport) recheck() {
 // queue is full, the messages are dropped and counted.
 func (t *Transport) Send(to paxos.NodeID, group paxos.Group, msgs []paxos.Message) {
 	if p := (*t.peers.Load())[to]; p != nil && len(msgs) > 0 {
-		p.send(group, msgs)
+		p.send(group, msgs, (*session).flush)
+	}
+}
+
+// SendLater is like Send, but leaves the messages in the queue for up to sendDelay, so that they
+// share a write with later messages. Anything else that is sent to the peer ends the delay.
+func (t *Transport) SendLater(to paxos.NodeID, group paxos.Group, msgs []paxos.Message) {
+	if p := (*t.peers.Load())[to]; p != nil && len(msgs) > 0 {
+		p.send(group, msgs, (*session).flushLater)
 	}
 }
 

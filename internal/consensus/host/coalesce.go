@@ -1,0 +1,60 @@
+package host
+
+import (
+	"cmp"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// coalesceFor is how long one call of Group.Coalesce stays in effect.
+const coalesceFor = 100 * time.Millisecond
+
+// Coalesce makes the leader save CPU time for a short period, by delaying the messages that no
+// proposal waits for. Each delay lets several messages share one write, and lets the receiver sync
+// their entries together.
+//
+// Two kinds of messages are delayed: those that only announce chosen instances, and those for the
+// members that are not needed for a majority. Coalesce has no effect without Options.SendLater.
+func (g *Group) Coalesce() { g.coalescer.until.Store(int64(g.host.opt.Clock().Add(coalesceFor))) }
+
+// coalescer decides which of a leader's messages may be delayed.
+type coalescer struct {
+	until atomic.Int64 // when the latest call of Group.Coalesce expires
+	// fastest lists the voters that get new entries at once. Together with the leader, they form a
+	// majority. It is guarded by Group.turnMu.
+	fastest []paxos.NodeID
+}
+
+func (c *coalescer) active(now paxos.Time) bool { return int64(now) < c.until.Load() }
+
+// choose selects the voters that have accepted the most entries. If one of them becomes slow or
+// fails, a voter whose messages are delayed overtakes it, and takes its place.
+func (c *coalescer) choose(members paxos.Members, progress []Progress) {
+	progress = slices.DeleteFunc(progress, func(p Progress) bool {
+		return !slices.ContainsFunc(members.List, func(m paxos.Member) bool { return m.ID == p.ID && m.Votes() })
+	})
+	rank := func(p Progress) paxos.Instance { // a voter that is already selected wins a tie
+		if slices.Contains(c.fastest, p.ID) {
+			return 2*p.Match + 1
+		}
+		return 2 * p.Match
+	}
+	slices.SortStableFunc(progress, func(a, b Progress) int { return cmp.Compare(rank(b), rank(a)) })
+	c.fastest = c.fastest[:0]
+	for _, p := range progress[:min(len(progress), members.Quorum()-1)] {
+		c.fastest = append(c.fastest, p.ID)
+	}
+}
+
+// mayDelay reports whether all of the given messages may be delayed.
+func (c *coalescer) mayDelay(msgs []paxos.Message) bool {
+	for i := range msgs {
+		if m := &msgs[i]; m.Kind != paxos.MsgAccept || len(m.Entries) > 0 && slices.Contains(c.fastest, m.To) {
+			return false
+		}
+	}
+	return true
+}

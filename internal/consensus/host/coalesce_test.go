@@ -1,0 +1,98 @@
+package host
+
+import (
+	"math"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// No proposal may wait for a delayed message while the fastest follower works. When that follower
+// fails, the other follower must take its place after a single delay.
+func TestCoalescingDelaysOnlyMessagesThatNoProposalNeeds(t *testing.T) {
+	net, nodes := startThree(t, onDisk(t))
+	leader := waitLeader(t, nodes...)
+	self := leader.group.cfg.Self
+	propose(t, leader, 0, 1)
+	for _, n := range nodes {
+		if err := n.group.WaitChosen(t.Context(), leader.group.Chosen()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	fastest := func() paxos.NodeID {
+		id, err := runInTurn(t.Context(), leader.group, "inspect", func(*paxos.Core) paxos.NodeID { return leader.group.coalescer.fastest[0] })
+		if err != nil {
+			t.Fatal(err)
+		}
+		return id
+	}
+	delaysEntries := func(to paxos.NodeID) bool {
+		net.mu.Lock()
+		defer net.mu.Unlock()
+		return slices.ContainsFunc(net.delayed[to], func(m paxos.Message) bool { return len(m.Entries) > 0 })
+	}
+	proposeSingly := func() {
+		t.Helper()
+		for i := range 20 {
+			if propose(t, leader, i, 1) != 1 {
+				t.Fatal("a proposal failed")
+			}
+			if delaysEntries(fastest()) {
+				t.Fatal("entries for the fastest follower are delayed")
+			}
+		}
+	}
+	leader.group.coalescer.until.Store(math.MaxInt64)
+	proposeSingly()
+	first := fastest()
+	second := 1 + 2 + 3 - self - first
+	if !delaysEntries(second) {
+		t.Fatal("no entries are delayed")
+	}
+
+	net.mu.Lock()
+	net.cut[first] = true
+	net.mu.Unlock()
+	done := make(chan error, 1)
+	if err := leader.group.Propose([]byte("x"), func(_ paxos.Instance, err error) { done <- err }); err != nil {
+		t.Fatal(err)
+	}
+	for chosen := false; !chosen; {
+		select {
+		case err := <-done:
+			if chosen = true; err != nil {
+				t.Fatal(err)
+			}
+		case <-time.After(10 * time.Millisecond):
+			port{net, self}.Send(second, 0, nil) // end the delay
+		}
+	}
+	if got := fastest(); got != second {
+		t.Fatalf("node %d gets entries at once, want node %d", got, second)
+	}
+	proposeSingly()
+}
+
+func TestCoalescerChoosesVotersForAMajority(t *testing.T) {
+	members := voters(6)
+	members.List[2].Role, members.List[5].Role = paxos.Witness, paxos.Learner
+	var c coalescer
+	for _, step := range []struct {
+		match [5]paxos.Instance // of the nodes 2 to 6
+		want  []paxos.NodeID
+	}{
+		{[5]paxos.Instance{1, 2, 1, 2, 9}, []paxos.NodeID{3, 5}},
+		{[5]paxos.Instance{9, 9, 9, 9, 9}, []paxos.NodeID{3, 5}},
+		{[5]paxos.Instance{9, 9, 10, 10, 9}, []paxos.NodeID{4, 5}},
+	} {
+		var progress []Progress
+		for i, match := range step.match {
+			progress = append(progress, Progress{ID: paxos.NodeID(i + 2), Match: match})
+		}
+		if c.choose(members, progress); !slices.Equal(slices.Sorted(slices.Values(c.fastest)), step.want) {
+			t.Errorf("at %v: chose %v, want %v", step.match, c.fastest, step.want)
+		}
+	}
+}
