@@ -66,16 +66,19 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 	replaceAtSameAddress(t, c, dead)
 	fixture.AwaitServing(t, c)
 
-	master, err := c.Master(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	// The first workload writes only through node 1, which may be the master that is removed next.
+	// Continue with a workload that writes through every node.
+	first := w
+	first.Stop()
+	w = fixture.Load(t, c)
+	master := fixture.Master(t, c, ctx)
 	if out, err := c.Run(ctx, "member", "remove", fmt.Sprint(master.ID)); err != nil {
 		t.Fatal(out, err)
 	}
 	if err := w.AtFullSpeed(ctx, master.KillAll); err != nil {
 		t.Fatal(err)
 	}
+	fixture.NoError(t, w.WaitAck(ctx, time.Now()))
 	checkFormerMemberRejected(t, c, master)
 	if err := c.Forget(master); err != nil {
 		t.Fatal(err)
@@ -87,6 +90,7 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 	fixture.AwaitMembers(t, c, strings.Join(left, ", "))
 	checkJoinRequiresToken(t, c, 5, strings.Join(left, ", ")+", 5 witness")
 	fixture.VerifyWorkload(t, c, w)
+	fixture.NoError(t, first.Verify(fixture.Timeout(t, time.Minute)))
 }
 
 // replaceAtSameAddress checks two cases. A join with an address that is already in use must be
@@ -233,7 +237,7 @@ func joinTokens(t *testing.T, c *drill.Cluster) {
 		case strings.Contains(string(b), "the token was rejected: it was revoked"):
 			return nil
 		case n.Running():
-			return errors.New("node 9 asks")
+			return errors.New("node 9 is still trying to join")
 		}
 		return errors.Join(fmt.Errorf("log of node 9: %s", b), n.Join(made.Token))
 	})
