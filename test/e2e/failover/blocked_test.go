@@ -19,8 +19,8 @@ import (
 func TestClientLocksDoNotBlockFailover(t *testing.T) {
 	fixture.Parallel(t)
 	s := fixture.Share(t, drill.Options{})
-	s.Run("of readers, a failover", readersAndFailover)
-	s.Run("of clients, a switchover", clientsAndSwitchover)
+	s.Run("failover with locks of readers", readersAndFailover)
+	s.Run("switchover with locks of clients", clientsAndSwitchover)
 }
 
 func readersAndFailover(t *testing.T, c *drill.Cluster) {

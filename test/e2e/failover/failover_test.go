@@ -13,9 +13,10 @@ func TestNothingAcknowledgedIsLost(t *testing.T) {
 	fixture.Parallel(t)
 	var replica *externalReplica
 	var reader *logReader
+	failedOver := false // whether the readers of the current cluster have experienced a failover
 	s := fixture.Share(t, drill.Options{})
 	s.SetUp = func(t testing.TB, c *drill.Cluster) {
-		replica, reader = newExternalReplica(t, c, c.Nodes[1].RW), startLogReader(t, c)
+		replica, reader, failedOver = newExternalReplica(t, c, c.Nodes[1].RW), startLogReader(t, c), false
 	}
 	for _, k := range []struct {
 		fault drill.Fault
@@ -29,10 +30,15 @@ func TestNothingAcknowledgedIsLost(t *testing.T) {
 		{drill.KillAll, 1},
 		{drill.Switchover, fixture.Size(3, 10)},
 	} {
-		s.Run(k.fault.Name, func(t *testing.T, c *drill.Cluster) { fixture.InjectUnderLoad(t, c, k.fault, k.times) })
+		s.Run(k.fault.Name, func(t *testing.T, c *drill.Cluster) {
+			fixture.InjectUnderLoad(t, c, k.fault, k.times)
+			failedOver = failedOver || k.fault.Name == drill.KillMaster.Name
+		})
 	}
 	s.Run("readers of the binary log", func(t *testing.T, c *drill.Cluster) {
-		fixture.InjectUnderLoad(t, c, drill.KillMaster, 1) // kill the master, so that the readers experience a failover even if the shared cluster is new
+		if !failedOver {
+			fixture.InjectUnderLoad(t, c, drill.KillMaster, 1)
+		}
 		binlogReaders(t, c, replica, reader)
 	})
 }

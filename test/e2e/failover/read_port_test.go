@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -27,7 +28,7 @@ func readPortUnderFaults(t *testing.T, c *drill.Cluster) {
 	follower := fixture.OtherNode(c, master)
 	awaitReadPort(ctx, t, c, follower, true, 0)
 	pooled, dump := readPortSession(ctx, t, c, follower), readPortSession(ctx, t, c, follower)
-	fixture.NoError(t, execOn(ctx, dump, "FLUSH TABLES WITH READ LOCK"))
+	fixture.NoError(t, table.Exec(ctx, dump, "FLUSH TABLES WITH READ LOCK"))
 	fixture.NoError(t, c.Exec(ctx, "INSERT INTO readport.a VALUES (1)"))
 	fixture.MustRun(t, ctx, c, "config", "set", "read_port.forward", "master")
 	fixture.MustRun(t, ctx, c, "config", "set", "read_port.max_staleness", "5s")
@@ -47,12 +48,12 @@ func readPortUnderFaults(t *testing.T, c *drill.Cluster) {
 		return nil
 	}))
 	fixture.NoError(t, drill.Eventually(ctx, func() error {
-		if err := execOn(ctx, pooled, countReadPortRows); !wire.HasCode(err, 1053) {
+		if err := table.Exec(ctx, pooled, countReadPortRows); !wire.HasCode(err, 1053) {
 			return errors.Join(errors.New("the open session is not told to reconnect"), err)
 		}
 		return nil
 	}))
-	fixture.NoError(t, execOn(ctx, dump, countReadPortRows, "UNLOCK TABLES", countReadPortRows))
+	fixture.NoError(t, table.Exec(ctx, dump, countReadPortRows, "UNLOCK TABLES", countReadPortRows))
 	awaitReadPort(ctx, t, c, follower, true, 1)
 
 	// The partition leaves the client network intact.
@@ -73,7 +74,7 @@ func readPortUnderFaults(t *testing.T, c *drill.Cluster) {
 		}
 		return nil
 	}))
-	fixture.NoError(t, execOn(ctx, alone, "SET @phxsql_reads = 'any'", countReadPortRows))
+	fixture.NoError(t, table.Exec(ctx, alone, "SET @phxsql_reads = 'any'", countReadPortRows))
 }
 
 // readPortSession opens a session on a node's read-only port.
@@ -85,15 +86,6 @@ func readPortSession(ctx context.Context, t *testing.T, c *drill.Cluster, n *dri
 	fixture.NoError(t, err)
 	t.Cleanup(func() { _, _ = conn.Close(), db.Close() })
 	return conn
-}
-
-func execOn(ctx context.Context, conn *sql.Conn, statements ...string) error {
-	for _, q := range statements {
-		if _, err := conn.ExecContext(ctx, q); err != nil {
-			return fmt.Errorf("%s: %w", q, err)
-		}
-	}
-	return nil
 }
 
 // readThrough counts the rows in a new session of a node's read-only port, and reports whether the

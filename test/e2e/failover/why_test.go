@@ -75,9 +75,9 @@ func TestWhyCommandExplainsFailovers(t *testing.T) {
 		case a.Cause != events.CauseAgentDied || a.Reporter != a.Old || a.Observed == "":
 			return fmt.Errorf("the reported cause is %s by node %d; seen: %q", a.Cause, a.Reporter, a.Observed)
 		case a.FirstCommit <= 0:
-			return errors.New("no first commit is told")
+			return errors.New("the first commit is not reported")
 		case len(a.Rollbacks) != 1 || a.Rollbacks[0].Discard.Count != 1 || !a.Rollbacks[0].Clean:
-			return fmt.Errorf("undone is %+v", a.Rollbacks)
+			return fmt.Errorf("the rollbacks are %+v", a.Rollbacks)
 		}
 		return nil
 	})

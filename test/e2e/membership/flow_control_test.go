@@ -59,13 +59,13 @@ func TestFlowControlThrottlesCommits(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	flow("held up", func(rate int64, waited time.Duration) bool { return rate > 0 && waited > 0 })
+	flow("throttled", func(rate int64, waited time.Duration) bool { return rate > 0 && waited > 0 })
 	if err := w.WaitAck(ctx, time.Now()); err != nil {
 		t.Error(err)
 	}
 	close(end)
 	<-ended
-	flow("let go", func(rate int64, _ time.Duration) bool { return rate == 0 })
+	flow("not throttled", func(rate int64, _ time.Duration) bool { return rate == 0 })
 	fixture.VerifyWorkload(t, c, w)
 }
 

@@ -70,27 +70,6 @@ func (s *foreignNode) problems(ctx context.Context) ([]api.Problem, error) {
 	return ps, err
 }
 
-// awaitLineInFile waits until a log file has a line that contains all parts.
-func awaitLineInFile(t *testing.T, path string, parts ...string) {
-	t.Helper()
-	err := drill.Eventually(fixture.Timeout(t, time.Minute), func() error {
-		b, err := os.ReadFile(path)
-	next:
-		for line := range strings.Lines(string(b)) {
-			for _, p := range parts {
-				if !strings.Contains(line, p) {
-					continue next
-				}
-			}
-			return nil
-		}
-		return fmt.Errorf("%s has no line with %q: %v", path, parts, err)
-	})
-	if err != nil {
-		t.Error(err)
-	}
-}
-
 // TestForeignNodesAreRejected connects nodes that do not belong to the cluster. Each foreign node
 // is rejected, and both sides report the reason and a hint, while the cluster continues to serve
 // clients. The cluster's certificates are valid for only half a minute, so they are renewed during
@@ -158,7 +137,7 @@ func invalidTokens(t *testing.T, c *drill.Cluster) {
 		t.Fatal(err)
 	}
 	join(string(used), "it was used at")
-	awaitLineInFile(t, c.Nodes[0].Log(), "token refused", "it was used at")
+	awaitLogLine(t, c.Nodes[0], "token refused", "it was used at")
 	checkTokenHidden(t, c, s, strings.TrimSpace(string(used)))
 
 	out, err := c.Run(fixture.Timeout(t, time.Minute), "token", "create", "--lifetime", "1s", "-o", "json")
@@ -171,14 +150,14 @@ func invalidTokens(t *testing.T, c *drill.Cluster) {
 	}
 	<-time.After(time.Until(made.Expires) + time.Millisecond)
 	join(made.Token, "it expired at")
-	awaitLineInFile(t, c.Nodes[0].Log(), "token refused", "it expired at")
+	awaitLogLine(t, c.Nodes[0], "token refused", "it expired at")
 
 	other, err := identity.NewSecret([]byte(rand.Text() + rand.Text()))
 	if err != nil {
 		t.Fatal(err)
 	}
 	join(identity.Token{Maker: 1, Secret: "s", Authority: other.AuthorityKey()}.String(), "this node does not belong to the token's cluster")
-	awaitLineInFile(t, c.Nodes[0].Log(), "connection refused", "component=api", "secret or token of another cluster")
+	awaitLogLine(t, c.Nodes[0], "connection refused", "component=api", "secret or token of another cluster")
 	if identity.HasSecret(s.SecretFile) {
 		t.Error("the foreign node received the secret")
 	}
@@ -279,7 +258,7 @@ func wiped(t *testing.T, c *drill.Cluster, n *drill.Node) {
 		st, err := c.Status(ctx)
 		var ps []api.Problem
 		for _, m := range st.Members {
-			if m.ID != 0 && int(m.ID) == n.ID {
+			if int(m.ID) == n.ID {
 				ps = append(ps, m.Problems...)
 			}
 		}

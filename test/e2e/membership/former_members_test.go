@@ -172,7 +172,7 @@ func checkJoinRequiresToken(t *testing.T, c *drill.Cluster, id int, want string)
 	secret := filepath.Join(filepath.Dir(c.Nodes[0].Config()), "cluster.secret")
 	s := newForeignNode(t, id, "", secret)
 	end := s.run(t, "join", "--role", "witness", "--seed", c.Nodes[0].Admin)
-	fixture.AwaitProblem(t, "who has the secret alone", s.problems, "former_secret", "a former member knows the cluster secret")
+	fixture.AwaitProblem(t, "a node with only the secret", s.problems, "former_secret", "a former member knows the cluster secret")
 	end()
 
 	n, err := c.Add(id)

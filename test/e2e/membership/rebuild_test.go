@@ -59,7 +59,7 @@ func TestDamagedMemberIsRebuilt(t *testing.T) {
 
 	execBypassingAgent(t, a, "CREATE DATABASE only_here")
 	fixture.RestartWithDamage(t, b, fixture.OverwriteSystemTablespace)
-	fixture.AwaitRebuilt(t, "a transaction too much", a, 1)
+	fixture.AwaitRebuilt(t, "an errant transaction", a, 1)
 	fixture.AwaitRebuilt(t, "ibdata1 overwritten", b, 1)
 	old := filepath.Join(a.Dir(), "mysqld", "data.old", "only_here")
 	if _, err := os.Stat(old); err != nil {
@@ -123,7 +123,7 @@ func damagedAgain(t *testing.T, ctx context.Context, c *drill.Cluster, a, b *dri
 	fixture.AwaitRebuilt(t, "a row lost", a, 2)
 	fixture.AwaitRebuilt(t, "files lost", b, 2)
 	fixture.WipeData(t, b)
-	fixture.AwaitRebuilt(t, "all data lost, and the log is whole", b, 3)
+	fixture.AwaitRebuilt(t, "all data lost, and the log is complete", b, 3)
 }
 
 // awaitRemoved waits until a directory has been removed.

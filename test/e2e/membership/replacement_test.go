@@ -39,7 +39,7 @@ type roamingWriters struct {
 
 func startRoamingWriters(t *testing.T, c *drill.Cluster) *roamingWriters {
 	t.Helper()
-	if err := c.Exec(fixture.Timeout(t, time.Minute), "CREATE DATABASE nomads", "CREATE TABLE nomads.t (id BIGINT PRIMARY KEY, v VARCHAR(100))"); err != nil {
+	if err := c.Exec(fixture.Timeout(t, time.Minute), "CREATE DATABASE roaming", "CREATE TABLE roaming.t (id BIGINT PRIMARY KEY, v VARCHAR(100))"); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -81,7 +81,7 @@ func (n *roamingWriters) write(ctx context.Context, k int64) {
 
 // writeVia writes through one node. It stops at the first failed write, or after 200 writes.
 func (n *roamingWriters) writeVia(ctx context.Context, addr string, k int64) error {
-	db, err := n.c.Open(addr, "nomads")
+	db, err := n.c.Open(addr, "roaming")
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (n *roamingWriters) verify() {
 	}
 	for _, o := range n.c.Nodes {
 		have := map[string]bool{}
-		for _, id := range fixture.Column(n.t, ctx, n.c, o, "SELECT id FROM nomads.t", 0) {
+		for _, id := range fixture.Column(n.t, ctx, n.c, o, "SELECT id FROM roaming.t", 0) {
 			have[id] = true
 		}
 		lost := slices.DeleteFunc(slices.Clone(n.acked), func(id int64) bool { return have[fmt.Sprint(id)] })
@@ -158,18 +158,7 @@ func (n *roamingWriters) verify() {
 // joinWithFault adds a node, and injects an optional fault during the join.
 func joinWithFault(t *testing.T, c *drill.Cluster, id int, want string, fault func(n *drill.Node), args ...string) *drill.Node {
 	t.Helper()
-	ctx := fixture.Timeout(t, 3*time.Minute)
-	token, err := c.Run(ctx, "token", "create")
-	if err != nil {
-		t.Fatal(err)
-	}
-	n, err := c.Add(id)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Join(token, args...); err != nil {
-		t.Fatal(err)
-	}
+	n := fixture.StartJoin(t, c, id, args...)
 	if fault != nil {
 		fault(n)
 	}

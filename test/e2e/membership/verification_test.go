@@ -52,7 +52,6 @@ func TestCloneOfCorruptMemberIsRepaired(t *testing.T) {
 	}
 	awaitLogLine(t, recipient, "rows taken from the master", "shop.items")
 	awaitLogLine(t, donor, "rows taken from the master", "shop.items")
-	w.Stop()
 	fixture.VerifyWorkload(t, c, w)
 	for _, n := range c.Nodes {
 		if err := fixture.CheckValue(c, n, "SELECT v FROM shop.items WHERE id = 2", "2"); err != nil {

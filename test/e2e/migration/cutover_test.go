@@ -100,7 +100,7 @@ func TestMigrationWithoutGTIDsSurvivesKills(t *testing.T) {
 	}
 	old.Kill()
 	old.start()
-	reached("after two deaths")
+	reached("after both kills")
 
 	// A lock keeps the source server from becoming read-only, so the cut-over fails. The source
 	// server continues to serve clients, and replication continues.
@@ -124,7 +124,7 @@ func TestMigrationWithoutGTIDsSurvivesKills(t *testing.T) {
 		before := w.acked.Load()
 		if err := drill.Eventually(ctx, func() error {
 			if w.acked.Load() < before+20 {
-				return errors.New("the application does not go on")
+				return errors.New("the application makes no progress")
 			}
 			return nil
 		}); err != nil {
@@ -285,7 +285,7 @@ func importLeader(t *testing.T, c *drill.Cluster) *drill.Node {
 				return nil
 			}
 		}
-		return errors.New("nobody reads the old server")
+		return errors.New("no node replicates from the source server")
 	}); err != nil {
 		t.Fatal(err)
 	}

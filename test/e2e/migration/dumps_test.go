@@ -27,12 +27,12 @@ func TestCommonAdministrativeTasksWork(t *testing.T) {
 		name string
 		f    func(*testing.T, context.Context, *drill.Cluster)
 	}{
-		{"mysqldump with its defaults, out and in", dumpDefaults},
-		{"a dump of everything, out and in", dumpEverything},
+		{"dump and reload with the defaults of mysqldump", dumpDefaults},
+		{"dump and reload of all databases", dumpEverything},
 		{"dumps of other servers", oldDumps},
-		{"accounts as guides of tools make them", toolAccounts},
+		{"accounts for third-party tools", toolAccounts},
 		{"a lost password", lostPassword},
-		{"nobody keeps a statement from other members", noLocalStatements},
+		{"unlogged statements are refused", noLocalStatements},
 		{"tables have no implicit keys", noImplicitKeys},
 	} {
 		t.Run(x.name, func(t *testing.T) { x.f(t, ctx, c) })

@@ -27,10 +27,11 @@ type faultProxy struct {
 // proxy listens in the namespace of the test process.
 func newFaultProxy(t *testing.T, n *drill.Node, addr, to string) *faultProxy {
 	t.Helper()
-	ln, err := net.Listen("tcp", addr)
+	listen := func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
 	if n != nil {
-		ln, err = n.Listen(addr)
+		listen = n.Listen
 	}
+	ln, err := listen(addr)
 	if err != nil {
 		t.Fatal(err)
 	}

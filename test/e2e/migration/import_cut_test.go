@@ -79,7 +79,7 @@ func (m *partitionedImport) importWithFault(cut bool, f func() error) {
 		case <-partlyCopied:
 			done <- f()
 		case <-m.ctx.Done():
-			done <- errors.New("the rows have not come")
+			done <- errors.New("no rows were copied")
 		}
 	}()
 	m.run("phxsql import finish", "import", "--from", "mover@"+m.addr)
@@ -94,7 +94,7 @@ func (m *partitionedImport) awaitOtherLeader(than *drill.Node) {
 	m.t.Helper()
 	if err := drill.Eventually(m.ctx, func() error {
 		if importLeader(m.t, m.c) == than {
-			return errors.New("who is cut off leads")
+			return errors.New("the partitioned node is still the leader")
 		}
 		return nil
 	}); err != nil {

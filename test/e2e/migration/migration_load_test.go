@@ -201,7 +201,7 @@ func (l *sourceLoad) omits(text string) bool {
 	if excluded := l.excluded.Load(); excluded != nil && excluded.MatchString(text) {
 		return true
 	}
-	if omit, _ := regexp.MatchString(*migrationOmit, text); omit && *migrationOmit != "" {
+	if *migrationOmit != "" && regexp.MustCompile(*migrationOmit).MatchString(text) {
 		return true
 	}
 	if strings.Contains(text, "SPATIAL KEY") && !strings.Contains(text, "PRIMARY KEY") { // MySQL's applier cannot find the rows of this kind of table

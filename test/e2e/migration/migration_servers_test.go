@@ -5,17 +5,13 @@ import (
 	"database/sql"
 	"fmt"
 	"os/exec"
-	"path/filepath"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/lab/drill/statements"
-	"github.com/phxsql/phxsql/internal/platform/datadir"
-	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -159,22 +155,7 @@ func startMigrationTarget(t *testing.T, series string, members int) *drill.Clust
 		mysqld = mysqltest.Series(t, series)
 		extra = fmt.Sprintf("basedir = %q\n%s", mysqld.Basedir, fixture.LongLease)
 	}
-	c, err := drill.New(drill.Options{Dir: fixture.TempDir(t), Program: fixture.Program, Nodes: members, Extra: extra})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	for _, n := range c.Nodes {
-		if err := datadir.Claim(n.Dir(), paxos.NodeID(n.ID)); err != nil {
-			t.Fatal(err)
-		}
-		if err := (mysqltest.Template{Engine: mysqld}).SeedNode(t.Context(), filepath.Join(n.Dir(), drill.DataPart)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := c.Start(fixture.Timeout(t, 2*time.Minute)); err != nil {
-		t.Fatal(err)
-	}
+	c := fixture.StartWithEngine(t, drill.Options{Nodes: members, Extra: extra}, mysqld) // generated statements use named time zones
 	fixture.ImportPassword(c, sourcePassword)
 	return c
 }

@@ -36,7 +36,7 @@ func requireReadOnly(t *testing.T, ctx context.Context, c *drill.Cluster, write 
 func TestPlannedSiteSwitchover(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
-	primary, standby := fixture.Start(t, drill.Options{Nodes: fixture.Size(1, 3)}), fixture.Start(t, drill.Options{Nodes: 1})
+	primary, standby := fixture.Start(t, drill.Options{Nodes: 3}), fixture.Start(t, drill.Options{Nodes: 1})
 	ctx := fixture.Timeout(t, 10*time.Minute)
 	if err := primary.Exec(ctx, "CREATE USER mover IDENTIFIED BY 'secret-1'",
 		"GRANT SELECT, INSERT, RELOAD, PROCESS, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO mover",
@@ -65,7 +65,7 @@ func TestPlannedSiteSwitchover(t *testing.T) {
 		orders, ticks := w.acked.Load(), count(primary, "ticks")
 		testenv.Eventually(t, "writes of the client and the event", func() bool { return w.acked.Load() > orders+20 && count(primary, "ticks") > ticks })
 	}
-	for round := range fixture.Size(2, 6) {
+	for round := range 6 {
 		progress()
 		readOnlyKeepsSessions(t, ctx, primary)
 		if round%4 == 0 {

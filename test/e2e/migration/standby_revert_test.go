@@ -21,22 +21,16 @@ func TestStandbyStopsReplicatingFromRevertedPrimary(t *testing.T) {
 	fixture.Parallel(t)
 	primary, standby := fixture.Start(t, drill.Options{Nodes: 1}), fixture.Start(t, drill.Options{Nodes: 1})
 	ctx, node := fixture.Timeout(t, 10*time.Minute), primary.Nodes[0]
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	insert := func(first, last int) {
 		for n := first; n <= last; n++ {
-			check(primary.Exec(ctx, fmt.Sprintf("INSERT INTO shop.orders VALUES (%d)", n)))
+			fixture.NoError(t, primary.Exec(ctx, fmt.Sprintf("INSERT INTO shop.orders VALUES (%d)", n)))
 		}
 	}
 	restart := func(offline func() error) {
-		check(node.Stop(ctx))
-		check(offline())
-		check(node.Start())
-		check(primary.WaitServing(ctx))
+		fixture.NoError(t, node.Stop(ctx))
+		fixture.NoError(t, offline())
+		fixture.NoError(t, node.Start())
+		fixture.NoError(t, primary.WaitServing(ctx))
 	}
 	replicated := func() (rows string) {
 		db := fixture.OpenAs(t, standby.Nodes[0].RO, "mover", "secret-1")
@@ -53,7 +47,7 @@ func TestStandbyStopsReplicatingFromRevertedPrimary(t *testing.T) {
 			return nil
 		})
 	}
-	check(primary.Exec(ctx, "CREATE USER mover IDENTIFIED BY 'secret-1'",
+	fixture.NoError(t, primary.Exec(ctx, "CREATE USER mover IDENTIFIED BY 'secret-1'",
 		"GRANT SELECT, RELOAD, PROCESS, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO mover",
 		"CREATE DATABASE shop", "CREATE TABLE shop.orders (n INT PRIMARY KEY)"))
 	fixture.ImportPassword(standby, "secret-1")
@@ -65,7 +59,7 @@ func TestStandbyStopsReplicatingFromRevertedPrimary(t *testing.T) {
 	insert(2, 4)
 	testenv.Eventually(t, "replication after a restart", func() bool { return replicated() == "1,2,3,4" })
 	restart(func() error {
-		check(os.RemoveAll(node.Dir()))
+		fixture.NoError(t, os.RemoveAll(node.Dir()))
 		return os.Rename(snapshot, node.Dir())
 	})
 	reports("it lacks transaction")

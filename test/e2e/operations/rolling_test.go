@@ -102,7 +102,7 @@ func rotateAccounts(t *testing.T, c *drill.Cluster) {
 	}()
 	if err := drill.Eventually(ctx, func() error {
 		if agentSecrets(t, c)[victim.ID] == old[victim.ID] {
-			return errors.New("the rotation has not come to the node")
+			return errors.New("the rotation has not reached the node")
 		}
 		return nil
 	}); err != nil {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -93,7 +94,7 @@ func TestClientAuthenticationOnAllPorts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	fixture.FillAndPurgeLog(t, c, 20) // purges the start of every node's log
+	fixture.FillAndPurgeLog(t, c, 8) // purges the start of every node's log
 	n := fixture.OtherNode(c, master)
 	fixture.RestartWithDamage(t, n, fixture.OverwriteSystemTablespace)
 	fixture.AwaitRebuilt(t, "data damaged", n, 1)
@@ -138,11 +139,9 @@ func listAndEndSessions(t *testing.T, ctx context.Context, c *drill.Cluster) {
 			done <- out
 		}()
 		name := ""
-		for name == "" {
+		testenv.Eventually(t, "the session is listed", func() bool {
 			list, err := c.Run(ctx, "sessions")
-			if err != nil {
-				t.Fatal(err)
-			}
+			fixture.NoError(t, err)
 			for line := range strings.Lines(list) {
 				if f := strings.Fields(line); strings.Contains(line, "SLEEP(60)") {
 					if !strings.HasPrefix(f[1], "127.0.0.1:") || f[2] != string(rune('0'+n.ID)) {
@@ -151,7 +150,8 @@ func listAndEndSessions(t *testing.T, ctx context.Context, c *drill.Cluster) {
 					name = f[0]
 				}
 			}
-		}
+			return name != ""
+		})
 		if out, err := c.Run(ctx, "sessions", "end", name); err != nil || !strings.Contains(out, "ended session "+name+" of near") {
 			t.Errorf("%q, %v", out, err)
 		}

@@ -19,20 +19,14 @@ import (
 func TestBackupUsesConfiguredMemberAndStagingDirectory(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	dir, err := os.MkdirTemp("", "stage") // the path must be short enough for a Unix socket
-	check(err)
+	fixture.NoError(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	target := t.TempDir()
 	c := fixture.Start(t, drill.Options{Nodes: 3, Extra: fixture.LongLease + fmt.Sprintf("[backup]\nstaging_dir = %q\n", dir)})
 	ctx := fixture.Timeout(t, 10*time.Minute)
 	master, err := c.Master(ctx)
-	check(err)
+	fixture.NoError(t, err)
 	member := c.Nodes[2] // do not select the default member, which is the follower with the lower ID
 	if member == master {
 		member = c.Nodes[1]
@@ -40,7 +34,7 @@ func TestBackupUsesConfiguredMemberAndStagingDirectory(t *testing.T) {
 	if out, err := c.Run(ctx, "config", "set", "backup.member", "9"); err == nil || !strings.Contains(out+err.Error(), "no member") {
 		t.Errorf("an unknown member: %s, %v", out, err)
 	}
-	check(c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.orders (n INT PRIMARY KEY)", "INSERT INTO shop.orders VALUES (1)"))
+	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.orders (n INT PRIMARY KEY)", "INSERT INTO shop.orders VALUES (1)"))
 	fixture.MustRun(t, ctx, c, "config", "set", "backup.member", fmt.Sprint(member.ID), "backup.time", "02:30 Asia/Shanghai", "backup.keep_monthly", "3")
 	fixture.MustRun(t, ctx, c, "config", "set", "backup.target", target, "backup.public_key", "none")
 	testenv.EventuallyNil(t, "a full backup by the chosen member", func() error {
@@ -54,22 +48,22 @@ func TestBackupUsesConfiguredMemberAndStagingDirectory(t *testing.T) {
 	if used, _ := filepath.Glob(filepath.Join(dir, fmt.Sprintf("%d-*", member.ID))); len(used) != 1 {
 		t.Errorf("the member's staging directories are %q", used)
 	}
-	check(c.Exec(ctx, "INSERT INTO shop.orders VALUES (2)"))
+	fixture.NoError(t, c.Exec(ctx, "INSERT INTO shop.orders VALUES (2)"))
 	st, err := c.Status(ctx)
-	check(err)
+	fixture.NoError(t, err)
 	store, err := archive.Open(target, archive.Options{})
-	check(err)
+	fixture.NoError(t, err)
 	var v *archive.Inventory
 	testenv.Eventually(t, "the archived commit", func() bool {
 		v, err = archive.Of(store, st.Cluster).Inventory(ctx)
 		return err == nil && v.Current.At.After(st.Time)
 	})
 	password := filepath.Join(dir, "password")
-	check(os.WriteFile(password, []byte(c.Password), 0o600))
+	fixture.NoError(t, os.WriteFile(password, []byte(c.Password), 0o600))
 	fixture.MustRun(t, ctx, c, "restore", "--from", target, "--backup", v.Copies[0].ID, "--dir", dir,
 		"--table", "shop.orders", "--into", "shop.earlier", "--to", master.RW, "--user", c.User, "--password-file", password)
 	var rows string
-	check(fixture.OpenAs(t, master.RW, c.User, c.Password).QueryRowContext(ctx, "SELECT GROUP_CONCAT(n) FROM shop.earlier").Scan(&rows))
+	fixture.NoError(t, fixture.OpenAs(t, master.RW, c.User, c.Password).QueryRowContext(ctx, "SELECT GROUP_CONCAT(n) FROM shop.earlier").Scan(&rows))
 	if rows != "1" {
 		t.Errorf("the full backup has the rows %s", rows)
 	}

@@ -14,18 +14,12 @@ import (
 func TestRestoreReplaysWithOptionsOfMaster(t *testing.T) {
 	fixture.Parallel(t)
 	old, ctx := fixture.StartWithTimeZones(t, drill.Options{Nodes: 2, Extra: fixture.LongLease}), fixture.Timeout(t, 10*time.Minute)
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	switchover := func() {
 		fixture.MustRun(t, ctx, old, "switchover")
-		check(old.WaitServing(ctx))
+		fixture.NoError(t, old.WaitServing(ctx))
 	}
 	convert := func(name string) {
-		check(old.Exec(ctx, "CREATE TABLE d."+name+" (at DATETIME PRIMARY KEY)", "INSERT INTO d."+name+" VALUES ('2020-07-01 12:00')",
+		fixture.NoError(t, old.Exec(ctx, "CREATE TABLE d."+name+" (at DATETIME PRIMARY KEY)", "INSERT INTO d."+name+" VALUES ('2020-07-01 12:00')",
 			"ALTER TABLE d."+name+" MODIFY at TIMESTAMP"))
 	}
 	fixture.MustRun(t, ctx, old, "config", "set", "engine.time_zone", "America/New_York", "mysqld.innodb_ft_min_token_size", "2",
@@ -34,23 +28,24 @@ func TestRestoreReplaysWithOptionsOfMaster(t *testing.T) {
 		"backup.verify", "0s", // after a restart, a trial restore would need a second full backup
 		"audit.enabled", "false") // a repair would hide a difference
 	switchover()
-	check(old.Exec(ctx, "SET GLOBAL collation_server = DEFAULT, lc_time_names = DEFAULT, time_zone = DEFAULT"))
-	check(fixture.CheckValue(old, fixture.Master(t, old, ctx), "SELECT CONCAT_WS(' ', @@GLOBAL.collation_server, @@GLOBAL.lc_time_names, @@GLOBAL.time_zone)",
+	fixture.NoError(t, old.Exec(ctx, "SET GLOBAL collation_server = DEFAULT, lc_time_names = DEFAULT, time_zone = DEFAULT"))
+	fixture.NoError(t, fixture.CheckValue(old, fixture.Master(t, old, ctx),
+		"SELECT CONCAT_WS(' ', @@GLOBAL.collation_server, @@GLOBAL.lc_time_names, @@GLOBAL.time_zone)",
 		"utf8mb4_0900_ai_ci en_US SYSTEM")) // MySQL's defaults, not the values that the server was started with
-	check(old.Exec(ctx, "CREATE DATABASE d", "CREATE TABLE d.words (w TEXT, FULLTEXT (w))", "INSERT INTO d.words VALUES ('go home')"))
+	fixture.NoError(t, old.Exec(ctx, "CREATE DATABASE d", "CREATE TABLE d.words (w TEXT, FULLTEXT (w))", "INSERT INTO d.words VALUES ('go home')"))
 	s := fixture.EnableBackups(t, old, t.TempDir())
 	s.Await(t)
 	convert("first")
 	fixture.MustRun(t, ctx, old, "config", "set", "engine.time_zone", "Asia/Shanghai", "mysqld.innodb_default_row_format", "compact")
 	follower := fixture.SomeFollower(t, old)
-	check(follower.Stop(ctx))
-	check(follower.Start()) // the restarted follower must keep the old time zone until the master changes
-	check(old.WaitServing(ctx))
+	fixture.NoError(t, follower.Stop(ctx))
+	fixture.NoError(t, follower.Start()) // the restarted follower must keep the old time zone until the master changes
+	fixture.NoError(t, old.WaitServing(ctx))
 	convert("pending") // the new row format is in effect, but the new time zone applies only after a switchover
 	switchover()
 	convert("last")
 	fixture.AwaitTimeZones(t, old) // the restarts may have interrupted the loading of the time zone tables
-	check(old.Exec(ctx, "SET GLOBAL time_zone = 'Europe/Paris'", "INSERT INTO d.words VALUES ('go away')", "SET GLOBAL time_zone = DEFAULT"))
+	fixture.NoError(t, old.Exec(ctx, "SET GLOBAL time_zone = 'Europe/Paris'", "INSERT INTO d.words VALUES ('go away')", "SET GLOBAL time_zone = DEFAULT"))
 	s.At = time.Now()
 	s.Await(t)
 
@@ -60,12 +55,12 @@ func TestRestoreReplaysWithOptionsOfMaster(t *testing.T) {
 		FROM d.first f, d.pending p, d.last l`
 	const want = "1593619200 1593619200 1593576000 2 Dynamic,Compact,Compact"
 	for _, n := range old.Nodes {
-		check(drill.Eventually(fixture.Timeout(t, time.Minute), func() error { return fixture.CheckValue(old, n, query, want) }))
+		fixture.NoError(t, drill.Eventually(fixture.Timeout(t, time.Minute), func() error { return fixture.CheckValue(old, n, query, want) }))
 		self, err := n.Self(ctx)
-		if check(err); self.Backup != nil && self.Backup.FullBackups > 1 {
+		if fixture.NoError(t, err); self.Backup != nil && self.Backup.FullBackups > 1 {
 			t.Fatalf("%d full backups, so the restore would not replay the changes", self.Backup.FullBackups)
 		}
 	}
 	restored, _ := fixture.RestoreAlone(t, s.Target, s.Key, old.User, old.Password)
-	check(fixture.CheckValue(restored, restored.Nodes[0], query, want))
+	fixture.NoError(t, fixture.CheckValue(restored, restored.Nodes[0], query, want))
 }

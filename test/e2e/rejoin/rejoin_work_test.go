@@ -201,10 +201,10 @@ func (a *attempt) connect(sessions []session) (conns []*sql.Conn, close func()) 
 // run sends the last statements of all sessions.
 func (a *attempt) run(sessions []session, conns []*sql.Conn) {
 	a.results, a.ended = make([]error, len(sessions)), make(chan struct{})
-	told, ended := a.results, a.ended
+	results, ended := a.results, a.ended
 	var wg sync.WaitGroup
 	for i, s := range sessions {
-		wg.Go(func() { _, told[i] = conns[i].ExecContext(a.ctx, s.last) })
+		wg.Go(func() { _, results[i] = conns[i].ExecContext(a.ctx, s.last) })
 	}
 	go func() {
 		wg.Wait()

@@ -447,9 +447,9 @@ func (r *alterRound) backUp() error {
 		s.RecordPoint(r.T)
 		s.Await(r.T)
 		restored, _ := fixture.RestoreAlone(r.T, s.Target, s.Key, r.c.User, r.c.Password)
-		portrait, err := restored.DumpState(r.ctx, restored.Nodes[0])
-		if r.must(err); portrait != s.Contents {
-			r.Fatalf("the restored cluster differs:\n%s", drill.Difference(s.Contents, portrait))
+		state, err := restored.DumpState(r.ctx, restored.Nodes[0])
+		if r.must(err); state != s.Contents {
+			r.Fatalf("the restored cluster differs:\n%s", drill.Difference(s.Contents, state))
 		}
 		r.must(restored.Nodes[0].KillAll())
 		_, err = r.c.Run(r.ctx, "config", "unset", "backup.target")

@@ -79,7 +79,6 @@ func TestAudit(t *testing.T) {
 	}
 	awaitAuditEvent(t, c, m, events.Repaired, rows, false)
 	awaitAuditEvent(t, c, m, events.Diverged, accounts, true)
-	w.Stop()
 	fixture.VerifyWorkload(t, c, w)
 	requireCleanAudit(t, c, ctx)
 	if _, err := os.Stat(filepath.Join(fixture.MysqldDir(rows), "data.old")); err == nil || strings.Contains(rows.LogTail(), "copy begins") {
@@ -171,9 +170,9 @@ func awaitAuditEvent(t *testing.T, c *drill.Cluster, m *drill.Node, kind events.
 		back := slices.IndexFunc(list, func(e events.Event) bool { return e.Kind == events.Rebuilt && e.Node == paxos.NodeID(victim.ID) })
 		switch {
 		case named < 0:
-			return errors.New("nobody says that its rows differed")
+			return errors.New("no event reports the difference")
 		case rebuilt && back < named:
-			return errors.New("it does not say that it was rebuilt")
+			return errors.New("no event reports the rebuild")
 		case !rebuilt && back >= 0:
 			t.Fatalf("node %d was rebuilt", victim.ID)
 		}

@@ -49,26 +49,26 @@ const (
 )
 
 var computations = []computation{
-	{"numbers", shuffled(200, addKey, "UPDATE t SET n = 0 WHERE id = 2", "DELETE FROM t WHERE id = 100"), numbered},
-	{"numbers of several chunks", shuffled(fixture.Size(8000, 100_000), addKey), numbered},
-	{"numbers by a prepared statement", shuffled(200, "?"+addKey), numbered},
-	{"numbers in one text", []string{strings.Join(shuffled(200, "ALTER TABLE t ORDER BY e", addKey), "; ")}, numbered},
-	{"numbers by EXECUTE", shuffled(200, "SELECT CONCAT('ALTER TABLE ', 't', ' ADD id SERIAL') INTO @s", "PREPARE s FROM @s", "EXECUTE s"), numbered},
-	{"numbers by a hidden copy", shuffled(200, "SET old_alter_table = ON, auto_increment_increment = 3",
+	{"AUTO_INCREMENT", shuffled(200, addKey, "UPDATE t SET n = 0 WHERE id = 2", "DELETE FROM t WHERE id = 100"), numbered},
+	{"AUTO_INCREMENT of several chunks", shuffled(fixture.Size(8000, 100_000), addKey), numbered},
+	{"AUTO_INCREMENT by a prepared statement", shuffled(200, "?"+addKey), numbered},
+	{"AUTO_INCREMENT in one text", []string{strings.Join(shuffled(200, "ALTER TABLE t ORDER BY e", addKey), "; ")}, numbered},
+	{"AUTO_INCREMENT by EXECUTE", shuffled(200, "SELECT CONCAT('ALTER TABLE ', 't', ' ADD id SERIAL') INTO @s", "PREPARE s FROM @s", "EXECUTE s"), numbered},
+	{"AUTO_INCREMENT by a hidden copy", shuffled(200, "SET old_alter_table = ON, auto_increment_increment = 3",
 		"SET @s = '"+addKey+"'", "PREPARE s FROM @s", "EXECUTE s"), numbered},
-	{"numbers by a procedure", shuffled(200, "CREATE PROCEDURE p() BEGIN DO 1; "+addKey+"; END", "CALL p()"), numbered},
-	{"numbers by dynamic SQL in a procedure", shuffled(200,
+	{"AUTO_INCREMENT by a procedure", shuffled(200, "CREATE PROCEDURE p() BEGIN DO 1; "+addKey+"; END", "CALL p()"), numbered},
+	{"AUTO_INCREMENT by dynamic SQL in a procedure", shuffled(200,
 		"CREATE PROCEDURE p(name TEXT) BEGIN SET @s = CONCAT('ALTER TABLE ', name, ' ADD id SERIAL'); PREPARE s FROM @s; EXECUTE s; END", "CALL p('t')"),
 		numbered},
-	{"numbers for zeros", shuffled(200, "ALTER TABLE t ADD id INT NOT NULL", "ALTER TABLE t MODIFY id INT AUTO_INCREMENT, ADD KEY (id)"), numbered},
-	{"numbers with triggers and a child", shuffled(200,
+	{"AUTO_INCREMENT for zeros", shuffled(200, "ALTER TABLE t ADD id INT NOT NULL", "ALTER TABLE t MODIFY id INT AUTO_INCREMENT, ADD KEY (id)"), numbered},
+	{"AUTO_INCREMENT with triggers and a child", shuffled(200,
 		"CREATE TABLE child (mail VARCHAR(60), FOREIGN KEY (mail) REFERENCES t (`e``mail`) ON DELETE CASCADE)", "INSERT INTO child VALUES ('user7')",
 		"CREATE TRIGGER d BEFORE DELETE ON t FOR EACH ROW INSERT INTO first VALUES (OLD.n)", addKey),
 		"SELECT id, n, mail, (SELECT COUNT(*) FROM first) FROM t, child ORDER BY id"},
-	{"numbers in a locked empty table",
+	{"AUTO_INCREMENT in a locked empty table",
 		[]string{"CREATE TABLE t (n INT)", "DELETE FROM t", "LOCK TABLES t WRITE", addKey, "INSERT INTO t (n) VALUES (5)", "UNLOCK TABLES"},
 		"SELECT * FROM t"},
-	{"numbers from the counter", []string{
+	{"AUTO_INCREMENT from the counter", []string{
 		"CREATE TABLE t (a INT AUTO_INCREMENT PRIMARY KEY)", "INSERT INTO t VALUES (), ()", "BEGIN", "INSERT INTO t VALUES (), (), ()", "ROLLBACK",
 		"ALTER TABLE t MODIFY a INT, ADD id INT AUTO_INCREMENT UNIQUE"}, "SELECT * FROM t ORDER BY a"},
 	{"defaults", []string{
@@ -230,7 +230,7 @@ func TestMembersComputeSameValuesAsStandaloneServer(t *testing.T) {
 			}
 		})
 	}
-	shared.Run("numbers under writes", autoIncrementUnderWrites)
+	shared.Run("AUTO_INCREMENT under writes", autoIncrementUnderWrites)
 	shared.Run("time zones beside account statements", timeZonesDuringGrants)
 	shared.Run("refusals", refusedComputations)
 	shared.Run("rows that FULLTEXT indexes omit", omittedFullTextRows)
