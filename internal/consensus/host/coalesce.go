@@ -26,6 +26,9 @@ type coalescer struct {
 	// fastest lists the voters that get new entries at once. Together with the leader, they form a
 	// majority. It is guarded by Group.turnMu.
 	fastest []paxos.NodeID
+	// reading lists the members that have been given a read index since their last MsgAccept. Their
+	// reads may be waiting to learn that this index is chosen. It is guarded by Group.turnMu.
+	reading []paxos.NodeID
 }
 
 func (c *coalescer) active(now paxos.Time) bool { return int64(now) < c.until.Load() }
@@ -49,12 +52,22 @@ func (c *coalescer) choose(members paxos.Members, progress []Progress) {
 	}
 }
 
-// mayDelay reports whether all of the given messages may be delayed.
-func (c *coalescer) mayDelay(msgs []paxos.Message) bool {
+// mayDelay reports whether the next messages to one member may all be delayed.
+func (c *coalescer) mayDelay(to paxos.NodeID, msgs []paxos.Message) bool {
+	reading := slices.Contains(c.reading, to)
+	delay := !reading
 	for i := range msgs {
-		if m := &msgs[i]; m.Kind != paxos.MsgAccept || len(m.Entries) > 0 && slices.Contains(c.fastest, m.To) {
-			return false
+		switch m := &msgs[i]; m.Kind {
+		case paxos.MsgAccept:
+			reading, delay = false, delay && (len(m.Entries) == 0 || !slices.Contains(c.fastest, to))
+		case paxos.MsgReadAt:
+			reading, delay = true, false
+		default:
+			delay = false
 		}
 	}
-	return true
+	if c.reading = slices.DeleteFunc(c.reading, func(id paxos.NodeID) bool { return id == to }); reading {
+		c.reading = append(c.reading, to)
+	}
+	return delay
 }

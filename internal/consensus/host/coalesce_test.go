@@ -96,3 +96,20 @@ func TestCoalescerChoosesVotersForAMajority(t *testing.T) {
 		}
 	}
 }
+
+func TestAnnouncementThatAReadWaitsForIsNotDelayed(t *testing.T) {
+	var c coalescer
+	announce := []paxos.Message{{Kind: paxos.MsgAccept}}
+	if c.mayDelay(2, []paxos.Message{{Kind: paxos.MsgReadAt}}) {
+		t.Error("a read index is delayed")
+	}
+	if !c.mayDelay(3, announce) {
+		t.Error("the announcement to another member is not delayed")
+	}
+	if c.mayDelay(2, announce) {
+		t.Error("the first announcement after a read index is delayed")
+	}
+	if !c.mayDelay(2, announce) {
+		t.Error("the second announcement after a read index is not delayed")
+	}
+}

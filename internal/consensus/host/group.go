@@ -358,7 +358,7 @@ func (g *Group) deliver(now paxos.Time, msgs []paxos.Message) {
 		for n < len(msgs) && msgs[n].To == to {
 			n++
 		}
-		if coalesces && g.coalescer.mayDelay(msgs[:n]) {
+		if coalesces && g.coalescer.mayDelay(to, msgs[:n]) {
 			g.host.opt.SendLater(to, g.id, msgs[:n:n])
 		} else {
 			g.host.opt.Sender.Send(to, g.id, msgs[:n:n])
