@@ -21,9 +21,8 @@ const (
 	// groupSample is the period over which the writing sessions are counted. A session is counted
 	// only if it commits within the period, so the period must exceed the latency under load.
 	groupSample = 400 * time.Millisecond
-	// writersPerWaiter limits the size of a waiting group. The group stops waiting when its number
-	// of commits reaches the number of writing sessions divided by writersPerWaiter.
-	writersPerWaiter = 2
+	// largeGroup is the number of commits from which a round of consensus costs little per commit.
+	largeGroup = 32
 	// These limits suspend the group commit delay while it brings no benefit. A miss is a wait that
 	// ends without a new commit; one that times out counts as timeoutMisses misses. After maxMisses
 	// consecutive misses, the next few groups of commits are proposed without waiting. The number
@@ -63,13 +62,22 @@ func newGroupCommit(saturated func() bool) groupCommit {
 // they are proposed. The size is the number of those commits. The caller must call waits again when
 // a transaction has arrived, or after groupRecheck.
 func (g *groupCommit) waits(now time.Time, size int) bool {
-	if size >= g.writers.estimate()/writersPerWaiter || g.skip > 0 || g.timedOut(now) || g.saturated == nil || !g.saturated() {
+	if size >= g.fullSize() || g.skip > 0 || g.timedOut(now) || g.saturated == nil || !g.saturated() {
 		return false
 	}
 	if g.waiting == 0 {
 		g.waiting = size
 	}
 	return true
+}
+
+// fullSize returns the number of commits at which a group stops waiting. It is half of the writing
+// sessions, or a third if the group is large even then. mysqld often releases the sessions of one
+// group only together with those of the next group. Two groups of a third leave sessions that keep
+// the CPUs busy during the round trip.
+func (g *groupCommit) fullSize() int {
+	writers := g.writers.estimate()
+	return max(min(writers/2, largeGroup), writers/3)
 }
 
 func (g *groupCommit) timedOut(now time.Time) bool {

@@ -54,7 +54,7 @@ func TestGroupCommitWaitsOnlyToSaveCPUTime(t *testing.T) {
 		maxWait, maxIdle time.Duration
 	}{
 		"64 writers":                          {groupLoad{64, 64, bySessions}, 30, 8 * time.Millisecond, 0},
-		"500 writers":                         {groupLoad{500, 500, bySessions}, 200, 65 * time.Millisecond, 0},
+		"500 writers":                         {groupLoad{500, 500, bySessions}, 160, 45 * time.Millisecond, 0},
 		"500 writers and idle CPUs":           {groupLoad{500, 500, never}, 1, 0, 0},
 		"16 writers":                          {groupLoad{16, 16, bySessions}, 7, 2 * time.Millisecond, 0},
 		"most writers in the commit queue":    {groupLoad{64, 8, bySessions}, 5, 2 * time.Millisecond, 0},
