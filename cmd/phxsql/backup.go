@@ -226,11 +226,11 @@ func checkArchive(ctx context.Context, io stdio, a *archive.Archive, keys archiv
 		fmt.Fprintf(io.err, "cluster %s: 'status' and 'backup list' will not show this result: %v\n", a.Cluster, err)
 	}
 	problems := v.Defects()
-	if err := v.Latest(); err != nil {
+	if err := v.CheckLatest(); err != nil {
 		problems = append(problems, fmt.Errorf("the latest point in time cannot be restored: %w", err))
 	}
-	if v.Trial.Wrong != "" {
-		problems = append(problems, fmt.Errorf("the last test restore failed: %q", v.Trial.Wrong))
+	if v.Trial.Failure != "" {
+		problems = append(problems, fmt.Errorf("the last test restore failed: %q", v.Trial.Failure))
 	}
 	return problems, nil
 }

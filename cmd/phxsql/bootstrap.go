@@ -101,7 +101,7 @@ func (o origin) Fill(ctx context.Context, cfg config.Config) error {
 	}
 	at, _ := b.RestoreTime() // the time was validated when the configuration was loaded
 	res, err := restore.Run(ctx, restore.Options{
-		Store: store, Cluster: b.RestoreCluster, Moment: archive.Moment{At: at}, Keys: keys,
+		Store: store, Cluster: b.RestoreCluster, Moment: archive.RecoveryTarget{At: at}, Keys: keys,
 		Config: cfg, Group: datadir.LogGroup, Install: in, Logger: o.log,
 		OnProgress: func(p restore.Progress) { o.log.Info("restoring", telemetry.KeyState, restoreLine(p)) },
 	})

@@ -141,7 +141,7 @@ func renderRecover(w io.Writer, res recoverResult, path string) {
 		return
 	}
 	fmt.Fprintf(w, "\n%s\n\n", missing)
-	if err := res.Refuse(); err != nil {
+	if err := res.CheckRecoverable(); err != nil {
 		printError(w, err)
 		return
 	}

@@ -177,8 +177,8 @@ func printRestoreNotes(io stdio, res restore.Result, path string) {
 }
 
 // recoveryTarget returns the point in time that the flags select.
-func (o *restoreOptions) recoveryTarget() (archive.Moment, error) {
-	var m archive.Moment
+func (o *restoreOptions) recoveryTarget() (archive.RecoveryTarget, error) {
+	var m archive.RecoveryTarget
 	n := 0
 	for _, given := range []bool{o.latest, o.at != "", o.before != "", o.backup != ""} {
 		if given {

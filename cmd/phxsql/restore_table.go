@@ -176,7 +176,7 @@ func (t *restoreTable) databaseRestore(io stdio) (*partialRestore, error) {
 // there into the running cluster.
 func (o *restoreOptions) restorePartial(ctx context.Context, io stdio, options restore.Options, r *partialRestore) error {
 	began, summary := time.Now(), ""
-	_, err := restore.Aside(ctx, options, func(ctx context.Context, s *mysqld.Server) (err error) {
+	_, err := restore.IntoTemporaryServer(ctx, options, func(ctx context.Context, s *mysqld.Server) (err error) {
 		summary, err = r.copy(ctx, s, options.OnProgress)
 		return err
 	})

@@ -140,9 +140,9 @@ func TestBackupCheckDetectsDamagedBackup(t *testing.T) {
 		t.Errorf("without a full backup: exit %d: %s", code, out)
 	}
 	a := archive.Of(store, "SHOP")
-	_, err = a.PutCopy(t.Context(), archive.Copy{Next: 7, Through: 7, Newest: s.Newest},
+	_, err = a.PutFullBackup(t.Context(), archive.FullBackup{Next: 7, Through: 7, Newest: s.Newest},
 		archive.Manifest{}, archive.Recipients{}, func(io.Writer) error { return nil })
-	if err = errors.Join(err, a.PutCurrent(t.Context(), archive.Current{End: 7})); err != nil {
+	if err = errors.Join(err, a.PutCurrent(t.Context(), archive.Progress{End: 7})); err != nil {
 		t.Fatal(err)
 	}
 	if code, out := check(); code != exitDone || out != "cluster SHOP: all backups are intact\n" {

@@ -59,7 +59,7 @@ func serve(ctx context.Context, path string, cfg config.Config, io stdio) error 
 	if err != nil {
 		return err
 	}
-	if err := proc.Relax(self.program); err != nil {
+	if err := proc.RaiseTimerSlack(self.program); err != nil {
 		log.Debug("timer slack not set; CPU usage is slightly higher", "error", err)
 	}
 	if err := proc.WithholdCapabilities(); err != nil {

@@ -16,7 +16,7 @@ func (*fakeNode) Bearer(token string) (api.Caller, error) {
 	if _, err := identity.ParseAccess(token); err != nil {
 		return api.Caller{}, api.Unauthenticated("bad_token", err.Error(), "make one")
 	}
-	return api.Caller{Name: "token watcher", Role: api.AccessLook}, nil
+	return api.Caller{Name: "token watcher", Role: api.AccessViewer}, nil
 }
 
 // A command can use a token instead of the node's configuration and the cluster secret. The token

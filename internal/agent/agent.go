@@ -120,7 +120,7 @@ type Agent struct {
 
 	// Failover and switchover.
 	loop        *control.Control
-	canaries    *health.Canaries
+	canaries    *health.Checks
 	switchovers *switchovers
 	preference  *placement.Preference
 	progress    *progress

@@ -31,7 +31,7 @@ func newAlterAnnouncer(a *Agent) *alter.Announcer {
 			return s != nil && s.View.Lead.Self && s.View.Engine.Writable && s.View.Engine.State == decide.EngineRunning &&
 				a.settings.Now().Replication.ConcurrentAlter && len(a.group.Leader().Members.List) > 1 && a.events.Readable()
 		},
-		Place:  func(ctx context.Context, text []byte) error { return a.events.Place(ctx, entry.Alter, text) },
+		Place:  func(ctx context.Context, text []byte) error { return a.events.AppendNotice(ctx, entry.Alter, text) },
 		Logger: a.component("alter"),
 	}
 }

@@ -48,12 +48,12 @@ func (a *Agent) auditState() consistency.State {
 		return consistency.State{Unable: "its server is not running"}
 	}
 	_, reads := upstreamEpoch(s)
-	st := consistency.State{Master: s.State() == api.StateMaster, Unproved: s.Unverified}
-	st.Proves = st.Master || reads && !st.Unproved && s.View.Restore.Differs == ""
+	st := consistency.State{Master: s.State() == api.StateMaster, Unverified: s.Unverified}
+	st.IsReference = st.Master || reads && !st.Unverified && s.View.Rebuild.Differs == ""
 	switch {
 	case s.View.Engine.State != decide.EngineRunning:
 		st.Unable = "its server is not running"
-	case !s.Whole() || s.View.Engine.Errant != "":
+	case !s.Intact() || s.View.Engine.Errant != "":
 		st.Unable = "its data is being replaced"
 	case !s.View.Lead.Self && s.View.Engine.Replica != decide.ReplicaRunning:
 		st.Unable = "it is not replicating"
@@ -71,7 +71,7 @@ func (d *localServer) Executed(ctx context.Context) (*gtid.Set, error) { return 
 func (d *localServer) Repair(ctx context.Context, f func(*sql.Conn, func([]string) error) error) error {
 	d.role.Lock()
 	defer d.role.Unlock()
-	return d.Server.Repairs.Rows(ctx, func(conn *sql.Conn, p sqladmin.Promise) error { return f(conn, p) })
+	return d.Server.Repairs.Rows(ctx, func(conn *sql.Conn, p sqladmin.SaveCleanup) error { return f(conn, p) })
 }
 
 // auditLog implements consistency.Log with the journal and flow control.
@@ -80,7 +80,7 @@ type auditLog struct{ a *Agent }
 // Hold implements consistency.Log.
 func (l auditLog) Hold(ctx context.Context) (*gtid.Set, func(), error) {
 	executed := new(gtid.Set)
-	err := l.a.intake.ShutSettled(ctx, func(ctx context.Context) (bool, error) {
+	err := l.a.intake.PauseAndDrain(ctx, func(ctx context.Context) (bool, error) {
 		if err := l.a.journal.WaitThrough(ctx, l.a.group.Chosen()); err != nil {
 			return false, err
 		}
@@ -91,10 +91,10 @@ func (l auditLog) Hold(ctx context.Context) (*gtid.Set, func(), error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return executed, l.a.intake.Open, nil
+	return executed, l.a.intake.Resume, nil
 }
 
 // Place implements consistency.Log.
 func (l auditLog) Place(ctx context.Context, round []byte) error {
-	return l.a.events.Place(ctx, entry.Audit, round)
+	return l.a.events.AppendNotice(ctx, entry.Audit, round)
 }

@@ -40,7 +40,7 @@ func buildBackups(a *Agent) {
 		Settle: a.db.alters.Settle, Pace: a.rebuild.BeginBackup, Logger: a.component("backup"),
 		Trials: backup.Trials{
 			Config: a.settings.Now, Install: a.install, Record: a.auditor.Record, Publish: a.events.Record, Group: datadir.LogGroup, Serve: serveTrial,
-			Follows: func() bool { return a.backups.state() == api.StateFollower },
+			IsFollower: func() bool { return a.backups.state() == api.StateFollower },
 		},
 	})
 	peers.Handle(a.peers, callBackupNow, a.backups.onNow)
@@ -63,8 +63,8 @@ func (b *backups) elected() bool {
 			continue
 		}
 		all = append(all, backup.Candidate{
-			ID: m.ID, Master: ms.State == api.StateMaster, Chosen: chosen,
-			Sends: ms.Backup != nil, Copying: ms.Backup != nil && ms.Backup.FullBackupProgress != nil,
+			ID: m.ID, Master: ms.State == api.StateMaster, Preferred: chosen,
+			IsSender: ms.Backup != nil, Copying: ms.Backup != nil && ms.Backup.FullBackupProgress != nil,
 		})
 	}
 	return backup.Elect(all) == b.a.cfg.Node.ID
@@ -167,7 +167,7 @@ func (b *backups) askSender(ctx context.Context, call string, req api.BackupRequ
 }
 
 func (b *backups) onNow(_ context.Context, _ paxos.NodeID, _ api.BackupRequest) (api.BackupResult, error) {
-	return b.result(b.Now(), nil)
+	return b.result(b.RequestFullBackup(), nil)
 }
 
 func (b *backups) onVerify(_ context.Context, _ paxos.NodeID, _ api.BackupRequest) (api.BackupResult, error) {

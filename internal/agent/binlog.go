@@ -31,7 +31,7 @@ type binlogReaders struct {
 	journal  *journal.Journal
 	caughtUp func() (paxos.Instance, bool)
 	log      *slog.Logger
-	kept     *readers.Kept
+	kept     *readers.Registry
 }
 
 func newBinlogReaders(a *Agent) *binlogReaders {
@@ -39,7 +39,7 @@ func newBinlogReaders(a *Agent) *binlogReaders {
 	b.Server = binlogserver.New(binlogserver.Options{
 		Journal: b.journal, ServerVersion: a.install.Version.Release(),
 		ServerID: sourceServerID, Agent: sqladmin.AgentUser, CaughtUp: b.caughtUp, Logger: b.log,
-		FormerSource: a.failback.FormerSource, SettleGTIDs: a.db.Batches.Settle, Executed: a.db.ExecutedSet,
+		FormerSource: a.failback.FormerSource, AwaitCompleteGTIDSet: a.db.Batches.Settle, Executed: a.db.ExecutedSet,
 		Supersede:  func(ctx context.Context) error { return a.readOnly.supersede(ctx, "standby") },
 		ServerUUID: func() gtid.UUID { return clusterUUID(a.roster.Cluster()) }, MaxConnections: a.db.Options.ClientLimit,
 		Retention: func() time.Duration { return a.settings.Now().Log.Period() },

@@ -75,13 +75,13 @@ func (a *Agent) build(ctx context.Context) error {
 		return err
 	}
 	a.buildAudits(ctx)
-	if a.fork, err = newForkKeeper(a); err != nil {
+	if a.fork, err = newForkGuard(a); err != nil {
 		return err
 	}
 	buildBackups(a)
 	a.changes = undo.NewChanges(undo.ChangesOptions{
 		Self: a.cfg.Node.ID, Journal: a.journal.Journal, Server: a.db,
-		ServerVersion: a.install.Version.Release(), Peers: a.peers, Serves: a.serves, Chosen: a.group.Chosen,
+		ServerVersion: a.install.Version.Release(), Peers: a.peers, IsMaster: a.serves, Chosen: a.group.Chosen,
 		SpoolDir: a.cfg.Node.DataDir, Cascades: a.db.Tables.Cascades,
 	})
 	gate, err := a.buildProxy()
@@ -226,10 +226,10 @@ func (a *Agent) checkMembership() error {
 func (a *Agent) buildProxy() (*gates, error) {
 	a.frontend.attach(a.db.Server, a.peers, a.transport, a.keys)
 	g := &gates{busy: busySessions(a.db.Server), addr: a.peers.RWAddr, outside: a.journal.upstreamAddr,
-		lease: a.group.LeaseValid, term: func() paxos.Ballot { return a.group.Leader().Term }, serves: a.frontend.publishAuthority}
+		lease: a.group.LeaseValid, term: func() paxos.Ballot { return a.group.Leader().Term }, serves: a.frontend.writeCACertificate}
 	po := proxy.Options{
 		Socket: a.db.Socket(), Gate: g.allows, Key: serverKey(filepath.Join(filepath.Dir(a.db.Socket()), "data", "private_key.pem")),
-		ProofFor: a.frontend.proofFor, ProofsOf: a.frontend.proofsOf, Node: uint64(a.cfg.Node.ID), HoldLimit: time.Duration(a.cfg.Proxy.ConnectTimeout),
+		SigningKeyFor: a.frontend.proofFor, VerificationKeysOf: a.frontend.proofsOf, Node: uint64(a.cfg.Node.ID), HoldLimit: time.Duration(a.cfg.Proxy.ConnectTimeout),
 		MaxSessions: a.cfg.Proxy.MaxConnections, ServerSessions: a.db.Options.ClientLimit, Logger: a.component("proxy"),
 		SpareSessions: mysqld.SpareConnections, MayUseSpare: a.mayUseSpare, SetGlobals: a.setGlobals,
 	}
@@ -242,7 +242,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.Members, po.Evicting = sessions.Members{Peers: a.peers}, a.db.evicting.Load
 	a.frontend.configureProxy(&po)
 	reads := freshness.New(a.group, a.journal, a.db)
-	po.Fresh, po.SettleGTIDs = reads.Wait, a.db.Batches.Settle
+	po.Fresh, po.AwaitCompleteGTIDSet = reads.Wait, a.db.Batches.Settle
 	po.Credentials, po.Writable = a.frontend.serveCredentials(), func() bool { return g.term() != paxos.Ballot{} }
 	a.staleness, a.forwarder = freshness.NewMonitor(a.group, a.appliedThrough), newReadForwarder(a)
 	po.Staleness = func() time.Duration {
@@ -251,7 +251,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 		}
 		return a.staleness.Staleness()
 	}
-	po.HurryGTIDs = a.db.Batches.Ledger().Hurry
+	po.PublishGTIDsEagerly = a.db.Batches.Ledger().AddWaiter
 	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.db.Tables, a.db.AwaitExecuted)
 	a.programs = newPrograms(a)
 	po.Programs, po.Guard, po.Split = a.programs, a.inputs, splitOptions(a, reads)
@@ -278,22 +278,22 @@ func (a *Agent) buildControlLoop(g *gates) {
 	unproved := a.needsVerification()
 	a.loop = control.New(control.Options{
 		Self: a.cfg.Node.ID, Consensus: consensusAdapter{a.group}, Journal: a.journal, Server: a.db, Tail: a.tail, Gate: g, Restorer: a.rebuild,
-		Peers: a.peers.Table, Canaries: a.canaries, Findings: &a.auditor.Eligibility, Reporter: a.reporter(), Logger: a.log,
-		Approach: func(ctx context.Context, next paxos.NodeID) bool {
-			return a.intake.Approach(ctx, func(ctx context.Context) error { return a.progress.await(ctx, next, a.group.Chosen()) })
+		Peers: a.peers.Table, HealthChecks: a.canaries, Findings: &a.auditor.Eligibility, Reporter: a.reporter(), Logger: a.log,
+		AwaitCatchUp: func(ctx context.Context, next paxos.NodeID) bool {
+			return a.intake.AwaitCatchUp(ctx, func(ctx context.Context) error { return a.progress.await(ctx, next, a.group.Chosen()) })
 		},
-		Objection:    func(to paxos.NodeID) decide.Problem { return a.switchovers.objection(to) },
-		AwaitApplied: a.progress.await, Heard: a.caughtUp, DiskFull: a.host.DiskFull, Expelled: a.peers.Expelled, Wanted: a.pendingJoin.Role,
+		Veto:    func(to paxos.NodeID) decide.Problem { return a.switchovers.objection(to) },
+		AwaitApplied: a.progress.await, StartupPosition: a.caughtUp, DiskFull: a.host.DiskFull, Removed: a.peers.Removed, Wanted: a.pendingJoin.Role,
 		Rank:     a.rank,
-		Held:     func() bool { return a.settings.Held() },
+		FailoverBlocked:     func() bool { return a.settings.FailoverBlocked() },
 		ReadOnly: func() bool { return a.settings.ReadOnly() || a.retention.RefusesWrites() },
-		Outside:  func() decide.Outside { return upstream.Outside(a.journal.Journal) },
+		ExternalSource:  func() decide.ExternalSource { return upstream.Outside(a.journal.Journal) },
 		Busy: func() (time.Duration, bool) {
 			s, err := proc.StatOf(a.db.PID())
 			return s.Busy, err == nil
 		},
 		Restarting: a.db.restarting,
-		HasData:    a.db.Data.Initialized() || a.db.Data.Damaged() != nil, Unverified: a.db.Data.Unproved() || unproved, FromLog: unproved,
+		HasData:    a.db.Data.Initialized() || a.db.Data.Damaged() != nil, Unverified: a.db.Data.Unverified() || unproved, FromLog: unproved,
 	})
 }
 

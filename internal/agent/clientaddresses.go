@@ -76,7 +76,7 @@ func (d *frontend) checkAccounts(ctx context.Context, set map[string]string) err
 	if set[addressesKey] != "true" || d.passAddresses.Load() || d.db == nil {
 		return nil
 	}
-	out, err := d.db.Accounts.OfLocalhost(ctx)
+	out, err := d.db.Accounts.LocalhostAccounts(ctx)
 	if err != nil {
 		return fmt.Errorf("find localhost accounts: %w", err)
 	}

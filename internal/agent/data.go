@@ -19,9 +19,9 @@ func (d localData) State() (rebuild.State, bool) {
 	}
 	v := &s.View
 	return rebuild.State{
-		State: s.State(), Behind: v.Engine.Behind, Whole: s.Whole(),
+		State: s.State(), Behind: v.Engine.Behind, Intact: s.Intact(),
 		Witness: v.Role == paxos.Witness || v.Wants == paxos.Witness, Runs: v.Engine.State == decide.EngineRunning, Executed: s.Seen.Executed,
-		Data: s.Data, Unverified: s.Unverified, Followed: s.Followed, FromLog: s.FromLog,
+		Data: s.Data, Unverified: s.Unverified, CaughtUp: s.CaughtUp, FromLog: s.FromLog,
 	}, true
 }
 
@@ -55,7 +55,7 @@ type roleGuard struct{ *Agent }
 
 func (k roleGuard) Keep() (release func(), ok bool) {
 	s := k.loop.Last()
-	if s == nil || s.View.Stopping || !s.Whole() || !k.db.role.TryLock() {
+	if s == nil || s.View.Stopping || !s.Intact() || !k.db.role.TryLock() {
 		return nil, false
 	}
 	if k.db.fenced.Load() { // refuse in read-only mode: changing an account would clear the master's super_read_only, and so let clients write

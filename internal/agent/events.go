@@ -35,6 +35,6 @@ func (a *Agent) buildEvents() error {
 func (a *Agent) reporter() control.Reporter {
 	return control.Reporter{
 		Record: a.events.Record, Loss: a.peers.Loss, Lease: func() time.Duration { return a.settings.Now().Consensus.Lease.D() },
-		Commit: a.journal.AwaitTransaction, SetMaster: a.events.SetMaster, Judge: a.salvage.Judge,
+		Commit: a.journal.AwaitTransaction, SetMaster: a.events.SetMaster, ResolveInDoubt: a.salvage.Check,
 	}
 }

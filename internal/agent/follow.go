@@ -23,12 +23,12 @@ func newReplicator(a *Agent) *upstream.Replicator {
 		Self: a.cfg.Node.ID, Dir: a.cfg.Node.DataDir, UUID: deriveUUID(a.secret, "follower"), Log: a.intake, Journal: a.journal.Journal,
 		Peers: a.peers, Secret: a.secret, Server: a.db,
 		Audit: func() config.Audit { return a.settings.Now().Audit }, Leads: o.leads, Transfer: a.group.Transfer,
-		Behind: func() uint64 { return o.last().View.Engine.Behind }, Lag: lag, Expedite: a.db.WaitExecuted, Replicates: o.replicates, Unfit: o.unfit,
+		Behind: func() uint64 { return o.last().View.Engine.Behind }, Lag: lag, Expedite: a.db.WaitExecuted, Replicates: o.replicates, WhyNotPromotable: o.unfit,
 		Clients: func() upstream.Clients {
 			rw := a.proxy.Stats().RW
 			return upstream.Clients{Sessions: rw.Open + rw.Waiting, Bytes: rw.FromClient}
 		},
-		Change: a.settings.Change, Able: o.checkMembersSupportImport, Own: o.isMemberAddr, Record: a.events.Record, Logger: a.component("follower"),
+		Change: a.settings.Change, CheckSupport: o.checkMembersSupportImport, IsOwnAddr: o.isMemberAddr, Record: a.events.Record, Logger: a.component("follower"),
 	})
 	a.db.retries = f.Retries
 	return f
@@ -61,7 +61,7 @@ func (n upstreamNode) replicates() bool {
 // unfit returns the reason why this node cannot become the master, or "" if it can.
 func (n upstreamNode) unfit() string {
 	s := n.last()
-	if s.View.Candidacy.Able {
+	if s.View.Candidacy.Electable {
 		return ""
 	}
 	if len(s.Problems) > 0 {
@@ -75,7 +75,7 @@ func (n upstreamNode) unfit() string {
 // that is down counts as lacking support, because it may run an older release.
 func (n upstreamNode) checkMembersSupportImport(filtered bool) error {
 	return n.peers.Require(peers.Capability{
-		Name: "this import", Has: func(an peers.Announcement) bool { return an.Follows && (!filtered || an.Filters) }, IfDown: peers.AssumeLacking,
+		Name: "this import", Has: func(an peers.Announcement) bool { return an.ExternalReplication && (!filtered || an.Filters) }, IfDown: peers.AssumeLacking,
 	})
 }
 
@@ -90,7 +90,7 @@ func upstreamEpoch(s *control.Snapshot) (uint64, bool) {
 		return 0, false
 	}
 	v := &s.View
-	quiet := v.Outside != decide.OutsideNone && v.Tail == decide.TailOff && !v.Engine.Dirty
+	quiet := v.ExternalSource != decide.OutsideNone && v.Tail == decide.TailOff && !v.Engine.Dirty
 	return v.Epoch.Own, quiet && v.Lead.Self && v.Lead.Ready &&
 		v.Epoch.State == decide.EpochChosen && v.Epoch.Newest == v.Epoch.Own && v.Epoch.Node == v.Self
 }

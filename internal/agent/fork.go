@@ -6,7 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/recovery/diskcopy"
 )
 
-func newForkKeeper(a *Agent) (*diskcopy.ForkGuard, error) {
+func newForkGuard(a *Agent) (*diskcopy.ForkGuard, error) {
 	return diskcopy.NewForkGuard(diskcopy.ForkGuardOptions{
 		Dir: a.cfg.Node.DataDir, Cluster: a.roster.Cluster(), Settings: a.journal.Settings, Change: a.settings.Change, Logger: a.log,
 		Target: func() string { return a.settings.Now().Backup.Target },

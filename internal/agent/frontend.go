@@ -121,7 +121,7 @@ func (d *frontend) openTLS(advertised config.Addresses, witness bool) error {
 	}
 	ports, err := pki.New(pki.Options{
 		Derive: d.secret.Derive, Cluster: d.secret.Fingerprint(), Accepted: secondSecret(d.secret), Hosts: unique(hosts),
-		Lowest: lowest, Highest: highest, Cert: t.Cert, Key: t.Key, ClientCA: t.ClientCA, Made: filepath.Join(dir, "data"),
+		Lowest: lowest, Highest: highest, Cert: t.Cert, Key: t.Key, ClientCA: t.ClientCA, GeneratedDir: filepath.Join(dir, "data"),
 	})
 	if err != nil {
 		return hint.Add(err, "see proxy.tls_cert, proxy.tls_key and proxy.tls_client_ca")
@@ -160,7 +160,7 @@ func (d *frontend) renew() {
 			d.log.Error("client port certificates not renewed", telemetry.KeyError, err, telemetry.KeyHint, "restart this node")
 		}
 		if _, err := os.Stat(d.authorityPath()); err == nil { // update ca.pem only if it exists; a missing file means that mysqld has not served clients yet
-			d.publishAuthority()
+			d.writeCACertificate()
 		}
 	}
 	d.passwords.reseal.Send()
@@ -217,10 +217,10 @@ func (d *frontend) peer(addr string) (v header.Version, passesTLS bool) {
 	switch _, an := d.peers.MemberAt(addr); {
 	case an == nil:
 	case an.DrainNotices:
-		return header.Notices, !an.EndsTLS
-	case !an.EndsTLS:
+		return header.Notices, !an.TerminatesTLS
+	case !an.TerminatesTLS:
 		return header.Plain, true
-	case an.TellsPlace:
+	case an.ReportsPosition:
 		return header.Positions, false
 	}
 	return header.Markers, false
@@ -232,11 +232,11 @@ const hopLabel = "proxy hop"
 
 func (d *frontend) proofFor(addr string) []byte {
 	id, _ := d.peers.MemberAt(addr)
-	return d.keys.ProofFor(id, hopLabel)
+	return d.keys.SigningKeyFor(id, hopLabel)
 }
 
 func (d *frontend) proofsOf(node uint64) [][]byte {
-	return d.keys.ProofsOf(paxos.NodeID(node), hopLabel)
+	return d.keys.VerificationKeysOf(paxos.NodeID(node), hopLabel)
 }
 
 // needsTLS reports whether a user's login requires TLS between the proxy and mysqld. If in doubt,
@@ -253,10 +253,10 @@ func (d *frontend) authorityPath() string {
 	return filepath.Join(filepath.Dir(d.cfg.SocketPath()), "data", "ca.pem")
 }
 
-// publishAuthority writes the cluster's CA certificate to ca.pem in mysqld's data directory, where
+// writeCACertificate writes the cluster's CA certificate to ca.pem in mysqld's data directory, where
 // MySQL users expect it. An existing file is kept, unless a crash has truncated it or it belongs to
 // a previous cluster secret.
-func (d *frontend) publishAuthority() {
+func (d *frontend) writeCACertificate() {
 	if d.ports == nil {
 		return
 	}

@@ -113,7 +113,7 @@ func TestTruncatedCACertificateIsRewritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	path, whole := filepath.Join(d.cfg.Node.DataDir, "mysqld", "data", "ca.pem"), string(d.ports.Authority())
-	d.publishAuthority()
+	d.writeCACertificate()
 	if b, err := os.ReadFile(path); err != nil || string(b) != whole {
 		t.Errorf("without an existing file: %q, %v", b, err)
 	}
@@ -126,7 +126,7 @@ func TestTruncatedCACertificateIsRewritten(t *testing.T) {
 		if err := os.WriteFile(path, []byte(was), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		d.publishAuthority()
+		d.writeCACertificate()
 		if b, err := os.ReadFile(path); err != nil || string(b) != want {
 			t.Errorf("%q became %q, %v", was, b, err)
 		}

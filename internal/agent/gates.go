@@ -117,9 +117,9 @@ func (g *gates) CloseReads(reason string) { g.proxy.SetLocal(false, reason) }
 // RouteTo routes new sessions to the master.
 func (g *gates) RouteTo(r decide.Route) {
 	wasOutside := g.routesOutside
-	g.routesOutside = r.Kind == decide.RouteOutside
+	g.routesOutside = r.Kind == decide.RouteExternal
 	switch r.Kind {
-	case decide.RouteOutside:
+	case decide.RouteExternal:
 		if addr, ok := g.outside(); ok {
 			g.proxy.SetRoute(proxy.Outside(addr))
 			return

@@ -95,7 +95,7 @@ func (a *Agent) start() {
 	// cluster's data, tell the control loop before it makes its first decision. Otherwise the node
 	// could serve the wrong data.
 	t.start(a.events.Run, a.backlog.Run, func(ctx context.Context) { a.keyless.Run(ctx, a.db.Tables, a.log) })
-	if e, open := a.events.Verdict(); open {
+	if e, open := a.events.Divergence(); open {
 		a.loop.RowsDiffer(e.Reason)
 	}
 	a.events.Begin()

@@ -22,12 +22,12 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 		return peers.Announcement{}, false
 	}
 	return peers.Announcement{
-		Able: s.View.Candidacy.Able, Wary: s.Wary(), Unverified: s.Unverified, Repairing: s.Repairing(),
-		Near: s.Lag <= peers.NearLag, Arriving: a.arriving(s), Counted: s.Counted, ReadsClosed: !s.View.Reads,
-		Notices: true, Leases: true, AnyOption: true, Pauses: true, Closes: true, Follows: true, Filters: true, KeepsReaders: true, RowLimit: true,
-		Readers: a.readers.kept.Known(), EndsTLS: a.frontend.ports != nil, TellsPlace: true,
+		Electable: s.View.Candidacy.Electable, Deprioritized: s.Deprioritized(), Unverified: s.Unverified, Repairing: s.Repairing(),
+		Near: s.Lag <= peers.NearLag, CatchingUp: a.arriving(s), Counted: s.Counted, ReadsClosed: !s.View.Reads,
+		Notices: true, Leases: true, AnyOption: true, Pauses: true, RestrictsAccess: true, ExternalReplication: true, Filters: true, KeepsReaders: true, RowLimit: true,
+		Readers: a.readers.kept.Known(), TerminatesTLS: a.frontend.ports != nil, ReportsPosition: true,
 		DrainNotices: true, Links: true, ReadHops: true, Log: a.wal.Identity(), Member: a.member(), Options: a.commonOptions(),
-		ReadOnlyMode: true, Key: a.key.Public(), Barred: new(a.group.Barred()), Outage: s.AnnouncedOutage(time.Now()),
+		ReadOnlyMode: true, Key: a.key.Public(), ElectableIn: new(a.group.ElectableIn()), Outage: s.AnnouncedOutage(time.Now()),
 		RetentionPeriods: true, ConvertsGrants: true, BackupMember: a.backups.named(), Globals: true, Placement: true,
 		SystemTimeZone: a.systemTimeZone(), Unresponsive: s.Unresponsive, Rules: true,
 	}, true
@@ -60,7 +60,7 @@ func (a *Agent) witness() bool {
 func (a *Agent) arriving(s *control.Snapshot) bool {
 	w := a.pendingJoin.Role()
 	return (s.Unverified || s.Repairing() || w != 0 && w != paxos.Witness) &&
-		s.Whole() && s.View.Engine.Replica == decide.ReplicaRunning
+		s.Intact() && s.View.Engine.Replica == decide.ReplicaRunning
 }
 
 // needsVerification reports whether this node's data is new and must be verified. That is the case
@@ -83,8 +83,8 @@ func (n localNode) State() membership.State {
 		return membership.State{State: api.StateBlank, Empty: true}
 	}
 	return membership.State{
-		State: s.State(), Empty: s.Seen.Executed.Empty(), Whole: s.Whole(),
-		Near: s.Lag <= peers.NearLag, Proved: !s.Unverified,
+		State: s.State(), Empty: s.Seen.Executed.Empty(), Intact: s.Intact(),
+		Near: s.Lag <= peers.NearLag, Verified: !s.Unverified,
 	}
 }
 
@@ -98,7 +98,7 @@ func (n localNode) leading() bool {
 
 func (n localNode) Find(who string) (paxos.NodeID, error) { return n.switchovers.find(who) }
 
-func (n localNode) Distrust() { go n.loop.Distrust() }
+func (n localNode) MarkUnverified() { go n.loop.MarkUnverified() }
 
 func (n localNode) HasClients(ctx context.Context) (bool, error) { return n.db.Accounts.Any(ctx) }
 
@@ -121,7 +121,7 @@ func (n localNode) CreateUser(ctx context.Context, name, password string) error 
 // remoteNodes exposes the other members to package membership.
 type remoteNodes struct{ *Agent }
 
-func (o remoteNodes) GiveWay(ctx context.Context, id paxos.NodeID) error {
+func (o remoteNodes) StepDown(ctx context.Context, id paxos.NodeID) error {
 	return o.switchovers.stepDown(ctx, id)
 }
 

@@ -78,7 +78,7 @@ func newScanExpediter(a *Agent) scanExpediter { return scanExpediter{a.loop, a.s
 func (e scanExpediter) Run(ctx context.Context) {
 	waits := func() bool {
 		s := e.loop.Last()
-		if s == nil || !s.View.Lead.Self || s.View.Outside != decide.OutsideNone || s.View.Engine.Lagging < expediteAfter {
+		if s == nil || !s.View.Lead.Self || s.View.ExternalSource != decide.OutsideNone || s.View.Engine.Lagging < expediteAfter {
 			return false
 		}
 		executed, err := e.db.ExecutedSet(ctx)

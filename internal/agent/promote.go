@@ -32,7 +32,7 @@ func (s *switchovers) onPromote(ctx context.Context, _ paxos.NodeID, req api.Pro
 	// fails. The only other evidence of a skipped transaction is a gap in the server's GTID set,
 	// and the promotion fills that gap.
 	if last := s.loop.Last(); req.AcceptDataLoss && last != nil && last.Skipped != "" {
-		if err := s.auditor.Eligibility.Distrust(ctx, last.Skipped); err != nil {
+		if err := s.auditor.Eligibility.MarkUnverified(ctx, last.Skipped); err != nil {
 			return api.PromoteResult{}, err
 		}
 	}

@@ -65,10 +65,10 @@ func (p readyProbe) NotReady(context.Context) string {
 	_, joining := a.pendingJoin.Get()
 	v := readyView{
 		state: s.State(), stopping: a.stopping.Load(), joining: joining, forming: a.bootstrap.Forming(),
-		lagging: !a.witness() && s.Lag > peers.NearLag, barred: a.group.Barred() > 0, hasMaster: a.group.LeaseValid(),
+		lagging: !a.witness() && s.Lag > peers.NearLag, barred: a.group.ElectableIn() > 0, hasMaster: a.group.LeaseValid(),
 	}
 	if leader, alive := a.peers.Alive(lead.Leader); alive && a.peers.Reaches(lead.Leader) {
-		v.hasMaster = leader.Member.Master || s.View.Outside != decide.OutsideNone
+		v.hasMaster = leader.Member.Master || s.View.ExternalSource != decide.OutsideNone
 		for _, id := range slices.Sorted(maps.Keys(leader.Connected)) {
 			if m, _ := lead.Members.Find(id); m.Votes() && !a.peers.Reaches(id) {
 				v.unconnected = append(v.unconnected, id)

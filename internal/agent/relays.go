@@ -44,7 +44,7 @@ type relays struct {
 	source   *relay.Source
 	sourceLn net.Listener
 	tail     *relay.Tails
-	intake   *flowcontrol.Intake
+	intake   *flowcontrol.Throttle
 
 	inspector *sqladmin.Inspector
 	inputs    *inputs.Master
@@ -94,7 +94,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		return err
 	}
 	a.inputs = inputs.New(inputs.Options{
-		Server: a.inspector, Suspect: func(tables []table.Name) { a.auditor.Suspect(tables) }, FillsZones: a.db.Zones.Fills,
+		Server: a.inspector, Suspect: func(tables []table.Name) { a.auditor.Suspect(tables) }, FillsZones: a.db.Zones.IsLoader,
 		Refuse: func(connection uint32, e *wire.Error) { a.proxy.Refuse(connection, e) }, Logger: a.component("inputs"),
 	})
 	a.db.errant, err = errant.New(errant.Options{
@@ -125,7 +125,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		Workers: a.db.Parallelism(), RewriteCascades: rowevent.RewriteCascades, Alters: a.db.alters, SpatialIndexes: a.db.Spatial,
 		Batches: a.db.Batches, BatchedApply: func() bool { return a.settings.Now().Replication.BatchedApply }, Saturated: proc.Saturated,
 		Variables: a.db.Variables, VariableColumns: a.db.Replica.VariableColumns, EndPartialRevokes: a.db.Accounts.EndPartialRevokes,
-		OmitSkipped: func() bool { s := a.loop.Last(); return s != nil && s.View.Restore.Accepted },
+		OmitSkipped: func() bool { s := a.loop.Last(); return s != nil && s.View.Rebuild.Accepted },
 		Options:     replicaOptions{a.settings, a},
 		CaughtUp:    a.caughtUp, Errant: a.db.errant.Harmless, OnRefuse: a.sourceRefused,
 		HoldForAudit: func(ctx context.Context, text []byte) { a.auditor.Hold(ctx, text) }, Logger: a.component("source"),
@@ -135,8 +135,8 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		Rate: int64(a.cfg.Copy.Rate), ReplayRate: int64(a.cfg.Copy.ReplayRate), Server: a.db.Server, Journal: a.journal.Journal, Group: a.group,
 		Verification: rebuild.VerificationFile(filepath.Join(a.cfg.Node.DataDir, "verification.json")),
 		Base:         a.bases, Peers: a.peers, Node: localData{a}, CommitTime: a.intake.CommitTime, KeepRole: roleGuard{a}.Keep,
-		Compare: func(ctx context.Context, master paxos.NodeID, from *consistency.Cursor) (consistency.ProveAnswer, error) {
-			return a.auditor.Prove(ctx, master, from)
+		Compare: func(ctx context.Context, master paxos.NodeID, from *consistency.Cursor) (consistency.VerifyAnswer, error) {
+			return a.auditor.Verify(ctx, master, from)
 		},
 		Logger: a.log,
 	})

@@ -77,10 +77,10 @@ func checkSemiSyncIsEnabledLast(t *testing.T, ctx context.Context, d *localServe
 	if err := errors.Join(d.StopReplica(ctx), d.OwnPrepared(ctx)); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Binlog.CommitsHeld(ctx); err == nil {
+	if err := d.Binlog.CheckSemiSync(ctx); err == nil {
 		t.Error("the server listens for acknowledgements before it has a tail")
 	}
-	if err := errors.Join(d.MakeWritable(ctx), d.Binlog.CommitsHeld(ctx)); err != nil {
+	if err := errors.Join(d.MakeWritable(ctx), d.Binlog.CheckSemiSync(ctx)); err != nil {
 		t.Error(err)
 	}
 	file := func() (name string) {
@@ -103,7 +103,7 @@ func checkSemiSyncIsEnabledLast(t *testing.T, ctx context.Context, d *localServe
 	if d.releaseCommits(ctx); file() == written {
 		t.Error("the next tail has to wait until the server has read everything in " + written)
 	}
-	if err := d.Binlog.CommitsHeld(ctx); err == nil {
+	if err := d.Binlog.CheckSemiSync(ctx); err == nil {
 		t.Error("commits of a read-only server wait")
 	}
 }

@@ -120,7 +120,7 @@ func (d *localServer) prepareAsReplica(ctx context.Context) error {
 	if d.errant != nil {
 		d.errant.Started(set)
 	}
-	return d.Binlog.ReleaseCommits(ctx)
+	return d.Binlog.DisableSemiSync(ctx)
 }
 
 // watch arranges for the exit of the server process to be reported. An exit is not reported if it
@@ -140,9 +140,9 @@ func (d *localServer) watch(l *serverProcess) {
 func (d *localServer) exitCause() error {
 	e, _ := d.LastExit()
 	switch c := d.Crashes(); {
-	case e.Wanted && d.xa.killing.Load():
+	case e.Requested && d.xa.killing.Load():
 		return sqladmin.ErrPreparedLost
-	case !e.Wanted && c.Reason != "":
+	case !e.Requested && c.Reason != "":
 		return errors.New(c.Reason)
 	}
 	return errors.New(e.Reason)
@@ -206,7 +206,7 @@ func (d *localServer) Kill(report func(error)) {
 // read when this node next becomes the master. Errors are ignored, because StartReplica turns off
 // the wait again, and the rotation is only an optimization.
 func (d *localServer) releaseCommits(ctx context.Context) {
-	if d.Binlog.ReleaseCommits(ctx) == nil {
+	if d.Binlog.DisableSemiSync(ctx) == nil {
 		_ = d.Binlog.Rotate(ctx)
 	}
 }
@@ -228,7 +228,7 @@ func (d *localServer) StartReplica(ctx context.Context) error {
 	d.owned.Store(false)
 	d.fenced.Store(false)
 	d.GTIDTable.Release()
-	if err := d.Binlog.ReleaseCommits(ctx); err != nil {
+	if err := d.Binlog.DisableSemiSync(ctx); err != nil {
 		return err
 	}
 	if err := d.reconcilePrepared(ctx); err != nil && !errors.Is(err, journal.ErrLogBehind) {
@@ -264,7 +264,7 @@ func (d *localServer) MakeWritable(ctx context.Context) error {
 	if err := d.GTIDTable.Protect(ctx); err != nil {
 		return err
 	}
-	if err := d.Binlog.HoldCommits(ctx); err != nil {
+	if err := d.Binlog.EnableSemiSync(ctx); err != nil {
 		return err
 	}
 	if err := d.Binlog.SetReadOnly(ctx, false); err != nil {
@@ -272,7 +272,7 @@ func (d *localServer) MakeWritable(ctx context.Context) error {
 	}
 	d.fenced.Store(false)
 	d.evicting.Store(false)
-	return d.Binlog.CommitsHeld(ctx)
+	return d.Binlog.CheckSemiSync(ctx)
 }
 
 // applyOptions applies recent changes of the cluster's mysqld options during a promotion. This is
@@ -294,7 +294,7 @@ func (d *localServer) Fence(ctx context.Context) error {
 	d.role.Lock()
 	defer d.role.Unlock()
 	d.fenced.Store(true)
-	if err := d.Binlog.HoldCommits(ctx); err != nil {
+	if err := d.Binlog.EnableSemiSync(ctx); err != nil {
 		return err
 	}
 	kill := time.AfterFunc(fenceGrace, func() {
@@ -327,7 +327,7 @@ func (d *localServer) renewSource(ctx context.Context, password string) error {
 	if d.PID() == 0 {
 		return nil
 	}
-	return d.Replica.Login(ctx, d.source)
+	return d.Replica.SetCredentials(ctx, d.source)
 }
 
 // executed returns the server's GTID set, excluding those errant transactions that changed no data.
@@ -384,7 +384,7 @@ func (d *localServer) WaitExecuted(ctx context.Context, set *gtid.Set) error {
 	if set.Empty() {
 		return nil
 	}
-	return d.Replica.WaitForExecuted(ctx, set.String())
+	return d.Replica.WaitForExecutedKillingClients(ctx, set.String())
 }
 
 // AwaitExecuted waits until the server has executed the given GTID set, so that a client's read

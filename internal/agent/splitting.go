@@ -97,7 +97,7 @@ func (c *splitCluster) Readers() (master uint64, followers []proxy.Follower) {
 //     that follower is listed.
 func splitReaders(servers []peers.ReadServer) (master uint64, followers []proxy.Follower) {
 	isMaster := func(s peers.ReadServer) bool { return s.Announcement.Member.State == api.StateMaster }
-	able := func(s peers.ReadServer) bool { return s.Announcement.Links && s.Announcement.EndsTLS }
+	able := func(s peers.ReadServer) bool { return s.Announcement.Links && s.Announcement.TerminatesTLS }
 	i := slices.IndexFunc(servers, isMaster)
 	if i < 0 {
 		return 0, nil

@@ -11,7 +11,7 @@ import (
 
 func TestSplitReadersHaveTimeZoneOfMaster(t *testing.T) {
 	master := func(zone string) peers.Announcement {
-		return peers.Announcement{Links: true, EndsTLS: true, SystemTimeZone: zone, Member: api.MemberStatus{State: api.StateMaster}}
+		return peers.Announcement{Links: true, TerminatesTLS: true, SystemTimeZone: zone, Member: api.MemberStatus{State: api.StateMaster}}
 	}
 	follower := func(zone string) peers.Announcement {
 		a := master(zone)
@@ -19,7 +19,7 @@ func TestSplitReadersHaveTimeZoneOfMaster(t *testing.T) {
 		return a
 	}
 	passthrough := func(a peers.Announcement) peers.Announcement {
-		a.EndsTLS = false
+		a.TerminatesTLS = false
 		return a
 	}
 	hung := follower("UTC")

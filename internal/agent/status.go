@@ -120,7 +120,7 @@ func (a *Agent) member() api.MemberStatus {
 		// Derive the applied log position from the server's GTID set. The control loop's value,
 		// s.Applied, is too low until the server has applied the whole backlog that it had at
 		// startup.
-		m.Log.Applied = max(m.Log.Applied, a.journal.Held(s.Seen.Executed))
+		m.Log.Applied = max(m.Log.Applied, a.journal.TrimmableThrough(s.Seen.Executed))
 	}
 	if master, alive := a.peers.Alive(a.peers.Master()); alive {
 		backlog.AddUnfetched(&m, master.Member)

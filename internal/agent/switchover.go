@@ -48,7 +48,7 @@ func (s *switchovers) register() *switchovers {
 func (s *switchovers) onSwitchover(ctx context.Context, _ paxos.NodeID, req switchoverRequest) (peers.Nothing, error) {
 	deadline := time.Now().Add(consistency.SettleLimit)
 	for {
-		target, err := s.auditor.Settle(ctx, req.To, deadline)
+		target, err := s.auditor.AwaitSwitchoverTarget(ctx, req.To, deadline)
 		if err != nil {
 			return peers.Nothing{}, err
 		}
@@ -79,7 +79,7 @@ func (s *switchovers) retriable(refusal *api.Error) bool {
 
 // objection returns a problem if the given member must not become the master yet. That is the case
 // if a table was altered, and the member's copy of the table has not been verified since. The
-// method implements control.Options.Objection.
+// method implements control.Options.Veto.
 func (s *switchovers) objection(to paxos.NodeID) decide.Problem {
 	if refusal := s.auditor.Unverified(to); refusal != nil {
 		return decide.Problem{Name: refusal.Name, Reason: refusal.Reason, Hint: refusal.Hint}

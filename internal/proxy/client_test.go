@@ -84,10 +84,10 @@ func (c *testClient) finish(password string) {
 		case p[0] == wire.MarkEOF:
 			c.nonce = wire.TrimNUL(p[len(wire.CachingSHA2)+2:])
 			write(c.tb, c.conn, wire.AppendPacket(nil, seq+1, scramble(password, c.nonce)))
-		case p[0] == wire.MarkMore && p[1] == wire.AskFull && c.noFullAuth:
+		case p[0] == wire.MarkMore && p[1] == wire.PerformFullAuth && c.noFullAuth:
 			c.tb.Fatal("the client was asked for its password")
-		case p[0] == wire.MarkMore && p[1] == wire.AskFull:
-			write(c.tb, c.conn, wire.AppendPacket(nil, seq+1, []byte{wire.AskKey}))
+		case p[0] == wire.MarkMore && p[1] == wire.PerformFullAuth:
+			write(c.tb, c.conn, wire.AppendPacket(nil, seq+1, []byte{wire.RequestPublicKey}))
 			seq, p = readPacket(c.tb, c.conn)
 			write(c.tb, c.conn, wire.AppendPacket(nil, seq+1, c.encrypt(p[1:], password)))
 		case p[0] == wire.MarkMore:

@@ -165,7 +165,7 @@ func (s *session) tryConnect(w resolvedRoute, limit time.Time) ([]byte, error) {
 	}
 	down := newConnReader(conn)
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(past) })
-	first, err := w.greet(conn, down, s.port.proxy.hopHeader(s.from(), s.socket), s.port.proxy.opt.ProofFor)
+	first, err := w.greet(conn, down, s.port.proxy.hopHeader(s.from(), s.socket), s.port.proxy.opt.SigningKeyFor)
 	if !stop() && err == nil {
 		err = errInterrupted
 	}
@@ -198,17 +198,17 @@ func (s *session) adopt(conn net.Conn, down *connReader, w resolvedRoute) error 
 		return errInterrupted
 	}
 	h, m := &s.handshake, &s.migration
-	if m.closedByServer && m.version == w.version || m.stage == detached && w.route.Kind == RouteOutside {
+	if m.closedByServer && m.version == w.version || m.stage == detached && w.route.Kind == RouteExternal {
 		return errEnded
 	}
 	h.Key, h.Passwords, h.OverTCP, h.NativeHash = nil, nil, false, opt.NativeHash
 	switch w.route.Kind {
 	case RouteLocal:
 		h.Key, h.Passwords, h.OverTCP = opt.Key, opt.Passwords, conn.LocalAddr().Network() == "tcp"
-	case RouteOutside:
+	case RouteExternal:
 		h.Phase = protocol.PhaseOpaque
 	}
-	h.EndsTLS, h.RequireTLS = opt.TLS != nil && !w.passesTLS, s.port.proxy.requireTLS.Load()
+	h.TerminatesTLS, h.RequireTLS = opt.TLS != nil && !w.passesTLS, s.port.proxy.requireTLS.Load()
 	socket.Pair(s.socket, conn)
 	s.server, s.serverReader, s.attempt, s.viaMember, s.connected = conn, down, nil, w.hop >= header.Markers, time.Now()
 	if m.version, m.closedByServer = w.version, false; m.stage == attached {

@@ -95,7 +95,7 @@ func (d *dispatcher) submit(packet []byte) bool {
 	for s := d.s; ; {
 		s.mu.Lock()
 		for s.ending == nil && !d.ready() {
-			socket.Leave(s.socket)
+			socket.HandOff(s.socket)
 			s.changed.Wait()
 		}
 		if s.ending != nil {
@@ -284,7 +284,7 @@ func (d *dispatcher) dispatched() {
 // respond sends the proxy's own response to the current command.
 func (d *dispatcher) respond(b []byte) error {
 	s := d.s
-	socket.Leave(s.socket)
+	socket.HandOff(s.socket)
 	s.writing.Lock() // lock s.writing before mu, so that the session's final error packet cannot overtake this response
 	defer s.writing.Unlock()
 	s.mu.Lock()
@@ -339,7 +339,7 @@ func (d *dispatcher) roundTrip(payload []byte, o protocol.Observer) (*protocol.R
 		return nil, &state.Obstacle{Reason: state.TooLarge, Detail: "its state does not fit into a packet"}
 	}
 	s, r, packet := d.s, new(protocol.Response), wire.AppendPacket(nil, 0, payload)
-	socket.Leave(s.socket)
+	socket.HandOff(s.socket)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if d.connected() {

@@ -15,7 +15,7 @@
 //
 // A session has one goroutine per direction. After the login, these goroutines only wait, and a few
 // event loops (see package socket) do the work for all sessions. Code that may block must call
-// socket.Leave first. An idle session holds no read buffer.
+// socket.HandOff first. An idle session holds no read buffer.
 //
 // Authentication plugins that trust the peer of a Unix socket (auth_socket) must not be installed,
 // because they would see this process instead of the client.

@@ -85,7 +85,7 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 		return err
 	}
 	if err == nil && reads.Wait && (reads.Lag == 0 || opt.Staleness() >= reads.Lag) {
-		socket.Leave(s.socket)
+		socket.HandOff(s.socket)
 		ctx, cancel := s.context(s.port.proxy.limits.Load().hold)
 		defer cancel()
 		err = opt.Fresh(ctx, reads.Lag)
@@ -108,21 +108,21 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 func (d *dispatcher) settleGTIDs(c *state.Command) error {
 	s := d.s
 	opt := &s.port.proxy.opt
-	if s.port.rw || opt.SettleGTIDs == nil {
+	if s.port.rw || opt.AwaitCompleteGTIDSet == nil {
 		return nil
 	}
 	effects := c.Analysis.Effects | c.Indirect(opt.Programs)
-	if effects&statement.WaitsForGTIDs != 0 && opt.HurryGTIDs != nil {
-		go d.afterCommand(opt.HurryGTIDs())
+	if effects&statement.WaitsForGTIDs != 0 && opt.PublishGTIDsEagerly != nil {
+		go d.afterCommand(opt.PublishGTIDsEagerly())
 	}
 	locks := c.Analysis.Has(statement.FlushWithLock)
 	if !locks && !d.readLocked && effects&statement.ReadsGTIDs == 0 {
 		return nil
 	}
-	socket.Leave(s.socket)
+	socket.HandOff(s.socket)
 	ctx, cancel := s.context(s.port.proxy.limits.Load().hold)
 	defer cancel()
-	if err := opt.SettleGTIDs(ctx); err != nil {
+	if err := opt.AwaitCompleteGTIDSet(ctx); err != nil {
 		return new(failure(codeTimeout, stateGeneral, "this node cannot report its GTID set now: "+err.Error()))
 	}
 	d.readLocked = locks
@@ -171,7 +171,7 @@ func (p *readPolicy) refresh(s *session) {
 	}
 	*p = readPolicy{value: readsFresh, hasLocked: p.hasLocked}
 	if inspector := s.port.proxy.opt.Inspector; inspector != nil {
-		socket.Leave(s.socket)
+		socket.HandOff(s.socket)
 		ctx, cancel := s.context(inspectTimeout)
 		defer cancel()
 		if value, err := inspector.UserVariable(ctx, s.handshake.Greeting.Connection, statement.ReadPolicyVariable); err == nil {

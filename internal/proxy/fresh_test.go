@@ -12,8 +12,8 @@ func TestWaitingForGTIDsDoesNotSuspendBatching(t *testing.T) {
 	done := make(chan struct{}, 2)
 	n, server := masterNode(t, func(opt *Options) {
 		realMysqld(t).withTracking(t, opt)
-		opt.SettleGTIDs = func(context.Context) error { settled.Add(1); return nil }
-		opt.HurryGTIDs = func() func() { hurried.Add(1); return func() { done <- struct{}{} } }
+		opt.AwaitCompleteGTIDSet = func(context.Context) error { settled.Add(1); return nil }
+		opt.PublishGTIDsEagerly = func() func() { hurried.Add(1); return func() { done <- struct{}{} } }
 	})
 	server.flushAuthCache(t)
 	db := openDB(t, n.ro, "sha2", nil)

@@ -108,7 +108,7 @@ func (d *dispatcher) admitGuarded(payload []byte, c *state.Command) (protocol.Ob
 		_, err := guard.Admit(context.Background(), &GuardedCommand{Text: text, Session: &d.guard.GuardedSession})
 		return observer, err
 	}
-	socket.Leave(s.socket)
+	socket.HandOff(s.socket)
 	if d.guard.ctx == nil {
 		d.guard.ctx, _ = s.context(math.MaxInt64)
 	}

@@ -118,7 +118,7 @@ func (in *inbound) parseHeader(b []byte) (o origin, n int, err error) {
 			return o, n, err
 		}
 	}
-	o.hop, n, err = header.ParseHop(b, in.s.port.proxy.opt.ProofsOf)
+	o.hop, n, err = header.ParseHop(b, in.s.port.proxy.opt.VerificationKeysOf)
 	return o, n, err
 }
 
@@ -236,7 +236,7 @@ func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 		err = cmp.Or(s.admitLogin(user, packet[3]+1), s.admitLink())
 	}
 	if step.StartTLS {
-		socket.Leave(s.socket)
+		socket.HandOff(s.socket)
 		rest, err = in.startTLS(bytes.Clone(rest))
 	}
 	if len(step.ToClient) > 0 {

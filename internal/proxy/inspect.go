@@ -68,7 +68,7 @@ func (in *inspections) local(s *session) *state.Inventory {
 	if in.inspector == nil {
 		return nil
 	}
-	socket.Leave(s.socket)
+	socket.HandOff(s.socket)
 	defer s.port.progress.inspection(s)()
 	id := s.handshake.Greeting.Connection
 	return in.queries.Get(struct{}{}, in.query)[id]

@@ -17,26 +17,26 @@ import (
 
 // Interceptor responds to selected client commands in place of the server.
 type Interceptor interface {
-	// Takes reports whether the interceptor handles a command, given the command byte and its
+	// Handles reports whether the interceptor handles a command, given the command byte and its
 	// argument. It is called for every command, and must be cheap, also for a long argument.
-	Takes(command byte, argument []byte) bool
+	Handles(command byte, argument []byte) bool
 	// Answer responds to a command. When it is called, all earlier responses are complete, and
 	// later commands wait until it returns. An error ends the session.
 	Answer(ctx context.Context, x *Exchange) error
 }
 
 // Interceptors is a chain of interceptors. A command is answered by the first interceptor whose
-// Takes method returns true.
+// Handles method returns true.
 type Interceptors []Interceptor
 
-// Takes implements Interceptor.
-func (a Interceptors) Takes(command byte, argument []byte) bool {
+// Handles implements Interceptor.
+func (a Interceptors) Handles(command byte, argument []byte) bool {
 	return a.find(command, argument) != nil
 }
 
 func (a Interceptors) find(command byte, argument []byte) Interceptor {
 	for _, one := range a {
-		if one.Takes(command, argument) {
+		if one.Handles(command, argument) {
 			return one
 		}
 	}
@@ -64,7 +64,7 @@ func (d *dispatcher) exchange(payload []byte) *Exchange {
 	if interceptor == nil || s.target.Kind != RouteLocal || len(payload) == 0 || len(payload) == wire.MaxPayload {
 		return nil
 	}
-	if at, ok := protocol.ArgumentOffset(payload, s.handshake.Caps); ok && interceptor.Takes(payload[0], payload[at:]) {
+	if at, ok := protocol.ArgumentOffset(payload, s.handshake.Caps); ok && interceptor.Handles(payload[0], payload[at:]) {
 		return &Exchange{Command: payload[0], Argument: payload[at:], s: s, head: payload[:at:at]}
 	}
 	return nil
@@ -75,7 +75,7 @@ func (d *dispatcher) exchange(payload []byte) *Exchange {
 // both forms. For any other command, it returns nil.
 func (d *dispatcher) preparedAsText(c *state.Command) []byte {
 	text := []byte(c.PreparedText(statement.Kill, statement.Other))
-	if !(Killer{}).Takes(wire.ComQuery, text) && !(Reloader{}).Takes(wire.ComQuery, text) {
+	if !(Killer{}).Handles(wire.ComQuery, text) && !(Reloader{}).Handles(wire.ComQuery, text) {
 		return nil
 	}
 	return protocol.Query(string(text), d.s.handshake.Caps)
@@ -85,7 +85,7 @@ func (d *dispatcher) preparedAsText(c *state.Command) []byte {
 // returns the payload that the caller must send to the server.
 func (x *Exchange) run() (forward []byte, err error) {
 	s, d := x.s, &x.s.dispatcher
-	socket.Leave(s.socket)
+	socket.HandOff(s.socket)
 	s.mu.Lock()
 	if !d.connected() {
 		s.mu.Unlock()

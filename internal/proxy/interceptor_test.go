@@ -14,7 +14,7 @@ import (
 // stream.
 type helpInterceptor struct{ streams chan error }
 
-func (helpInterceptor) Takes(command byte, argument []byte) bool {
+func (helpInterceptor) Handles(command byte, argument []byte) bool {
 	return command == wire.ComQuery && strings.HasPrefix(string(argument), "HELP")
 }
 

@@ -108,8 +108,8 @@ type Killer struct{}
 // maxKillLength is the longest statement that is parsed as KILL.
 const maxKillLength = 200
 
-// Takes implements Interceptor.
-func (Killer) Takes(command byte, argument []byte) bool {
+// Handles implements Interceptor.
+func (Killer) Handles(command byte, argument []byte) bool {
 	_, _, ok := parseKill(command, argument)
 	return ok
 }

@@ -20,10 +20,10 @@ import (
 // a read-write session had before it migrated.
 func (d *dispatcher) announceIndirectKill(c *state.Command) error {
 	s, p := d.s, d.s.port.proxy
-	if !s.port.rw || !c.MayKill(p.opt.Programs) || (Killer{}).Takes(wire.ComQuery, []byte(c.Text)) {
+	if !s.port.rw || !c.MayKill(p.opt.Programs) || (Killer{}).Handles(wire.ComQuery, []byte(c.Text)) {
 		return nil
 	}
-	socket.Leave(s.socket)
+	socket.HandOff(s.socket)
 	ctx, cancel := s.context(membersTimeout)
 	defer cancel()
 	known := p.AnnounceKill(ctx, Kill{Indirect: true})

@@ -282,11 +282,11 @@ func TestOnlyKillStatementsWithSimpleOperandAreIntercepted(t *testing.T) {
 	for text, want := range map[string]bool{
 		"KILL 1": true, "  /* x */ kill query 1": true, "KILL @a": true, "KILL CONNECTION_ID()": false, "SELECT 1": false, "": false,
 	} {
-		if got := k.Takes(wire.ComQuery, []byte(text)); got != want {
+		if got := k.Handles(wire.ComQuery, []byte(text)); got != want {
 			t.Errorf("%q: %v", text, got)
 		}
 	}
-	if !k.Takes(wire.ComKill, []byte{1, 0, 0, 0}) || k.Takes(wire.ComKill, nil) || k.Takes(wire.ComPing, nil) {
+	if !k.Handles(wire.ComKill, []byte{1, 0, 0, 0}) || k.Handles(wire.ComKill, nil) || k.Handles(wire.ComPing, nil) {
 		t.Error("wrong result for COM_KILL or COM_PING")
 	}
 }

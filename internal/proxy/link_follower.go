@@ -44,7 +44,7 @@ func (s *session) advanceLink(code byte) (position uint64, err error) {
 	if cluster == nil || s.port.rw {
 		return 0, header.ErrRefused
 	}
-	socket.Leave(s.socket)
+	socket.HandOff(s.socket)
 	ctx, cancel := context.WithTimeout(context.Background(), catchUpTimeout)
 	defer cancel()
 	if code == protocol.ComConfirm {

@@ -165,7 +165,7 @@ type node struct {
 }
 
 func testOptions(socket string) Options {
-	return Options{Socket: socket, ProofFor: func(string) []byte { return hopSecret }, ProofsOf: keysOfNodes(hopSecret),
+	return Options{Socket: socket, SigningKeyFor: func(string) []byte { return hopSecret }, VerificationKeysOf: keysOfNodes(hopSecret),
 		Node: 1, HoldLimit: testLimit, LoginLimit: testLimit}
 }
 
@@ -240,7 +240,7 @@ func openDB(tb testing.TB, addr, user string, change func(*mysql.Config)) *sql.D
 
 var hopSecret = []byte("the members' secret")
 
-// keysOfNodes returns an Options.ProofsOf function that accepts the given keys from nodes 1 and 2.
+// keysOfNodes returns an Options.VerificationKeysOf function that accepts the given keys from nodes 1 and 2.
 func keysOfNodes(keys ...[]byte) func(uint64) [][]byte {
 	return func(node uint64) [][]byte {
 		if node > 2 {

@@ -40,7 +40,7 @@ func startNodes(t *testing.T, changes ...func(*Options)) *nodes {
 		for _, change := range changes {
 			change(&opt)
 		}
-		opt.Node, opt.ProofsOf = uint64(len(n.all)+1), func(uint64) [][]byte { return [][]byte{hopSecret} }
+		opt.Node, opt.VerificationKeysOf = uint64(len(n.all)+1), func(uint64) [][]byte { return [][]byte{hopSecret} }
 		opt.Interceptor, opt.Members = Killer{}, testMembers{n, opt.Node}
 		n.all = append(n.all, startNode(t, opt))
 	}

@@ -60,13 +60,13 @@ type Options struct {
 	// freshness.Unknown. It is called for each read on the read-only port, and must be cheap. If it is
 	// nil, the staleness is unknown.
 	Staleness func() time.Duration
-	// SettleGTIDs, if set, waits until a follower's GTID set has no gaps from batched apply. It is
+	// AwaitCompleteGTIDSet, if set, waits until a follower's GTID set has no gaps from batched apply. It is
 	// called before a statement that reads that set.
-	SettleGTIDs func(ctx context.Context) error
-	// HurryGTIDs, if set, makes a follower add the GTIDs of each applied batch to its GTID set
+	AwaitCompleteGTIDSet func(ctx context.Context) error
+	// PublishGTIDsEagerly, if set, makes a follower add the GTIDs of each applied batch to its GTID set
 	// without delay. It is called before a statement that waits for that set. The returned function
 	// is called when the statement has ended.
-	HurryGTIDs func() (done func())
+	PublishGTIDsEagerly func() (done func())
 	// DialServer connects to the local server in such a way that the server sees the client's own
 	// address. DialServer is used only if it is enabled with SetClientAddresses. Otherwise the
 	// server sees every client as 'user'@'localhost'.
@@ -107,12 +107,12 @@ type Options struct {
 	ShownTables RowEditor
 	// SetGlobals, if set, handles an administrator's SET GLOBAL in place of the local server.
 	SetGlobals SetGlobals
-	// ProofFor and ProofsOf supply the keys that authenticate forwarded connections. ProofFor
-	// returns the key that this node uses when it forwards to the member at addr. ProofsOf returns
+	// SigningKeyFor and VerificationKeysOf supply the keys that authenticate forwarded connections. SigningKeyFor
+	// returns the key that this node uses when it forwards to the member at addr. VerificationKeysOf returns
 	// the keys that this node accepts from the given member. The keys must not be used for anything
 	// else. Without keys, no member accepts forwarded connections.
-	ProofFor func(addr string) []byte
-	ProofsOf func(node uint64) [][]byte
+	SigningKeyFor func(addr string) []byte
+	VerificationKeysOf func(node uint64) [][]byte
 	// Node is this node's ID, which is sent to the member that a connection is forwarded to.
 	Node uint64
 	// HoldLimit is how long a new connection to the read-write port waits for a master. After that
@@ -228,11 +228,11 @@ func (o Options) withDefaults() Options {
 		}
 	}
 	o.MaxSessions = cmp.Or(o.MaxSessions, DefaultMaxSessions)
-	if o.ProofFor == nil {
-		o.ProofFor = func(string) []byte { return nil }
+	if o.SigningKeyFor == nil {
+		o.SigningKeyFor = func(string) []byte { return nil }
 	}
-	if o.ProofsOf == nil {
-		o.ProofsOf = func(uint64) [][]byte { return nil }
+	if o.VerificationKeysOf == nil {
+		o.VerificationKeysOf = func(uint64) [][]byte { return nil }
 	}
 	if o.Peer == nil {
 		o.Peer = func(string) (header.Version, bool) { return header.Notices, false }

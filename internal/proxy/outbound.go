@@ -33,7 +33,7 @@ func (s *session) greet(b []byte) (again bool) {
 			return false
 		}
 	}
-	if _, ok := wire.ParseGreeting(greeting[wire.HeaderSize:]); !ok || s.target.Kind == RouteOutside {
+	if _, ok := wire.ParseGreeting(greeting[wire.HeaderSize:]); !ok || s.target.Kind == RouteExternal {
 		return s.relay()
 	}
 	// Do not read from the server until the login is sent, because the server connection may switch
@@ -133,7 +133,7 @@ func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step)
 		// Give a client of the read-only port a cluster-wide connection ID, but only if the proxy
 		// terminates TLS. With TLS passthrough, the proxy could not translate that ID in a KILL,
 		// and the server would receive an ID that it does not know.
-		if greets && h.Phase == protocol.PhaseLogin && !s.port.rw && !s.relaysReads() && h.EndsTLS && s.port.proxy.opt.Members != nil {
+		if greets && h.Phase == protocol.PhaseLogin && !s.port.rw && !s.relaysReads() && h.TerminatesTLS && s.port.proxy.opt.Members != nil {
 			s.port.ids.replaceHandshakeID(s, step.ToClient)
 		}
 		s.authenticated(step)

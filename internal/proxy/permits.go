@@ -79,7 +79,7 @@ func (d *dispatcher) takePermits(into *[]*limit.Active, rules []*limit.Active, y
 	began, canceled := time.Now(), false
 	for _, r := range rules { // all sessions take permits in the order of the rules' names
 		err = r.Acquire(func() bool {
-			socket.Leave(s.socket)
+			socket.HandOff(s.socket)
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			canceled = s.canceledSince(began)

@@ -164,7 +164,7 @@ func (p *Proxy) ProbeReads(ctx context.Context, addr string) error {
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(past) })()
 	down := newConnReader(conn)
 	defer down.release()
-	first, err := w.greet(conn, down, p.hopHeader(addrPort(conn.LocalAddr()), conn), p.opt.ProofFor)
+	first, err := w.greet(conn, down, p.hopHeader(addrPort(conn.LocalAddr()), conn), p.opt.SigningKeyFor)
 	if err != nil {
 		return err
 	}

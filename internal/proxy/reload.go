@@ -37,8 +37,8 @@ func parseFlushPrivileges(text []byte) (modifier string, ok bool) {
 	return modifier, t.Is(0, "flush") && t.Is(len(t)-1, "privileges")
 }
 
-// Takes implements Interceptor.
-func (Reloader) Takes(command byte, argument []byte) bool {
+// Handles implements Interceptor.
+func (Reloader) Handles(command byte, argument []byte) bool {
 	if command != wire.ComQuery {
 		return false
 	}

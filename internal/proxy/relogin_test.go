@@ -15,7 +15,7 @@ import (
 // The loss of the master during a login is invisible to the driver.
 func TestLoginContinuesOnNextMaster(t *testing.T) {
 	fastOK := func(seq byte) []byte {
-		return wire.AppendPacket(nil, seq, []byte{wire.MarkMore, wire.FastOK})
+		return wire.AppendPacket(nil, seq, []byte{wire.MarkMore, wire.FastAuthSuccess})
 	}
 	for _, c := range []struct {
 		when     string

@@ -168,8 +168,8 @@ func (s *session) logInAt(r Route, server net.Conn, greeting []byte, login wire.
 	if missing := h.Caps &^ (g.Capabilities | wire.CapSSL); missing != 0 {
 		return g, nil, nil, fmt.Errorf("capabilities %#x are missing: %w", missing, client.ErrProtocol)
 	}
-	if login.Answer = wire.Scramble(password, g.Nonce); digest != nil {
-		login.Plugin, login.Answer = wire.NativePassword, wire.NativeScramble(digest, g.Nonce)
+	if login.AuthResponse = wire.Scramble(password, g.Nonce); digest != nil {
+		login.Plugin, login.AuthResponse = wire.NativePassword, wire.NativeScramble(digest, g.Nonce)
 	}
 	if server, err = s.secure(r, conn, server, &login); err != nil {
 		return g, nil, nil, err

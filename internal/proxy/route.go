@@ -10,13 +10,13 @@ const (
 	RouteNone    RouteKind = iota // no target at present
 	RouteLocal                    // to the local server
 	RouteRemote                   // to the same port of another member
-	RouteOutside                  // to a server outside the cluster; the proxy does not parse the traffic
+	RouteExternal                  // to a server outside the cluster; the proxy does not parse the traffic
 )
 
 // Route is the target of a port's new sessions.
 type Route struct {
 	Kind   RouteKind
-	Addr   string // host:port of the target, for RouteRemote and RouteOutside; see Outside
+	Addr   string // host:port of the target, for RouteRemote and RouteExternal; see Outside
 	Reason string // why there is no target, for RouteNone
 }
 
@@ -29,10 +29,10 @@ func Remote(addr string) Route { return Route{Kind: RouteRemote, Addr: addr} }
 // Outside returns the route for use while the cluster replicates from an external server. Traffic
 // is not parsed: TLS passes through to that server, and sessions do not migrate. If addr is a
 // comma-separated list, the first address that responds is used.
-func Outside(addr string) Route { return Route{Kind: RouteOutside, Addr: addr} }
+func Outside(addr string) Route { return Route{Kind: RouteExternal, Addr: addr} }
 
 // isRemote reports whether the target is another member or an external server.
-func (r Route) isRemote() bool { return r.Kind == RouteRemote || r.Kind == RouteOutside }
+func (r Route) isRemote() bool { return r.Kind == RouteRemote || r.Kind == RouteExternal }
 
 // None returns the route for use while no master is known.
 func None(reason string) Route { return Route{Kind: RouteNone, Reason: reason} }
@@ -44,7 +44,7 @@ func (r Route) String() string {
 		return "local"
 	case RouteRemote:
 		return "remote " + r.Addr
-	case RouteOutside:
+	case RouteExternal:
 		return "outside " + r.Addr
 	}
 	return fmt.Sprintf("none (%s)", r.Reason)

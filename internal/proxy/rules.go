@@ -125,7 +125,7 @@ func refuseByRule(rules []*limit.Active) error {
 
 func (d *dispatcher) delayRefusal() {
 	if delay := d.rules.backoff - time.Since(d.rules.refusedAt); delay > 0 {
-		socket.Leave(d.s.socket)
+		socket.HandOff(d.s.socket)
 		await(nil, d.s.done, delay)
 		d.rules.backoff = min(2*d.rules.backoff, maxRefusalInterval)
 	}

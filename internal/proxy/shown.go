@@ -22,7 +22,7 @@ type RowEditor struct {
 func (d *dispatcher) rowEditorOf(c *state.Command) RowEditor {
 	switch port := d.s.port; {
 	case c.ExecutesShowGrants():
-		return RowEditor{rewrite.ShownGrant, rewrite.ShownGrantWarning}
+		return RowEditor{rewrite.DisplayGrant, rewrite.ShownGrantWarning}
 	case !port.rw && c.ShowsCreateTable():
 		return port.proxy.opt.ShownTables
 	}

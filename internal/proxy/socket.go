@@ -71,13 +71,13 @@ func (s *connReader) each(handle func(b []byte) bool) (stopped bool, err error) 
 			s.release()
 		}
 	}
-	err = s.watched.Lend(func(all bool) bool {
+	err = s.watched.ServeReads(func(all bool) bool {
 		for n := 1; ; n++ {
 			b, waits := s.tryNext()
 			if len(b) == 0 {
 				return waits
 			}
-			more := all || len(b) == chunkSize || s.peek == nil // true if more data may be ready to read; see socket.Watched.Lend
+			more := all || len(b) == chunkSize || s.peek == nil // true if more data may be ready to read; see socket.Watched.ServeReads
 			if stopped = !handle(b); stopped {
 				return false
 			}
@@ -86,7 +86,7 @@ func (s *connReader) each(handle func(b []byte) bool) (stopped bool, err error) 
 				return true
 			}
 			if n == maxReadsPerTurn {
-				s.watched.Leave()
+				s.watched.HandOff()
 			}
 		}
 	})
@@ -100,7 +100,7 @@ func (s *connReader) each(handle func(b []byte) bool) (stopped bool, err error) 
 // connReader.each must call leave before it blocks.
 func (s *connReader) leave() {
 	if s.watched != nil {
-		s.watched.Leave()
+		s.watched.HandOff()
 	}
 }
 

@@ -56,7 +56,7 @@ func (s *session) admitLogin(user string, seq byte) error {
 	if excess == nil {
 		return nil
 	}
-	socket.Leave(s.socket)
+	socket.HandOff(s.socket)
 	if s.port.proxy.mayUseSpare(user) {
 		return nil
 	}

@@ -151,7 +151,7 @@ func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered 
 	if !ok {
 		return false, nil
 	}
-	socket.Leave(s.socket)
+	socket.HandOff(s.socket)
 	var r followerResult
 	began, failure := time.Now(), errUnsuitable
 	if err = d.keepMasterAlive(); err == nil {

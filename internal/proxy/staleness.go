@@ -99,7 +99,7 @@ func awaitStaleness(s *session, limit time.Duration) error {
 	if inTransaction {
 		return nil
 	}
-	socket.Leave(s.socket)
+	socket.HandOff(s.socket)
 	if p.ReadsForwardedTo() == "" && p.catchesUp(s, limit) {
 		return nil
 	}

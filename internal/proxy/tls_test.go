@@ -82,7 +82,7 @@ func TestLoginOverTLSSucceedsWithoutSSLCapabilityFlag(t *testing.T) {
 		ask := wire.Login{Capabilities: testCaps | wire.CapSSL, TLS: true}
 		write(t, conn, wire.AppendPacket(nil, 1, ask.Append(nil)))
 		secure := tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
-		login := wire.Login{Capabilities: testCaps, User: "sha2", Answer: scramble("sha2", g.Nonce), Database: "t", Plugin: wire.CachingSHA2}
+		login := wire.Login{Capabilities: testCaps, User: "sha2", AuthResponse: scramble("sha2", g.Nonce), Database: "t", Plugin: wire.CachingSHA2}
 		write(t, secure, wire.AppendPacket(nil, 2, login.Append(nil)))
 		c := &testClient{tb: t, conn: secure, nonce: g.Nonce}
 		c.finish("sha2")

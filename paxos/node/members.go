@@ -71,7 +71,7 @@ func (g *group) bootstrap() {
 			err = g.log.Bootstrap(n.ctx, ms)
 			g.applyCandidacy()
 		}
-		if err == nil || errors.Is(err, host.ErrNotBlank) {
+		if err == nil || errors.Is(err, host.ErrAlreadyBootstrapped) {
 			return
 		}
 		n.opt.Logger.Debug("group not bootstrapped yet", "group", uint32(g.opt.ID), "error", err)

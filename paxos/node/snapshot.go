@@ -123,7 +123,7 @@ func (g *group) restoreWhenStuck(s Snapshotter) {
 	for range retry.Every(n.ctx, announceEvery) {
 		st, err := g.log.Status(n.ctx)
 		switch {
-		case err != nil || st.Lacking == 0:
+		case err != nil || st.OldestAvailable == 0:
 			stuck = 0
 			continue
 		case stuck != st.Chosen+1:
@@ -132,7 +132,7 @@ func (g *group) restoreWhenStuck(s Snapshotter) {
 		}
 		if err := g.restoreFromAny(s, st.Leader, st.Chosen); err != nil {
 			n.opt.Logger.Warn("no snapshot restored yet, will retry",
-				"group", uint32(g.opt.ID), "chosen", uint64(st.Chosen), "lacking", uint64(st.Lacking), "error", err)
+				"group", uint32(g.opt.ID), "chosen", uint64(st.Chosen), "lacking", uint64(st.OldestAvailable), "error", err)
 		}
 	}
 }

@@ -41,8 +41,8 @@ func (n *Node) Status(ctx context.Context, id paxos.Group) (Status, error) {
 		return Status{}, err
 	}
 	return Status{
-		Group: id, Leader: s.Leader, Leads: s.Leader == n.opt.ID && s.Ready, Lease: n.LeaseRemaining(id), Length: s.Length,
-		Members: s.Members, First: s.First, Chosen: s.Chosen, Applied: paxos.Instance(g.applied.Load()), Heard: s.Heard, Lacking: s.Lacking,
+		Group: id, Leader: s.Leader, Leads: s.Leader == n.opt.ID && s.Ready, Lease: n.LeaseRemaining(id), Length: s.LeaseDuration,
+		Members: s.Members, First: s.First, Chosen: s.Chosen, Applied: paxos.Instance(g.applied.Load()), Heard: s.LeaderChosen, Lacking: s.OldestAvailable,
 		Promised: s.Promised, LogBytes: n.log.Size(), Progress: s.Progress,
 	}, nil
 }

@@ -31,7 +31,7 @@ var (
 	// GetReplica is the health check for a load balancer of the read-only port.
 	GetReplica = get[ReplicaQuery, Health]("/replica", AccessOpen, statusTimeout,
 		Route{Summary: "200 if the node is a follower within a replication lag"})
-	// GetMetrics returns the Prometheus metrics. It requires AccessLook unless admin.open_metrics
+	// GetMetrics returns the Prometheus metrics. It requires AccessViewer unless admin.open_metrics
 	// is set.
 	GetMetrics = declare(http.MethodGet, "/metrics", AccessOpen, noTimeout,
 		Route{Summary: "Metrics for Prometheus", mediaType: "text/plain"})
@@ -43,31 +43,31 @@ var (
 // The routes for the status, the history and the load. They need no quorum.
 var (
 	// GetCaller shows how the node has authenticated the request.
-	GetCaller = resource[CallerInfo]("/v1/caller", AccessLook, noTimeout,
+	GetCaller = resource[CallerInfo]("/v1/caller", AccessViewer, noTimeout,
 		Route{Summary: "The name and role of the caller", Console: true})
 	// GetStatus returns the node's view of the cluster. It does not wait for other nodes, and also
 	// works on a node that belongs to no cluster yet.
-	GetStatus = resource[Status]("/v1/status", AccessLook, statusTimeout,
+	GetStatus = resource[Status]("/v1/status", AccessViewer, statusTimeout,
 		Route{Summary: "The node's view of the cluster", Console: true})
 	// GetEvents returns the node's events that follow a given sequence number. If there are no such
 	// events, it can wait for the next event.
-	GetEvents = get[EventsQuery, EventsResult]("/v1/events", AccessLook, noTimeout,
+	GetEvents = get[EventsQuery, EventsResult]("/v1/events", AccessViewer, noTimeout,
 		Route{Summary: "The node's events"})
 	// GetWhy returns the cluster's history as far as the node knows it.
-	GetWhy = get[WhyQuery, WhyResult]("/v1/why", AccessLook, noTimeout,
+	GetWhy = get[WhyQuery, WhyResult]("/v1/why", AccessViewer, noTimeout,
 		Route{Summary: "The cluster's events and failover history", Console: true})
 	// GetLoadHistory returns the load of all members over time.
-	GetLoadHistory = get[RangeQuery, History]("/v1/history", AccessLook, noTimeout,
+	GetLoadHistory = get[RangeQuery, History]("/v1/history", AccessViewer, noTimeout,
 		Route{Summary: "The load of the members over time", Console: true})
 	// GetTopSQL returns the most time-consuming statements, collected from all members that
 	// respond.
-	GetTopSQL = get[RangeQuery, TopSQL]("/v1/top", AccessLook, noTimeout,
+	GetTopSQL = get[RangeQuery, TopSQL]("/v1/top", AccessViewer, noTimeout,
 		Route{Summary: "The statements that took the most time", Console: true})
 	// GetStatement returns the trend and the latency of one statement of GetTopSQL.
-	GetStatement = get[StatementQuery, StatementDetail]("/v1/top/statement", AccessLook, noTimeout,
+	GetStatement = get[StatementQuery, StatementDetail]("/v1/top/statement", AccessViewer, noTimeout,
 		Route{Summary: "The trend and the latency of one statement", Console: true})
 	// GetPlan explains a sample of a statement, without executing it.
-	GetPlan = get[PlanQuery, StatementPlan]("/v1/top/plan", AccessLook, noTimeout,
+	GetPlan = get[PlanQuery, StatementPlan]("/v1/top/plan", AccessViewer, noTimeout,
 		Route{Summary: "A sample of a statement and its plan", Console: true})
 )
 
@@ -75,59 +75,59 @@ var (
 var (
 	// ListSessions lists the client sessions on all running members. Statements are hidden from
 	// callers with the role "viewer".
-	ListSessions = resource[SessionList]("/v1/sessions", AccessLook, statusTimeout,
+	ListSessions = resource[SessionList]("/v1/sessions", AccessViewer, statusTimeout,
 		Route{Summary: "All client sessions"})
 	// ListActiveSessions lists sessions and their lock waits on all members that respond. Literals
 	// in statements are hidden from callers with the role "viewer".
-	ListActiveSessions = get[SessionQuery, ActiveSessions]("/v1/sessions/active", AccessLook, noTimeout,
+	ListActiveSessions = get[SessionQuery, ActiveSessions]("/v1/sessions/active", AccessViewer, noTimeout,
 		Route{Summary: "Sessions with their transactions and lock waits", Console: true})
 	// EndSession terminates a session on any member.
-	EndSession = post[EndSessionRequest, EndSessionResult]("/v1/sessions/end", AccessOperate, commitTimeout,
+	EndSession = post[EndSessionRequest, EndSessionResult]("/v1/sessions/end", AccessOperator, commitTimeout,
 		Route{Summary: "End a session", LogMessage: "session termination requested", Console: true})
 )
 
 // The routes for rules that limit statements. A change returns when it is in effect on the running members.
 var (
 	// ListRules lists the rules, with their counts on all members that respond.
-	ListRules = resource[RuleList]("/v1/rules", AccessLook, statusTimeout,
+	ListRules = resource[RuleList]("/v1/rules", AccessViewer, statusTimeout,
 		Route{Summary: "The rules that limit statements, and their counts", Console: true})
 	// AddRule adds or replaces a rule.
-	AddRule = post[RuleRequest, RuleResult]("/v1/rules", AccessOperate, commitTimeout,
+	AddRule = post[RuleRequest, RuleResult]("/v1/rules", AccessOperator, commitTimeout,
 		Route{Summary: "Add or replace a rule", LogMessage: "rule requested", Console: true})
 	// SetRuleMode selects whether a rule is enforced or only counts statements; see Rule.CountOnly.
-	SetRuleMode = post[RuleModeRequest, RuleResult]("/v1/rules/mode", AccessOperate, commitTimeout,
+	SetRuleMode = post[RuleModeRequest, RuleResult]("/v1/rules/mode", AccessOperator, commitTimeout,
 		Route{Summary: "Enforce a rule, or let it only count", LogMessage: "rule mode change requested", Console: true})
 	// RemoveRule removes a rule.
-	RemoveRule = post[RuleTarget, RuleResult]("/v1/rules/remove", AccessOperate, commitTimeout,
+	RemoveRule = post[RuleTarget, RuleResult]("/v1/rules/remove", AccessOperator, commitTimeout,
 		Route{Summary: "Remove a rule", LogMessage: "rule removal requested", Console: true})
 )
 
 // GetTables inspects the tables of the master, which can take 20 seconds.
-var GetTables = get[TableQuery, TableReport]("/v1/tables", AccessLook, 25*time.Second,
+var GetTables = get[TableQuery, TableReport]("/v1/tables", AccessViewer, 25*time.Second,
 	Route{Summary: "The largest tables, tables without a key, redundant indexes and AUTO_INCREMENT columns that are running out", Console: true})
 
 // The routes for the replicated log and its readers.
 var (
 	// DumpLog returns the node's chosen entries in ascending order.
-	DumpLog = stream[LogRange, LogEntry]("/v1/log", AccessLook,
+	DumpLog = stream[LogRange, LogEntry]("/v1/log", AccessViewer,
 		Route{Summary: "Entries of the replicated log", ItemField: "entry"})
 	// FindChanges returns matching changes in log order. It exposes row data, and may take a long time
 	// to find its first result.
-	FindChanges = stream[LogQuery, LogChange]("/v1/log/find", AccessMembers,
+	FindChanges = stream[LogQuery, LogChange]("/v1/log/find", AccessAdmin,
 		Route{Summary: "Row changes in the replicated log", ItemField: "change", EarlyHeader: true, Console: true})
 	// Undo reverts transactions, or previews the effect of reverting them. The cluster must have a
 	// master.
-	Undo = post[UndoRequest, UndoResult]("/v1/undo", AccessMembers, time.Hour,
+	Undo = post[UndoRequest, UndoResult]("/v1/undo", AccessAdmin, time.Hour,
 		Route{Summary: "Revert transactions, or preview that", LogMessage: "undo requested", Console: true})
 	// ListReaders lists the binary log readers on all running members.
-	ListReaders = resource[ReaderList]("/v1/readers", AccessLook, statusTimeout,
+	ListReaders = resource[ReaderList]("/v1/readers", AccessViewer, statusTimeout,
 		Route{Summary: "The binary log readers", Console: true})
 	// KeepReader registers a binary log reader, so that the log is retained even while the reader
 	// is disconnected.
-	KeepReader = post[ReaderRequest, KeptReader]("/v1/readers/keep", AccessOperate, commitTimeout,
+	KeepReader = post[ReaderRequest, KeptReader]("/v1/readers/keep", AccessOperator, commitTimeout,
 		Route{Summary: "Retain the log for a reader", LogMessage: "log retention for a reader requested"})
 	// ForgetReader reverses KeepReader.
-	ForgetReader = post[ReaderRequest, KeptReader]("/v1/readers/forget", AccessOperate, commitTimeout,
+	ForgetReader = post[ReaderRequest, KeptReader]("/v1/readers/forget", AccessOperator, commitTimeout,
 		Route{Summary: "Stop retaining the log for a reader", LogMessage: "reader removal requested"})
 )
 
@@ -135,22 +135,22 @@ var (
 var (
 	// Switchover makes another member the master, and returns when the new master serves clients.
 	// It also succeeds if the target is already the master.
-	Switchover = post[SwitchoverRequest, SwitchoverResult]("/v1/switchover", AccessOperate, changeTimeout,
+	Switchover = post[SwitchoverRequest, SwitchoverResult]("/v1/switchover", AccessOperator, changeTimeout,
 		Route{Summary: "Switch over to another master", LogMessage: "switchover requested", Console: true})
 	// Promote forces a promotion when no other member can be the master.
-	Promote = post[PromoteRequest, PromoteResult]("/v1/promote", AccessMembers, changeTimeout,
+	Promote = post[PromoteRequest, PromoteResult]("/v1/promote", AccessAdmin, changeTimeout,
 		Route{Summary: "Promote an ineligible member", LogMessage: "forced promotion requested"})
 	// Pause suspends or resumes automatic failover.
-	Pause = post[PauseRequest, PauseResult]("/v1/pause", AccessOperate, changeTimeout,
+	Pause = post[PauseRequest, PauseResult]("/v1/pause", AccessOperator, changeTimeout,
 		Route{Summary: "Pause or resume failover", LogMessage: "pause requested"})
 	// SetReadOnly turns read-only mode on or off, and returns when the master is in the requested
 	// mode. The call is idempotent.
-	SetReadOnly = post[ReadOnlyRequest, ReadOnlyResult]("/v1/read-only", AccessOperate, changeTimeout,
+	SetReadOnly = post[ReadOnlyRequest, ReadOnlyResult]("/v1/read-only", AccessOperator, changeTimeout,
 		Route{Summary: "Turn read-only mode on or off", LogMessage: "read-only mode requested"})
 	// RunAudit compares the rows and accounts of all members once. The request has no timeout,
 	// because its duration depends on the amount of data. Each round of the comparison has its own
 	// timeout.
-	RunAudit = post[AuditRequest, AuditResult]("/v1/audit", AccessOperate, noTimeout,
+	RunAudit = post[AuditRequest, AuditResult]("/v1/audit", AccessOperator, noTimeout,
 		Route{Summary: "Run a consistency check", LogMessage: "audit requested", OptionalBody: true})
 )
 
@@ -159,33 +159,33 @@ var (
 	// InitCluster creates a cluster from blank nodes, including the node that receives the request.
 	// It returns when the cluster serves clients and the first account exists. A node that already
 	// belongs to a cluster refuses the request.
-	InitCluster = post[InitRequest, InitResult]("/v1/init", AccessMembers, 5*time.Minute,
+	InitCluster = post[InitRequest, InitResult]("/v1/init", AccessAdmin, 5*time.Minute,
 		Route{Summary: "Create a cluster", LogMessage: "init requested"})
 	// AddMember admits a new, running node, and returns when the node is a learner (a nonvoting
 	// member). The node then obtains the data and its final role automatically. The call can be
 	// repeated.
-	AddMember = post[AddRequest, MembersResult]("/v1/members/add", AccessMembers, changeTimeout,
+	AddMember = post[AddRequest, MembersResult]("/v1/members/add", AccessAdmin, changeTimeout,
 		Route{Summary: "Add a member", LogMessage: "member add requested"})
 	// RemoveMember removes a member. If that member is the master, a switchover is performed first.
-	RemoveMember = post[RemoveRequest, MembersResult]("/v1/members/remove", AccessMembers, changeTimeout,
+	RemoveMember = post[RemoveRequest, MembersResult]("/v1/members/remove", AccessAdmin, changeTimeout,
 		Route{Summary: "Remove a member", LogMessage: "member remove requested"})
 	// ChangeRole makes a learner a voter, or a voter a learner.
-	ChangeRole = post[RoleRequest, MembersResult]("/v1/members/role", AccessMembers, changeTimeout,
+	ChangeRole = post[RoleRequest, MembersResult]("/v1/members/role", AccessAdmin, changeTimeout,
 		Route{Summary: "Change the role of a member", LogMessage: "member role change requested"})
 	// SetHosts sets the list of intended members, and returns when the list is committed. Members
 	// are then added and removed in the background to match the list.
-	SetHosts = post[HostsRequest, HostsRequest]("/v1/members/set", AccessMembers, commitTimeout,
+	SetHosts = post[HostsRequest, HostsRequest]("/v1/members/set", AccessAdmin, commitTimeout,
 		Route{Summary: "Set the hosts of a cluster with automatic membership", LogMessage: "member list change requested"})
 	// RestartMember gracefully restarts a member other than the master, provided that the remaining
 	// members form a quorum. It returns as soon as the member has accepted the request.
-	RestartMember = post[RestartRequest, RestartResult]("/v1/members/restart", AccessOperate, changeTimeout,
+	RestartMember = post[RestartRequest, RestartResult]("/v1/members/restart", AccessOperator, changeTimeout,
 		Route{Summary: "Restart a member", LogMessage: "member restart requested"})
 	// ListEngines returns the MySQL release that each member runs now, and the release that it
 	// would run after a restart.
-	ListEngines = resource[[]MemberEngine]("/v1/members/engines", AccessLook, statusTimeout,
+	ListEngines = resource[[]MemberEngine]("/v1/members/engines", AccessViewer, statusTimeout,
 		Route{Summary: "The MySQL versions of the members"})
 	// AllowSeries permits a member to upgrade its data to a later MySQL series at its next start.
-	AllowSeries = post[SeriesRequest, SeriesRequest]("/v1/members/series", AccessOperate, changeTimeout,
+	AllowSeries = post[SeriesRequest, SeriesRequest]("/v1/members/series", AccessOperator, changeTimeout,
 		Route{Summary: "Allow a member's upgrade to a later MySQL series", LogMessage: "upgrade to a later series requested"})
 	// Discover returns a node's description of itself, for automatic membership. Although the route
 	// is declared as AccessOpen, its handler requires a certificate that is derived from the
@@ -193,21 +193,21 @@ var (
 	Discover = get[DiscoveryQuery, Discovery]("/v1/discovery", AccessOpen, noTimeout,
 		Route{Summary: "Internal: what a node with automatic membership holds; requires a cluster certificate"})
 	// OpenClone connects another member to the node's mysqld; see DialClone.
-	OpenClone = declare(http.MethodPost, "/v1/copy", AccessMembers, noTimeout,
+	OpenClone = declare(http.MethodPost, "/v1/copy", AccessAdmin, noTimeout,
 		Route{Summary: "Internal: upgrade the connection to a clone stream", mediaType: "application/octet-stream"})
 )
 
 // The routes for settings.
 var (
 	// GetSettings returns the settings as the node knows them.
-	GetSettings = resource[SettingsResult]("/v1/config", AccessLook, noTimeout,
+	GetSettings = resource[SettingsResult]("/v1/config", AccessViewer, noTimeout,
 		Route{Summary: "The cluster-wide settings", Console: true})
 	// GetSettingsHistory returns the most recent changes of the settings, oldest first.
-	GetSettingsHistory = resource[SettingsHistory]("/v1/config/history", AccessLook, noTimeout,
+	GetSettingsHistory = resource[SettingsHistory]("/v1/config/history", AccessViewer, noTimeout,
 		Route{Summary: "The changes of the settings", Console: true})
 	// ChangeSettings changes cluster-wide settings, and returns when the change is committed to the
-	// log. Some settings require AccessMembers; see SettingsRequest.role.
-	ChangeSettings = post[SettingsRequest, SettingsResult]("/v1/config/change", AccessOperate, changeTimeout,
+	// log. Some settings require AccessAdmin; see SettingsRequest.role.
+	ChangeSettings = post[SettingsRequest, SettingsResult]("/v1/config/change", AccessOperator, changeTimeout,
 		Route{Summary: "Change cluster-wide settings", LogMessage: "settings change requested", Console: true})
 )
 
@@ -215,23 +215,23 @@ var (
 // gives access to the data, and a join token gives access to the cluster secret.
 var (
 	// ListAccounts lists the client accounts in the node's own mysqld.
-	ListAccounts = resource[AccountList]("/v1/accounts", AccessLook, statusTimeout,
+	ListAccounts = resource[AccountList]("/v1/accounts", AccessViewer, statusTimeout,
 		Route{Summary: "The client accounts"})
 	// ResetAccount resets the password of a client account. The cluster must have a master.
-	ResetAccount = post[ResetRequest, ResetResult]("/v1/accounts/reset", AccessMembers, commitTimeout,
+	ResetAccount = post[ResetRequest, ResetResult]("/v1/accounts/reset", AccessAdmin, commitTimeout,
 		Route{Summary: "Reset the password of an account", LogMessage: "account reset requested"})
 	// RotateAccounts changes the passwords of the agents' accounts, and returns when all running
 	// members use the new passwords.
-	RotateAccounts = post[RotateRequest, RotateResult]("/v1/accounts/rotate", AccessMembers, changeTimeout,
+	RotateAccounts = post[RotateRequest, RotateResult]("/v1/accounts/rotate", AccessAdmin, changeTimeout,
 		Route{Summary: "Rotate the internal passwords", LogMessage: "account rotation requested"})
 	// ListTokens returns the tokens that the node knows of.
-	ListTokens = resource[TokenList]("/v1/tokens", AccessLook, noTimeout,
+	ListTokens = resource[TokenList]("/v1/tokens", AccessViewer, noTimeout,
 		Route{Summary: "The tokens, without their secrets"})
 	// CreateToken creates a single-use join token, or a token for this API.
-	CreateToken = post[TokenRequest, TokenResult]("/v1/tokens", AccessMembers, commitTimeout,
+	CreateToken = post[TokenRequest, TokenResult]("/v1/tokens", AccessAdmin, commitTimeout,
 		Route{Summary: "Create a token", LogMessage: "token requested"})
 	// RevokeToken revokes a join token or an admin API token.
-	RevokeToken = post[RevokeRequest, TokenInfo]("/v1/tokens/revoke", AccessMembers, commitTimeout,
+	RevokeToken = post[RevokeRequest, TokenInfo]("/v1/tokens/revoke", AccessAdmin, commitTimeout,
 		Route{Summary: "Revoke a token", LogMessage: "token revocation requested"})
 	// Join exchanges a join token for the cluster secret. The token in the request authenticates
 	// the caller. A refused request does not use up the token.
@@ -242,42 +242,42 @@ var (
 // The routes for backups.
 var (
 	// ListBackups lists the backups in the backup target.
-	ListBackups = resource[BackupList]("/v1/backups", AccessLook, 2*time.Minute,
+	ListBackups = resource[BackupList]("/v1/backups", AccessViewer, 2*time.Minute,
 		Route{Summary: "The points in time that can be restored", Console: true})
 	// StartBackup starts a full backup on the member that writes backups.
-	StartBackup = post[BackupRequest, BackupResult]("/v1/backups/now", AccessOperate, commitTimeout,
+	StartBackup = post[BackupRequest, BackupResult]("/v1/backups/now", AccessOperator, commitTimeout,
 		Route{Summary: "Start a full backup", LogMessage: "backup requested", Console: true})
 	// VerifyBackup starts a test restore of the latest backup, on the member that writes backups.
-	VerifyBackup = post[BackupRequest, BackupResult]("/v1/backups/verify", AccessOperate, commitTimeout,
+	VerifyBackup = post[BackupRequest, BackupResult]("/v1/backups/verify", AccessOperator, commitTimeout,
 		Route{Summary: "Start a test restore", LogMessage: "test restore requested", Console: true})
 )
 
 // The routes for replication from an external MySQL server.
 var (
 	// GetFollowStatus returns the state of an import, without waiting for other nodes.
-	GetFollowStatus = resource[FollowStatus]("/v1/follow", AccessLook, statusTimeout,
+	GetFollowStatus = resource[FollowStatus]("/v1/follow", AccessViewer, statusTimeout,
 		Route{Summary: "The state of an import"})
 	// CheckFollow tests whether the leader can read the current end of a source server's binary
 	// log. It changes nothing. The result uses only the field Problem, which is set if the test
 	// fails.
-	CheckFollow = post[FollowCheck, FollowStatus]("/v1/follow/check", AccessMembers, changeTimeout,
+	CheckFollow = post[FollowCheck, FollowStatus]("/v1/follow/check", AccessAdmin, changeTimeout,
 		Route{Summary: "Test the leader's connection to a source server", LogMessage: "import check requested"})
 	// StartFollow starts replication from a source server. It returns once the leader is reading
 	// the source's binary log from the given position.
-	StartFollow = post[FollowStart, FollowStatus]("/v1/follow/start", AccessMembers, changeTimeout,
+	StartFollow = post[FollowStart, FollowStatus]("/v1/follow/start", AccessAdmin, changeTimeout,
 		Route{Summary: "Start replicating from a source server", LogMessage: "import requested"})
 	// FinishFollow performs the cut-over, and returns when the cluster has a master that serves
 	// clients.
-	FinishFollow = post[FollowFinish, FollowResult]("/v1/follow/finish", AccessMembers, 10*time.Minute,
+	FinishFollow = post[FollowFinish, FollowResult]("/v1/follow/finish", AccessAdmin, 10*time.Minute,
 		Route{Summary: "Perform the cut-over", LogMessage: "cut-over requested"})
 	// ResumeFollow retries, skips or replaces the transaction at which an import is paused.
-	ResumeFollow = post[FollowResume, FollowStatus]("/v1/follow/resume", AccessMembers, changeTimeout,
+	ResumeFollow = post[FollowResume, FollowStatus]("/v1/follow/resume", AccessAdmin, changeTimeout,
 		Route{Summary: "Continue a paused import", LogMessage: "import resumption requested"})
 	// AbortFollow stops replication and leaves the source server unchanged.
-	AbortFollow = post[FollowAbort, FollowStatus]("/v1/follow/abort", AccessMembers, 10*time.Minute,
+	AbortFollow = post[FollowAbort, FollowStatus]("/v1/follow/abort", AccessAdmin, 10*time.Minute,
 		Route{Summary: "End an import", LogMessage: "import abort requested"})
 	// SetFormerSource updates the stored description of the server that the cluster was migrated
 	// from. It returns the result of the earlier cut-over.
-	SetFormerSource = post[FormerSource, FollowResult]("/v1/failback", AccessMembers, changeTimeout,
+	SetFormerSource = post[FormerSource, FollowResult]("/v1/failback", AccessAdmin, changeTimeout,
 		Route{Summary: "Describe the former source server for a failback", LogMessage: "failback requested"})
 )

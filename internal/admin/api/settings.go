@@ -78,7 +78,7 @@ const MaxBy = 200
 var accountSettings = []string{"init_connect", "mandatory_roles", "activate_all_roles_on_login", "activate_mandatory_roles"}
 
 // role returns the access level that the request needs. Changing an option in accountSettings
-// requires AccessMembers.
+// requires AccessAdmin.
 func (r *SettingsRequest) role() Access {
 	for _, key := range slices.Concat(slices.Collect(maps.Keys(r.Set)), r.Unset) {
 		name, isOption := strings.CutPrefix(strings.ToLower(key), "mysqld.")
@@ -87,10 +87,10 @@ func (r *SettingsRequest) role() Access {
 		}
 		abbreviates := func(setting string) bool { return strings.HasPrefix(setting, sqltext.CanonicalOption(name)) } // mysqld accepts abbreviated option names
 		if isOption && slices.ContainsFunc(accountSettings, abbreviates) {
-			return AccessMembers
+			return AccessAdmin
 		}
 	}
-	return AccessOperate
+	return AccessOperator
 }
 
 func (r *SettingsRequest) check() error {

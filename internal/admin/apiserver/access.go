@@ -63,7 +63,7 @@ func (s *Server) caller(r *http.Request) (api.Caller, error) {
 				return api.Caller{}, err
 			}
 		}
-		return api.Caller{Name: r.TLS.VerifiedChains[0][0].Subject.CommonName, Role: api.AccessMembers}, nil
+		return api.Caller{Name: r.TLS.VerifiedChains[0][0].Subject.CommonName, Role: api.AccessAdmin}, nil
 	}
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if r.TLS == nil || s.o.VerifyToken == nil || !strings.EqualFold(scheme, "Bearer") {

@@ -36,7 +36,7 @@ func TestEachRouteRequiresItsAccessLevel(t *testing.T) {
 			continue // this route does not accept tokens
 		}
 		for token, has := range map[string]api.Access{"": api.AccessOpen, "nobody's": api.AccessOpen,
-			"look": api.AccessLook, "operate": api.AccessOperate, "members": api.AccessMembers} {
+			"look": api.AccessViewer, "operate": api.AccessOperator, "members": api.AccessAdmin} {
 			w := requestWithToken(s, route, token, true)
 			refused := w.Code == http.StatusUnauthorized || w.Code == http.StatusForbidden
 			if w.Code == http.StatusNotFound || refused != (has < need) {
@@ -49,7 +49,7 @@ func TestEachRouteRequiresItsAccessLevel(t *testing.T) {
 		if w := requestWithToken(s, route, "members", false); need > api.AccessOpen && w.Code != http.StatusUnauthorized {
 			t.Errorf("%s takes a token without TLS: %d", route, w.Code)
 		}
-		if need == api.AccessLook && !strings.HasPrefix(route, "GET ") {
+		if need == api.AccessViewer && !strings.HasPrefix(route, "GET ") {
 			t.Errorf("%s changes state, but is open to the role look", route)
 		}
 	}

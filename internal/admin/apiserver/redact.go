@@ -53,7 +53,7 @@ var endpointCredentials = regexp.MustCompile(`(?i)(endpoint=(?:https?(?:://|%3A%
 // visibleTo returns the response without the data that the caller may not see. It does not modify
 // the original, which can share memory with the node's state.
 func visibleTo(ctx context.Context, response any) any {
-	if callerOf(ctx).Role != api.AccessLook {
+	if callerOf(ctx).Role != api.AccessViewer {
 		return response
 	}
 	v := reflect.ValueOf(&response).Elem()

@@ -101,7 +101,7 @@ func TestReadOnlyRoleSeesNoRowData(t *testing.T) {
 		var all strings.Builder
 		for _, r := range api.Routes() {
 			route := r.Pattern()
-			if r.Role > api.AccessLook {
+			if r.Role > api.AccessViewer {
 				continue
 			}
 			body := requestWithToken(s, route, role, true).Body.String()
@@ -127,7 +127,7 @@ func TestReadOnlyRoleSeesNoRowData(t *testing.T) {
 func TestRedactionDoesNotHideFailuresOrRequestErrors(t *testing.T) {
 	n := &fakeNode{}
 	n.status = api.Status{Members: []api.MemberStatus{{Alive: true, Backup: &api.Backup{Trial: &api.BackupTrial{Defect: "id = 7"}}}}}
-	st, _ := visibleTo(context.WithValue(t.Context(), callerKey{}, api.Caller{Role: api.AccessLook}), n.status).(api.Status)
+	st, _ := visibleTo(context.WithValue(t.Context(), callerKey{}, api.Caller{Role: api.AccessViewer}), n.status).(api.Status)
 	if restorable, known := st.BackupRestorable(); restorable || !known {
 		t.Errorf("a failed test restore is hidden: %+v", st.Members[0].Backup.Trial)
 	}

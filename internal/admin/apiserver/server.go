@@ -112,7 +112,7 @@ func (s *Server) metricsHandler() Handler {
 		gather = append(gather, s.o.Metrics)
 	}
 	open := telemetry.MetricsHandler(gather).ServeHTTP
-	protected := s.requireAccess(api.AccessLook, open)
+	protected := s.requireAccess(api.AccessViewer, open)
 	return Handler{api.GetMetrics, func(_ *Server, w http.ResponseWriter, r *http.Request) {
 		if s.o.OpenMetrics == nil || s.o.OpenMetrics() {
 			open(w, r)

@@ -25,8 +25,8 @@ const MaxNodeID paxos.NodeID = 1 << 20
 const (
 	MinLease = 100 * time.Millisecond
 	MaxLease = time.Minute
-	// LeaseBeats is the minimum number of heartbeats per lease.
-	LeaseBeats = 3
+	// MinHeartbeatsPerLease is the minimum number of heartbeats per lease.
+	MinHeartbeatsPerLease = 3
 )
 
 // maxSocketPath is the longest path of a Unix socket on Linux, without the NUL.
@@ -84,7 +84,7 @@ func (c *Config) checkShared(k *checker) {
 	s := c.Consensus
 	k.between("consensus.lease", s.Lease, MinLease, MaxLease)
 	if !k.bad["consensus.heartbeat"] {
-		k.add(s.Lease >= LeaseBeats*s.Heartbeat, "consensus.lease",
+		k.add(s.Lease >= MinHeartbeatsPerLease*s.Heartbeat, "consensus.lease",
 			fmt.Sprintf("is %v, less than three heartbeats of %v", s.Lease, s.Heartbeat), "a lease must survive one lost message")
 	}
 	c.Log.check(k)

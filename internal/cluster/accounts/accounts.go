@@ -33,7 +33,7 @@ type Role interface {
 // relay.Source. During a rotation, it accepts both the old and the new password.
 type Source interface {
 	SetPassword(password string)
-	ForgetOld()
+	DiscardOldPasswords()
 }
 
 // Journal provides the settings and the position of the log; see journal.Journal.

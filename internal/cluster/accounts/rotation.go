@@ -68,8 +68,8 @@ func (a *Keeper) Run(ctx context.Context) {
 				due, forget = v, time.Now().Add(oldPasswordGrace)
 			}
 		} else if time.Now().After(forget) {
-			if err = a.changeAccounts(ctx, a.o.Agents.ForgetOld); err == nil {
-				a.o.Source.ForgetOld()
+			if err = a.changeAccounts(ctx, a.o.Agents.DiscardOldPasswords); err == nil {
+				a.o.Source.DiscardOldPasswords()
 				a.done.Store(uint64(v.Instance))
 				a.o.Logger.Info("accounts rotated", telemetry.KeyInstance, uint64(v.Instance))
 			}

@@ -69,7 +69,7 @@ func alteredTablesAreFound(t *testing.T, h testDatabase) {
 			if err != nil && algorithm != "INPLACE" {
 				t.Fatalf("%s: %v", statement, err)
 			}
-			if sums[i], err = SumUp(t.Context(), conn, wholeTable(name)); err != nil {
+			if sums[i], err = ChunkChecksum(t.Context(), conn, wholeTable(name)); err != nil {
 				t.Fatal(err)
 			}
 		}

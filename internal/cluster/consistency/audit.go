@@ -119,7 +119,7 @@ func (p Chunk) String() string {
 type Round struct {
 	ID    string `json:"id"`    // random, chosen by the leader
 	Pass  uint64 `json:"pass"`  // sequence number of the leader's pass
-	Check bool   `json:"check"` // the round is a second comparison of chunks that differed
+	Confirm bool   `json:"check"` // the round is a second comparison of chunks that differed
 	// Repair makes members copy the master's rows where their own rows differ. A member whose
 	// release does not support repairs only computes the checksums.
 	Repair bool `json:"repair,omitempty"`
@@ -209,7 +209,7 @@ func (s Sum) Why(p Chunk) string {
 //
 // The field Named lets the master tell which account or schema object differs. It maps an index in
 // Round.Chunks to one checksum per account or object, sorted by name. It is set only when chunks
-// that differed are compared again (Round.Check), and only for chunks whose Rule is set. Lists that
+// that differed are compared again (Round.Confirm), and only for chunks whose Rule is set. Lists that
 // exceed the size limit are omitted.
 type Result struct {
 	Node  paxos.NodeID    `json:"node"`

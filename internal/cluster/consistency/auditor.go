@@ -58,13 +58,13 @@ type Membership interface {
 // State holds the facts about a member that determine whether it can take part in a round.
 type State struct {
 	Master bool // the node accepts client writes
-	// Proves is true if this member's data is the reference against which other members verify
+	// IsReference is true if this member's data is the reference against which other members verify
 	// their new data. Normally that is the master. While the cluster replicates from an external
 	// server, there is no master, and it is the leader.
-	Proves bool
-	// Unproved is set if the member's data is new and has not yet been verified against the
+	IsReference bool
+	// Unverified is set if the member's data is new and has not yet been verified against the
 	// master's.
-	Unproved bool
+	Unverified bool
 	// Unable is why the member's rows cannot be compared now, or empty if they can.
 	Unable string
 }

@@ -81,10 +81,10 @@ func expressions(d table.Definition) string {
 	return fmt.Sprintf("%s/unquoted %08x", d.Version, crc32.ChecksumIEEE(text))
 }
 
-// SumUp computes the checksum of a chunk of ordinary table rows. If the server rejects the query,
-// usually because of DDL since the snapshot, SumUp returns an unknown checksum rather than an
+// ChunkChecksum computes the checksum of a chunk of ordinary table rows. If the server rejects the query,
+// usually because of DDL since the snapshot, ChunkChecksum returns an unknown checksum rather than an
 // error.
-func SumUp(ctx context.Context, s Session, p Chunk) (Sum, error) {
+func ChunkChecksum(ctx context.Context, s Session, p Chunk) (Sum, error) {
 	return (&reader{Session: s}).sum(ctx, p)
 }
 
@@ -102,7 +102,7 @@ func (r *reader) extent(ctx context.Context, p Chunk) (extent, Sum, error) {
 	return e, sum, nil
 }
 
-// sum implements SumUp.
+// sum implements ChunkChecksum.
 func (r *reader) sum(ctx context.Context, p Chunk) (Sum, error) {
 	e, sum, err := r.extent(ctx, p)
 	if err != nil || sum != (Sum{}) {

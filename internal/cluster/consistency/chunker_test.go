@@ -170,7 +170,7 @@ func requireSplit(t *testing.T, conn *sql.Conn, p Chunk) {
 	parts, err := split(t.Context(), conn, p, 4)
 	var xor uint64
 	for _, part := range append(parts, p) {
-		sum, err := SumUp(t.Context(), conn, part)
+		sum, err := ChunkChecksum(t.Context(), conn, part)
 		if xor ^= sum.Xor; err != nil || sum.Rows == 0 {
 			t.Errorf("%v %v: %+v, %v", p.Table, part, sum, err)
 		}
@@ -198,7 +198,7 @@ func staleStatisticsAreLinear(t *testing.T, conn *sql.Conn) {
 	}
 	of := Table{"two", "ends */ the hint"}
 	tablegen.Exec(t, conn, "CREATE TABLE "+name(of)+" (PRIMARY KEY (i)) SELECT 1 i")
-	if sum, err := SumUp(t.Context(), conn, Chunk{Table: of}); err != nil || sum.Rows != 1 {
+	if sum, err := ChunkChecksum(t.Context(), conn, Chunk{Table: of}); err != nil || sum.Rows != 1 {
 		t.Errorf("%v: %+v, %v", of, sum, err)
 	}
 }

@@ -35,7 +35,7 @@ func smallChunks(t *testing.T, conn *sql.Conn, of Table, rows int) (chunks []Chu
 	covered := 0
 	for at := (Cursor{Table: of}); len(chunks) <= rows; {
 		p := nextChunk(t, conn, at, 2)
-		sum, err := SumUp(t.Context(), conn, p)
+		sum, err := ChunkChecksum(t.Context(), conn, p)
 		if err != nil || sum.Unknown != "" {
 			t.Fatalf("%v: %+v, %v", p, sum, err)
 		}
@@ -111,7 +111,7 @@ func TestRepairWithEachChecksumVersion(t *testing.T) {
 	if sumErr != nil || err != nil || len(sums.Each) != 4 || string(rows) != string(sums.Each)+"\x07[1.50]" {
 		t.Errorf("an older member receives %q: %v, %v", rows, sumErr, err)
 	}
-	if sum, err := SumUp(t.Context(), master, Chunk{Table: old.Table, Checksum: table.LatestChecksum + 1}); err != nil || sum.Unknown == "" {
+	if sum, err := ChunkChecksum(t.Context(), master, Chunk{Table: old.Table, Checksum: table.LatestChecksum + 1}); err != nil || sum.Unknown == "" {
 		t.Errorf("a future version gives %+v, %v", sum, err)
 	}
 }

@@ -94,7 +94,7 @@ func pauseHoldsNoLock(t *testing.T, h testDatabase) {
 	run(t, conn, "UNLOCK TABLES")
 	cancel()
 	<-done
-	if sum, err := SumUp(t.Context(), r, wholeTable("paused")); err != nil || sum.Rows != 900 {
+	if sum, err := ChunkChecksum(t.Context(), r, wholeTable("paused")); err != nil || sum.Rows != 900 {
 		t.Errorf("the snapshot is lost: %+v, %v", sum, err)
 	}
 }

@@ -85,7 +85,7 @@ type roundTracker struct {
 // onPrepare prepares for a round, and abandons the previous one.
 func (a *Auditor) onPrepare(_ context.Context, _ paxos.NodeID, req request) (ready, error) {
 	s := a.o.State()
-	if s.Unable == "" && s.Unproved && !req.Prove {
+	if s.Unable == "" && s.Unverified && !req.Verify {
 		s.Unable = "its data is new and not verified yet"
 	}
 	if s.Unable != "" {
@@ -187,7 +187,7 @@ func (a *Auditor) runLocalRound(ctx context.Context, t *localRound, r *Round) {
 		// In a confirming comparison or a repair, discard the checksums that concurrent DDL may
 		// have affected. A first comparison keeps them, because a false difference there only
 		// causes the chunk to be compared again.
-		if r.Check || r.Repair {
+		if r.Confirm || r.Repair {
 			t.res.Sums = certain
 		}
 		if r.Repair && t.err == nil {

@@ -21,7 +21,7 @@ const (
 // parallel. A higher comparison rate gets more sessions. The limit is half the number of CPU cores,
 // but at least two.
 func readersFor(r *Round) int {
-	if r.Check || r.Repair {
+	if r.Confirm || r.Repair {
 		return 1
 	}
 	return max(1, min((r.Rate+readerRate-1)/readerRate, max(2, proc.CPUs()/2), maxReaders, len(r.Chunks)))
@@ -63,7 +63,7 @@ func openSnapshots(ctx context.Context, server Database, n int) (all readers, en
 func (all readers) sumAll(ctx context.Context, r *Round) (Result, error) {
 	n := len(all)
 	if n == 1 {
-		return all[0].sumAll(ctx, r.Chunks, r.Rate, r.Check)
+		return all[0].sumAll(ctx, r.Chunks, r.Rate, r.Confirm)
 	}
 	sums, errs := make([][]Sum, n), make([]error, n)
 	var wg sync.WaitGroup

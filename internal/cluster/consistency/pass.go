@@ -83,7 +83,7 @@ func (a *Auditor) runPass(ctx context.Context, from *checkpoint, req api.AuditRe
 	if !a.o.Readable() {
 		return outcome{err: errOldMembers()}
 	}
-	if a.o.State().Unproved {
+	if a.o.State().Unverified {
 		return outcome{err: api.Refused("unproved", "the master's own data is new and not verified yet", "retry when 'phxsql status' no longer reports this")}
 	}
 	p := a.newPass(a.passes.Add(1))
@@ -324,7 +324,7 @@ func (p *pass) compare(ctx context.Context, chunks []Chunk) error {
 // retried a few times, because DDL or a lock may be the cause. Chunks that still have no checksum
 // are reported.
 func (p *pass) compareOnce(ctx context.Context, chunks []Chunk, check bool) ([]Difference, error) {
-	results, err := p.roundWithRetries(ctx, Round{Check: check, Chunks: chunks})
+	results, err := p.roundWithRetries(ctx, Round{Confirm: check, Chunks: chunks})
 	if err != nil {
 		return nil, err
 	}
@@ -336,7 +336,7 @@ func (p *pass) compareOnce(ctx context.Context, chunks []Chunk, check bool) ([]D
 		if err := retry.Sleep(ctx, passPause); err != nil {
 			return nil, err
 		}
-		r := Round{Check: check}
+		r := Round{Confirm: check}
 		for _, i := range at {
 			r.Chunks = append(r.Chunks, chunks[i])
 		}
@@ -400,7 +400,7 @@ func (p *pass) failed(ctx context.Context, err error) error {
 // against which other members are compared.
 func (p *pass) leads() bool {
 	s := p.a.o.State()
-	return p.a.o.Membership.Leadership().Term == p.leader.Term && (s.Master || s.Proves && (p.verifying != 0 || p.rechecks != 0))
+	return p.a.o.Membership.Leadership().Term == p.leader.Term && (s.Master || s.IsReference && (p.verifying != 0 || p.rechecks != 0))
 }
 
 // advise reports an advisory difference: a difference for which no member is repaired or rebuilt.

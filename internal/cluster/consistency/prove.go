@@ -36,19 +36,19 @@ const verifyRetries = 3
 // object definitions.
 func verifyLimit(from *Cursor) time.Duration { return 2 * roundLimit(from == nil || from.Large) }
 
-// ProveRequest asks the master to compare the next rows of the requesting member with its own rows.
-type ProveRequest struct {
+// VerifyRequest asks the master to compare the next rows of the requesting member with its own rows.
+type VerifyRequest struct {
 	From *Cursor `json:"from,omitempty"` // where to continue; nil starts at the beginning
 	// Recheck, if set, names a table that has differed before. The master then compares that table
 	// again, instead of verifying the member's new data; see the type recheck.
 	Recheck *Table `json:"recheck,omitempty"`
 }
 
-// ProveAnswer is the response to a ProveRequest.
-type ProveAnswer struct {
+// VerifyAnswer is the response to a VerifyRequest.
+type VerifyAnswer struct {
 	Next  *Cursor `json:"next,omitempty"` // nil when all rows have been compared
 	Rows  uint64  `json:"rows"`           // rows compared in this round
-	About int64   `json:"about"`          // estimated total rows; set only for the first request
+	EstimatedRows int64   `json:"about"`          // estimated total rows; set only for the first request
 	// Tables is the number of completed tables, out of TablesTotal.
 	Tables      int `json:"tables,omitempty"`
 	TablesTotal int `json:"tables_total,omitempty"`
@@ -65,12 +65,12 @@ type ProveAnswer struct {
 	Extended bool `json:"extended,omitempty"`
 }
 
-// Prove asks the master to compare the next rows of this node's new data with the master's rows.
-func (a *Auditor) Prove(ctx context.Context, master paxos.NodeID, from *Cursor) (ProveAnswer, error) {
-	return prove(ctx, a.o.Peers, master, ProveRequest{From: from})
+// Verify asks the master to compare the next rows of this node's new data with the master's rows.
+func (a *Auditor) Verify(ctx context.Context, master paxos.NodeID, from *Cursor) (VerifyAnswer, error) {
+	return prove(ctx, a.o.Peers, master, VerifyRequest{From: from})
 }
 
-func prove(ctx context.Context, members *peers.Peers, master paxos.NodeID, req ProveRequest) (ProveAnswer, error) {
+func prove(ctx context.Context, members *peers.Peers, master paxos.NodeID, req VerifyRequest) (VerifyAnswer, error) {
 	from := req.From
 	ctx, cancel := context.WithTimeout(ctx, verifyLimit(from))
 	defer cancel()
@@ -81,19 +81,19 @@ func prove(ctx context.Context, members *peers.Peers, master paxos.NodeID, req P
 			}
 		}
 	}()
-	var ans ProveAnswer
+	var ans VerifyAnswer
 	err := members.Call(ctx, master, callProve, req, &ans)
 	if err == nil && !ans.Extended && ans.Differs == "" && from != nil && descends(from.After) {
-		return ProveAnswer{Next: &Cursor{Table: from.Table}}, nil // restart the table, because an older master may have skipped some of its rows
+		return VerifyAnswer{Next: &Cursor{Table: from.Table}}, nil // restart the table, because an older master may have skipped some of its rows
 	}
 	return ans, err
 }
 
 // onProve verifies the next rows of a member's new data against the local rows.
-func (a *Auditor) onProve(ctx context.Context, from paxos.NodeID, req ProveRequest) (ProveAnswer, error) {
-	ans := ProveAnswer{Extended: true}
+func (a *Auditor) onProve(ctx context.Context, from paxos.NodeID, req VerifyRequest) (VerifyAnswer, error) {
+	ans := VerifyAnswer{Extended: true}
 	switch {
-	case !a.o.State().Proves:
+	case !a.o.State().IsReference:
 		return ans, peers.NotMaster()
 	case from == a.o.Self:
 		return ans, api.BadRequest("prove_self", "a member's data cannot be compared with itself", "")
@@ -110,7 +110,7 @@ func (a *Auditor) onProve(ctx context.Context, from paxos.NodeID, req ProveReque
 	p.verifying = from
 	err := p.listToVerify(ctx, req.From)
 	if err == nil && req.From == nil {
-		ans.About, err = estimate(ctx, a.o.Server)
+		ans.EstimatedRows, err = estimate(ctx, a.o.Server)
 	}
 	if err != nil {
 		return ans, err

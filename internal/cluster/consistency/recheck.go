@@ -53,7 +53,7 @@ func (e *Eligibility) serveRechecks(ctx context.Context) {
 			r, pause = nil, 2*recheckPoll
 			e.recheckWaits.Store(nil)
 		}
-		if len(list) == 0 || s.Unproved || s.Unable != "" {
+		if len(list) == 0 || s.Unverified || s.Unable != "" {
 			continue
 		}
 		if r == nil || !slices.ContainsFunc(list, func(f finding) bool { return f.Table == r.Table }) {
@@ -93,7 +93,7 @@ func (e *Eligibility) recheckStep(ctx context.Context, r *recheck) (done bool, e
 	if r.from == nil && r.Table != allTables {
 		r.from = &Cursor{Table: r.Table} // a master of an earlier release ignores Recheck, but starts at this cursor
 	}
-	ans, err := prove(ctx, e.a.o.Peers, master, ProveRequest{From: r.from, Recheck: &r.Table})
+	ans, err := prove(ctx, e.a.o.Peers, master, VerifyRequest{From: r.from, Recheck: &r.Table})
 	switch {
 	case err != nil:
 		return false, err
@@ -131,8 +131,8 @@ func (e *Eligibility) rechecked(f finding) {
 
 // recheckStep compares the next part of a table that has differed on the requesting member, and returns
 // the response for that member.
-func (p *pass) recheckStep(ctx context.Context, from paxos.NodeID, req ProveRequest) (ProveAnswer, error) {
-	a, ans := p.a, ProveAnswer{Extended: true}
+func (p *pass) recheckStep(ctx context.Context, from paxos.NodeID, req VerifyRequest) (VerifyAnswer, error) {
+	a, ans := p.a, VerifyAnswer{Extended: true}
 	_, p.rate = a.pacer.rates(a.o.Settings())
 	p.rechecks, p.noRetry = from, true
 	if err := p.listToRecheck(ctx, *req.Recheck, req.From); err != nil {

@@ -36,7 +36,7 @@ type recorded struct {
 func (r *Recording) add(round *Round, sums []Sum) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.ended || round.Check || round.Repair || len(sums) != len(round.Chunks) {
+	if r.ended || round.Confirm || round.Repair || len(sums) != len(round.Chunks) {
 		return
 	}
 	if r.chunks+len(sums) > maxRecorded {

@@ -12,7 +12,7 @@ func TestRecordingExcludesRepeatedComparisonsAndRepairs(t *testing.T) {
 	chunks := []Chunk{{Table: Table{"shop", "orders"}}}
 	sums := []Sum{{Rows: 3}}
 	r.add(&Round{ID: "a", Chunks: chunks}, sums)
-	r.add(&Round{ID: "b", Chunks: chunks, Check: true}, sums)
+	r.add(&Round{ID: "b", Chunks: chunks, Confirm: true}, sums)
 	r.add(&Round{ID: "c", Chunks: chunks, Repair: true}, sums)
 	r.add(&Round{ID: "d", Chunks: chunks}, nil)
 	if r.Partial() {

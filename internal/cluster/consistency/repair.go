@@ -249,7 +249,7 @@ func (r *repair) rewrite(ctx context.Context, own map[uint64]int, groups []table
 				return err
 			}
 			own, err = r.insert(ctx, own, groups)
-			if err == nil && !maps.Equal(own, r.masterCounts) && (i == len(groups)-1 || !r.local.Divides()) {
+			if err == nil && !maps.Equal(own, r.masterCounts) && (i == len(groups)-1 || !r.local.UsesDivision()) {
 				return errStillDiffers
 			}
 			return err

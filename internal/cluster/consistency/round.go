@@ -130,7 +130,7 @@ func (p participants) toRead(chunks []Chunk) (members []paxos.NodeID, checksum t
 // members support.
 func (a *Auditor) prepareRound(ctx context.Context, req request, only paxos.NodeID) participants {
 	able := participants{ready: map[paxos.NodeID]ready{}}
-	req.Prove = only != 0
+	req.Verify = only != 0
 	ctx, cancel := context.WithTimeout(ctx, prepareLimit)
 	defer cancel()
 	members := slices.DeleteFunc(a.reachable(), func(id paxos.NodeID) bool { return only != 0 && id != only })
@@ -182,10 +182,10 @@ func (a *Auditor) appendRound(ctx context.Context, own *localRound, r *Round) er
 // request identifies a round in a call to a member.
 type request struct {
 	ID string `json:"id"`
-	// Prove is true if the round verifies a member's new data, for example after a clone. A member
+	// Verify is true if the round verifies a member's new data, for example after a clone. A member
 	// with unverified data takes part only in such rounds. In other rounds, its checksums would not
 	// be independent evidence, because a clone has the same errors as its donor.
-	Prove bool `json:"prove,omitempty"`
+	Verify bool `json:"prove,omitempty"`
 	// Large announces a round with a large chunk.
 	Large bool `json:"large,omitempty"`
 }
@@ -211,5 +211,5 @@ const (
 	callRowSums = "audit_row_sums" // rowsRequest -> RowSums: to the master of a round
 	callRows    = "audit_rows"     // rowsRequest -> rowsAnswer: to the master of a round
 	callNow     = "audit_now"      // api.AuditRequest -> api.AuditResult: to the leader
-	callProve   = "prove"          // ProveRequest -> ProveAnswer: to the master
+	callProve   = "prove"          // VerifyRequest -> VerifyAnswer: to the master
 )

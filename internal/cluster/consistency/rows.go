@@ -60,7 +60,7 @@ func decodeSum(encoded []byte) uint64 {
 }
 
 // RowChecksums returns the checksum of each row of a chunk. It also returns the checksum of the whole
-// chunk, as SumUp computes it.
+// chunk, as ChunkChecksum computes it.
 func RowChecksums(ctx context.Context, s Session, p Chunk) (RowSums, error) {
 	e, sum, err := extentOf(ctx, s, p)
 	if err != nil || sum != (Sum{}) {

@@ -105,11 +105,11 @@ func TestChunkChecksumsDetectSingleChangedRow(t *testing.T) {
 			t.Errorf("%s: %d chunks with %+v", name, chunks, s)
 		}
 	}
-	if s, err := SumUp(t.Context(), conn, Chunk{Table: Table{"one", "none"}}); err != nil || !s.Missing {
+	if s, err := ChunkChecksum(t.Context(), conn, Chunk{Table: Table{"one", "none"}}); err != nil || !s.Missing {
 		t.Errorf("a table that is not there: %+v, %v", s, err)
 	}
 	gone := Chunk{Table: Table{"one", "t1"}, Range: table.Range{Key: []string{"gone"}, After: ints("1")}}
-	if s, err := SumUp(t.Context(), conn, gone); err != nil || s.Unknown == "" {
+	if s, err := ChunkChecksum(t.Context(), conn, gone); err != nil || s.Unknown == "" {
 		t.Errorf("a key that is not there: %+v, %v", s, err)
 	}
 	t.Run("Rules", func(t *testing.T) { rulesDetectChanges(t, conn) })
@@ -303,7 +303,7 @@ func rulesUseSnapshot(t *testing.T, conn, other *sql.Conn) {
 // MySQL version. In each case, the member must report an unknown checksum.
 func unknownToOthers(t *testing.T, conn *sql.Conn, chunks []Chunk) {
 	for _, p := range chunks {
-		old, err := SumUp(t.Context(), conn, p) // SumUp ignores the rule, as releases without rules do
+		old, err := ChunkChecksum(t.Context(), conn, p) // ChunkChecksum ignores the rule, as releases without rules do
 		if !p.extended() && (err != nil || old.Unknown != keyChanged || old.Missing || !strings.Contains(old.Why(p), "release")) {
 			t.Errorf("an older release says of %v: %+v, %v", p.Table, old, err)
 		}
@@ -327,7 +327,7 @@ func total(t *testing.T, conn *sql.Conn, table Table) (sum Sum, chunks int) {
 	from := Cursor{Table: table}
 	for add := ""; ; chunks++ {
 		p := nextChunk(t, conn, from, ChunkRows)
-		s, err := SumUp(t.Context(), conn, p)
+		s, err := ChunkChecksum(t.Context(), conn, p)
 		if err != nil || s.Unknown != "" {
 			t.Fatalf("%v %v: %+v %v", table, p, s, err)
 		}

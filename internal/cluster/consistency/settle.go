@@ -21,12 +21,12 @@ const UnverifiedName = "altered_table_unverified"
 
 const settlePoll = 10 * time.Millisecond
 
-// Settle waits until the target of a planned switchover is ready. A target is ready if it is not
+// AwaitSwitchoverTarget waits until the target of a planned switchover is ready. A target is ready if it is not
 // being repaired, and matches the master in all altered tables. The wait is needed because the
-// switchover makes the target's rows authoritative. Settle returns the target, or an error at the
-// deadline. A target of 0 means any member. In that case, if only some members are ready, Settle
+// switchover makes the target's rows authoritative. AwaitSwitchoverTarget returns the target, or an error at the
+// deadline. A target of 0 means any member. In that case, if only some members are ready, AwaitSwitchoverTarget
 // chooses a ready member.
-func (a *Auditor) Settle(ctx context.Context, to paxos.NodeID, deadline time.Time) (paxos.NodeID, error) {
+func (a *Auditor) AwaitSwitchoverTarget(ctx context.Context, to paxos.NodeID, deadline time.Time) (paxos.NodeID, error) {
 	target, refusal := a.readyTarget(to)
 	if refusal == nil {
 		return target, nil
@@ -44,7 +44,7 @@ func (a *Auditor) Settle(ctx context.Context, to paxos.NodeID, deadline time.Tim
 	return target, nil
 }
 
-// readyTarget checks once whether the target of a switchover is ready; see Settle. It does not
+// readyTarget checks once whether the target of a switchover is ready; see AwaitSwitchoverTarget. It does not
 // validate the request in any other way, because the switchover itself validates it.
 func (a *Auditor) readyTarget(to paxos.NodeID) (paxos.NodeID, *api.Error) {
 	if !a.o.State().Master {
@@ -75,7 +75,7 @@ func (a *Auditor) readyTarget(to paxos.NodeID) (paxos.NodeID, *api.Error) {
 // altered table. It does not block, even during a switchover.
 func (a *Auditor) Unverified(node paxos.NodeID) *api.Error {
 	what := a.altered.unverified(node)
-	if what == "" || !a.o.Settings().Enabled || !a.o.Readable() || a.o.State().Unproved {
+	if what == "" || !a.o.Settings().Enabled || !a.o.Readable() || a.o.State().Unverified {
 		return nil
 	}
 	return api.Refused(UnverifiedName, fmt.Sprintf("node %d may have values that differ from the master's in the altered table %s", node, what),

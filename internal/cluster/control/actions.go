@@ -75,7 +75,7 @@ func (l *loop) execute(a decide.Action) {
 		l.o.Gate.RouteTo(a.Route)
 		l.clients.routed(a.Route)
 	case decide.SetCandidacy:
-		l.o.Consensus.SetCandidacy(a.Candidacy.Able, a.Candidacy.Delay)
+		l.o.Consensus.SetCandidacy(a.Candidacy.Electable, a.Candidacy.Delay)
 		l.lead.setCandidacy(a.Candidacy)
 	case decide.KillEngine:
 		l.kill(a.Reason)

@@ -63,9 +63,9 @@ func (c *Control) PreferCopy(data int, reason string) {
 	c.l.post(func() { c.l.data.prefer(data, reason) })
 }
 
-// Distrust marks the data of a joining node as unverified, so that it will be compared with another
+// MarkUnverified marks the data of a joining node as unverified, so that it will be compared with another
 // member's data.
-func (c *Control) Distrust() { c.l.post(func() { c.l.data.distrust() }) }
+func (c *Control) MarkUnverified() { c.l.post(func() { c.l.data.distrust() }) }
 
 // Verified tells the control loop that this node's data matches the master's. The first argument is
 // the generation number of the data that was verified; the number changes whenever the data is

@@ -17,7 +17,7 @@ func TestServerStalledByFullDiskIsRestarted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)
 		c := &canaries{}
-		l.post(func() { l.o.Canaries = c })
+		l.post(func() { l.o.HealthChecks = c })
 		w.setLead(paxos.Leadership{Leader: 2}, false)
 		settle()
 		w.take()

@@ -53,8 +53,8 @@ func (h *healthState) refresh(o *Options, runs bool, passed time.Duration, now t
 			Hint:   "check the disk of its data directory and its process list",
 		})
 	}
-	if o.Canaries != nil {
-		h.list = append(h.list, o.Canaries.Judge(passed)...)
+	if o.HealthChecks != nil {
+		h.list = append(h.list, o.HealthChecks.Problems(passed)...)
 	}
 	h.updateProbation(now)
 }
@@ -102,7 +102,7 @@ func (h *healthState) hung(o *Options, runs bool, passed time.Duration) bool {
 		if n, ok := o.Busy(); ok {
 			h.idleFrom = &n
 		}
-	case h.silent > o.Canaries.Limit():
+	case h.silent > o.HealthChecks.Limit():
 		n, ok := o.Busy()
 		return ok && n-*h.idleFrom <= idleBusy
 	}
@@ -143,7 +143,7 @@ func (h *healthState) updateProbation(now time.Time) {
 		return
 	}
 	h.list = append(h.list, decide.Problem{
-		Name: "on_probation", Wary: true,
+		Name: "on_probation", Deprioritized: true,
 		Reason: fmt.Sprintf("it was recently unable to lead (%s); recent occurrences: %d", h.lastUnfit, h.probation.Times),
 		Hint:   "no action is needed; other members are preferred as master for another " + left.Truncate(time.Second).String(),
 	})

@@ -14,7 +14,7 @@ type canaries struct {
 }
 
 func (c *canaries) Limit() time.Duration { return 3 * time.Second }
-func (c *canaries) Judge(time.Duration) []decide.Problem {
+func (c *canaries) Problems(time.Duration) []decide.Problem {
 	if p := c.found.Load(); p != nil {
 		return []decide.Problem{*p}
 	}
@@ -36,7 +36,7 @@ func TestHangIsDetectedSoonerOnIdleServer(t *testing.T) {
 		want time.Duration
 	}{{0, 3 * time.Second}, {50 * time.Millisecond, stallLimit}} {
 		used := 10 * time.Second
-		h, o := &healthState{}, &Options{Canaries: &canaries{}, Busy: func() (time.Duration, bool) { used += c.busy; return used, true }}
+		h, o := &healthState{}, &Options{HealthChecks: &canaries{}, Busy: func() (time.Duration, bool) { used += c.busy; return used, true }}
 		silent := time.Duration(0)
 		for !h.hung(o, true, tickSteady) {
 			if silent += tickSteady; silent > time.Minute {
@@ -53,7 +53,7 @@ func TestHangIsDetectedSoonerOnIdleServer(t *testing.T) {
 // progress.
 func TestRestartingServerIsNotReportedAsHung(t *testing.T) {
 	used, busy := 10*time.Second, 10*time.Millisecond
-	h, o := &healthState{}, &Options{Canaries: &canaries{}, Busy: func() (time.Duration, bool) { used += busy; return used, true }}
+	h, o := &healthState{}, &Options{HealthChecks: &canaries{}, Busy: func() (time.Duration, bool) { used += busy; return used, true }}
 	starting := true
 	o.Restarting = func() bool { return starting }
 	for range 1000 {
@@ -95,7 +95,7 @@ func TestRecoveredNodeIsOnProbation(t *testing.T) {
 		t.Errorf("while unhealthy: %s", got)
 	}
 	now = now.Add(time.Second)
-	if got := see(); got != "on_probation " || !h.list[0].Wary || h.list[0].Severe {
+	if got := see(); got != "on_probation " || !h.list[0].Deprioritized || h.list[0].Severe {
 		t.Errorf("after recovery: %+v", h.list)
 	}
 	now = now.Add(decide.FirstProbation)

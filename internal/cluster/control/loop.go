@@ -92,7 +92,7 @@ func (l *loop) serve(ctx context.Context) {
 }
 
 func (l *loop) pace() time.Duration {
-	if (l.lead.view.Self && l.clients.gate != decide.GateOpen && l.outside.view != decide.OutsideFollowed) ||
+	if (l.lead.view.Self && l.clients.gate != decide.GateOpen && l.outside.view != decide.ExternalReplicating) ||
 		l.requests.switchover != nil || l.requests.stopping {
 		return tickMoving
 	}
@@ -132,9 +132,9 @@ func (l *loop) iterate() {
 func (l *loop) view() decide.View {
 	v := decide.View{
 		Self: l.members.self, Member: l.members.member, Role: l.members.role, Wants: l.members.wants, Removed: l.members.removed, Peers: l.members.peers,
-		Outside: l.outside.view, ReadOnly: l.o.ReadOnly != nil && l.o.ReadOnly(),
-		Rank: l.o.rank(l.members.self), Held: l.o.Held != nil && l.o.Held(), Lead: l.lead.view, Epoch: l.lead.epoch, Candidacy: l.lead.candidacy,
-		Engine: l.server.at(l.now), Tail: l.tail.view, Restore: l.data.view, Health: l.health.list,
+		ExternalSource: l.outside.view, ReadOnly: l.o.ReadOnly != nil && l.o.ReadOnly(),
+		Rank: l.o.rank(l.members.self), FailoverBlocked: l.o.FailoverBlocked != nil && l.o.FailoverBlocked(), Lead: l.lead.view, Epoch: l.lead.epoch, Candidacy: l.lead.candidacy,
+		Engine: l.server.at(l.now), Tail: l.tail.view, Rebuild: l.data.view, Health: l.health.list,
 		Gate: l.clients.gate, Drained: l.clients.drained, Reads: l.clients.reads, Route: l.clients.route,
 		Busy: l.work.busy, Failed: l.work.at(l.now),
 		Switch: l.requests.at(l.now), Stopping: l.requests.stopping,

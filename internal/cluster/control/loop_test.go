@@ -216,7 +216,7 @@ func (w *fakeEnv) WaitExecuted(ctx context.Context, _ *gtid.Set) error {
 	return ctx.Err()
 }
 
-// approach fakes Options.Approach, the wait for a switchover's target to catch up. It returns at
+// approach fakes Options.AwaitCatchUp, the wait for a switchover's target to catch up. It returns at
 // once, unless the test has told it to block. The call is not added to the list of recorded
 // actions.
 func (w *fakeEnv) approach(ctx context.Context, _ paxos.NodeID) bool {
@@ -272,8 +272,8 @@ func newTestLoop(t *testing.T) (*fakeEnv, *loop) {
 	w := newFakeEnv()
 	l := newLoop(Options{
 		Self: 1, Consensus: w, Journal: w, Server: w, Tail: w, Gate: w, Restorer: w, Peers: peers.NewTable(), Logger: slog.New(slog.DiscardHandler),
-		Approach: w.approach, AwaitApplied: func(context.Context, paxos.NodeID, paxos.Instance) error { return nil },
-		Heard: func() (paxos.Instance, bool) { return 0, false },
+		AwaitCatchUp: w.approach, AwaitApplied: func(context.Context, paxos.NodeID, paxos.Instance) error { return nil },
+		StartupPosition: func() (paxos.Instance, bool) { return 0, false },
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	go l.serve(ctx)
@@ -315,7 +315,7 @@ func TestClonedMemberIsVerifiedUnderLoad(t *testing.T) {
 			w.chosen, w.lacks, w.has = paxos.Instance(end), server+strconv.Itoa(end), server+strconv.Itoa(executed)
 			w.mu.Unlock()
 			settle()
-			return l.last.Load().Followed
+			return l.last.Load().CaughtUp
 		}
 		l.post(func() { l.succeeded(decide.KindSetAside) })
 		for n := 1; n < before; n += before / 10 {
@@ -361,7 +361,7 @@ func TestGateClosesImmediatelyAfterSessionsDrain(t *testing.T) {
 		w, l := newTestLoop(t)
 		w.elect(1)
 		settle()
-		l.hear(2, peers.Announcement{Able: true})
+		l.hear(2, peers.Announcement{Electable: true})
 		drained := func(yes bool) { w.mu.Lock(); w.drained = yes; w.mu.Unlock() }
 		drained(false)
 		go func() { _ = (&Control{l}).Switchover(t.Context(), 2, switchLimit, switchLimit) }()

@@ -63,7 +63,7 @@ func (o *outage) hear(said *peers.Outage, at time.Time) {
 }
 
 // refresh checks whether any member accepts writes.
-func (o *outage) refresh(opt *Options, lead *leadership, gate decide.Gate, outside decide.Outside, now time.Time) {
+func (o *outage) refresh(opt *Options, lead *leadership, gate decide.Gate, outside decide.ExternalSource, now time.Time) {
 	if outside != decide.OutsideNone { // the cluster replicates from an external server and needs no master
 		*o = outage{}
 		return

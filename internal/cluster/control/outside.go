@@ -3,7 +3,7 @@ package control
 import "github.com/phxsql/phxsql/internal/cluster/decide"
 
 // outside is the state of the cluster's replication from an external server.
-type outside struct{ view decide.Outside }
+type outside struct{ view decide.ExternalSource }
 
 // refresh updates the state of the cluster's replication from an external server. The function
 // argument reads that state from the log; nil means that there is no external source.
@@ -11,7 +11,7 @@ type outside struct{ view decide.Outside }
 // The result is true if that replication has just ended. The leader must then start a new epoch.
 // The imported transactions belong to its current epoch, so only a new epoch is ordered after all
 // of them.
-func (o *outside) refresh(now func() decide.Outside) (ended bool) {
+func (o *outside) refresh(now func() decide.ExternalSource) (ended bool) {
 	if now == nil {
 		return false
 	}

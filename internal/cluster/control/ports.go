@@ -128,10 +128,10 @@ type Gate interface {
 	RouteTo(r decide.Route)
 }
 
-// Canaries are the health checks that detect stalls on this node.
-type Canaries interface {
-	// Judge returns the current problems. Its argument is the time since the previous call.
-	Judge(passed time.Duration) []decide.Problem
+// HealthChecks are the health checks that detect stalls on this node.
+type HealthChecks interface {
+	// Problems returns the current problems. Its argument is the time since the previous call.
+	Problems(passed time.Duration) []decide.Problem
 	// Limit returns how long an operation may stall.
 	Limit() time.Duration
 }
@@ -156,27 +156,27 @@ type Options struct {
 	Gate      Gate
 	Restorer  Restorer
 	Peers     *peers.Table
-	Canaries  Canaries // may be nil
+	HealthChecks  HealthChecks // may be nil
 	Findings  Findings // may be nil
 	Reporter  Reporter
 	Logger    *slog.Logger
 
-	// Approach waits until the target of a switchover has applied most of its backlog, while
-	// clients continue to write. It returns false if the target is too far behind. If Approach is
+	// AwaitCatchUp waits until the target of a switchover has applied most of its backlog, while
+	// clients continue to write. It returns false if the target is too far behind. If AwaitCatchUp is
 	// nil, this step of a switchover is skipped.
-	Approach func(ctx context.Context, to paxos.NodeID) (near bool)
-	// Objection is called during a planned switchover, once the server is read-only. It returns a
+	AwaitCatchUp func(ctx context.Context, to paxos.NodeID) (near bool)
+	// Veto is called during a planned switchover, once the server is read-only. It returns a
 	// reason to abandon the switchover, or the zero Problem. It must not block. May be nil.
-	Objection func(to paxos.NodeID) decide.Problem
+	Veto func(to paxos.NodeID) decide.Problem
 	// AwaitApplied blocks until a member has applied the log through the given position.
 	AwaitApplied func(ctx context.Context, to paxos.NodeID, through paxos.Instance) error
-	// Heard returns a log position at or after everything that was committed before this node
+	// StartupPosition returns a log position at or after everything that was committed before this node
 	// started. It returns false if that position is not known yet. Until the log has been read that
 	// far, a legitimate transaction of the server could be mistaken for an errant one.
-	Heard func() (paxos.Instance, bool)
+	StartupPosition func() (paxos.Instance, bool)
 	// DiskFull reports whether the log is waiting for disk space. May be nil.
 	DiskFull func() bool
-	// Busy returns the server's CPU time. It is nil if Canaries is nil.
+	// Busy returns the server's CPU time. It is nil if HealthChecks is nil.
 	Busy func() (time.Duration, bool)
 	// Restarting reports whether the server is restarting as part of a promotion. May be nil.
 	Restarting func() bool
@@ -186,18 +186,18 @@ type Options struct {
 	// Rank returns a member's position in the operator's preference for the master; 0 is the most
 	// preferred. Nil means no preference.
 	Rank func(paxos.NodeID) int
-	// Held reports whether this node must not take over, because an operator has paused failover
+	// FailoverBlocked reports whether this node must not take over, because an operator has paused failover
 	// and another member is the master. May be nil.
-	Held func() bool
+	FailoverBlocked func() bool
 	// ReadOnly reports whether the cluster must refuse writes, either because it lacks disk space
 	// or because it is in read-only mode. The mode comes from the log as read so far. May be nil.
 	ReadOnly func() bool
-	// Outside returns the state of replication from an external server, as far as the log has been
+	// ExternalSource returns the state of replication from an external server, as far as the log has been
 	// read. May be nil.
-	Outside func() decide.Outside
-	// Expelled reports whether the other members say that this node was removed while it was down.
+	ExternalSource func() decide.ExternalSource
+	// Removed reports whether the other members say that this node was removed while it was down.
 	// May be nil.
-	Expelled func() bool
+	Removed func() bool
 
 	// HasData is set if a data directory exists. Unverified is set if the data is new and has not
 	// been compared with another member's data. FromLog is set if the data directory is empty and

@@ -73,7 +73,7 @@ func (l *loop) refusePromotion(v *decide.View, confirm bool) *api.Error {
 		return api.Refused("target_not_able", "the member cannot apply the log to its rows: "+v.Engine.ReplicaError, cannotApplyHint)
 	case v.Ineligible() == "":
 		return api.Refused("target_eligible", "the member's data does not prevent its promotion", seeStatus)
-	case v.Engine.State != decide.EngineRunning || v.Engine.Errant != "" || v.Restore.Ready:
+	case v.Engine.State != decide.EngineRunning || v.Engine.Errant != "" || v.Rebuild.Ready:
 		return api.Refused("target_not_able", "the member's server is not running, has errant transactions, or is switching to a clone", seeStatus)
 	case !confirm:
 		return api.Refused("confirmation_required",

@@ -34,7 +34,7 @@ func (m *members) refresh(o *Options, leaderless bool) {
 	if !ok {
 		m.role = m.wants
 	}
-	m.removed = !ok && m.role == 0 && !all.Blank() || ok && leaderless && o.Expelled != nil && o.Expelled()
+	m.removed = !ok && m.role == 0 && !all.Blank() || ok && leaderless && o.Removed != nil && o.Removed()
 }
 
 // setPeers records the announced state of the peers.
@@ -52,7 +52,7 @@ func (l *loop) refresh(now time.Time) {
 	passed := min(now.Sub(l.refreshedAt), 4*tickSteady) // this process may have been paused
 	l.now, l.refreshedAt = now, now
 	l.members.refresh(&l.o, l.lead.view.Leader == 0)
-	if l.outside.refresh(l.o.Outside) {
+	if l.outside.refresh(l.o.ExternalSource) {
 		l.lead.endEpoch()
 		l.server.hasApplied(false)
 	}
@@ -115,7 +115,7 @@ func (l *loop) refreshEpoch() {
 		l.waitApplied()
 	}
 	if !l.caughtUp {
-		all, known := l.o.Heard()
+		all, known := l.o.StartupPosition()
 		l.caughtUp = known && read >= all
 	}
 }
@@ -171,9 +171,9 @@ func (l *loop) others() []decide.Peer {
 		a, age, ok := l.o.Peers.Get(m.ID, l.now)
 		p := decide.Peer{ID: m.ID, Role: m.Role, Alive: ok && age < peers.AliveFor, Declined: l.lead.hasDeclined(m.ID, l.now)}
 		if p.Alive {
-			p.Able, p.Wary, p.Gate, p.Behind, p.Near = a.Able, a.Wary, a.Member.Master, a.Member.LagTransactions, a.Near
+			p.Electable, p.Deprioritized, p.Gate, p.Behind, p.Near = a.Electable, a.Deprioritized, a.Member.Master, a.Member.LagTransactions, a.Near
 			p.Unverified = a.Unverified
-			p.Rank, p.Barred = l.o.rank(m.ID), l.o.Peers.Barred(m.ID, l.o.lease(), l.now)
+			p.Rank, p.ElectableIn = l.o.rank(m.ID), l.o.Peers.ElectableIn(m.ID, l.o.lease(), l.now)
 			p.Rebuilding = slices.ContainsFunc(a.Member.Problems, func(p api.Problem) bool { return p.Name == decide.Rebuilding })
 			p.Current = l.lead.epochAt != 0 && a.Counted >= l.lead.epochAt
 		}

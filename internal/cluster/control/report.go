@@ -24,10 +24,10 @@ type Reporter struct {
 	Commit func(f func(gtid.GTID))
 	// SetMaster records that this node has become, or has ceased to be, the master of an epoch.
 	SetMaster func(epoch uint64, open bool)
-	// Judge determines which in-doubt transactions of a crashed or killed mysqld were committed in
+	// ResolveInDoubt determines which in-doubt transactions of a crashed or killed mysqld were committed in
 	// the replicated log. The parameter engine is the server's current GTID set, or nil if it is
 	// unknown.
-	Judge func(newest uint64, through paxos.Instance, log, engine *gtid.Set)
+	ResolveInDoubt func(newest uint64, through paxos.Instance, log, engine *gtid.Set)
 }
 
 // reports records the loop's events.
@@ -193,12 +193,12 @@ func (r *reports) unable(h *healthState, epoch uint64) {
 	r.unfit = names
 }
 
-// judge determines, through Reporter.Judge, which in-doubt transactions of a crashed or killed
+// judge determines, through Reporter.ResolveInDoubt, which in-doubt transactions of a crashed or killed
 // mysqld were committed. The parameter engine is the server's GTID set, or nil if it is unknown.
 func (r *reports) judge(j Journal, engine *gtid.Set) {
-	if r.to.Judge == nil {
+	if r.to.ResolveInDoubt == nil {
 		return
 	}
 	through, newest, _ := j.Position()
-	r.to.Judge(newest, through, j.Executed(), engine)
+	r.to.ResolveInDoubt(newest, through, j.Executed(), engine)
 }

@@ -59,7 +59,7 @@ func (l *loop) refreshRowsDiffer() {
 // master's data is always the reference. In a cluster that replicates from an external server, the
 // data of a leader that an operator has promoted is the reference too.
 func (l *loop) authoritative() bool {
-	return l.clients.gate == decide.GateOpen || l.data.accepted && l.lead.view.Self && l.outside.view == decide.OutsideFollowed
+	return l.clients.gate == decide.GateOpen || l.data.accepted && l.lead.view.Self && l.outside.view == decide.ExternalReplicating
 }
 
 // trustData marks the data of a node that has become authoritative as verified and correct.

@@ -91,7 +91,7 @@ func describe(s *Snapshot) string {
 	if s.Unverified {
 		text += fmt.Sprintf(", data %d unverified", s.Data)
 	}
-	if s.Unverified && s.Followed {
+	if s.Unverified && s.CaughtUp {
 		text += ", followed"
 	}
 	if s.Unverified && s.FromLog {
@@ -112,7 +112,7 @@ func (s *scenario) command(what string, args []string) (said string, err error) 
 	case "lapse":
 		w.setLead(w.Leadership(), false)
 	case "hear":
-		a := peers.Announcement{Able: true}
+		a := peers.Announcement{Electable: true}
 		a.Member.Master = args[1] == "master"
 		if args[1] == "counted" {
 			a.Counted = w.Chosen()

@@ -24,7 +24,7 @@ type Snapshot struct {
 
 	Data       int    // generation of the server's data; reports about other generations are ignored
 	Unverified bool   // the data is new and has not been compared with the master's yet
-	Followed   bool   // the new data has caught up with the log
+	CaughtUp   bool   // the new data has caught up with the log
 	FromLog    bool   // the new data started empty and is filled from the log
 	Skipped    string // see Control.Skipped; empty if no skipped transaction is known
 
@@ -36,7 +36,7 @@ func (l *loop) publish() {
 	s := &Snapshot{
 		View: l.view(), Seen: l.server.seen, Applied: l.server.applied.through,
 		Lag: l.server.applied.lag(l.now), Counted: l.server.counted, Problems: l.problems,
-		Data: l.data.generation, Unverified: l.data.unverified, Followed: l.data.followed, FromLog: l.data.fromLog,
+		Data: l.data.generation, Unverified: l.data.unverified, CaughtUp: l.data.followed, FromLog: l.data.fromLog,
 		Skipped: l.data.gap, outage: l.outage, Unresponsive: l.health.silent > unresponsiveAfter,
 	}
 	old := l.last.Swap(s)
@@ -61,7 +61,7 @@ type announcedState struct {
 
 func (s *Snapshot) announcedState() announcedState {
 	n := announcedState{
-		gate: s.View.Gate, able: s.View.Candidacy.Able, reads: s.View.Reads, leader: s.View.Lead.Leader, epoch: s.View.Epoch.Newest, state: s.State(),
+		gate: s.View.Gate, able: s.View.Candidacy.Electable, reads: s.View.Reads, leader: s.View.Lead.Leader, epoch: s.View.Epoch.Newest, state: s.State(),
 		silent: s.Unresponsive,
 	}
 	if s.View.Engine.Behind == 0 {
@@ -83,20 +83,20 @@ func (s *Snapshot) InMode(readOnly bool) bool {
 	return readOnly && v.Engine.Fenced || !readOnly && v.Engine.Writable
 }
 
-// Whole reports whether this node's log and data are both intact, so that neither needs a rebuild.
-func (s *Snapshot) Whole() bool {
-	return s.View.Restore.Need == decide.NeedNothing && !s.View.Restore.Ready
+// Intact reports whether this node's log and data are both intact, so that neither needs a rebuild.
+func (s *Snapshot) Intact() bool {
+	return s.View.Rebuild.Need == decide.NeedNothing && !s.View.Rebuild.Ready
 }
 
 // Repairing reports whether this node is out of service until its rows have been repaired.
 func (s *Snapshot) Repairing() bool {
-	return s.View.Restore.Differs != "" && !s.Unverified && s.Whole() && s.View.Engine.Replica == decide.ReplicaRunning
+	return s.View.Rebuild.Differs != "" && !s.Unverified && s.Intact() && s.View.Engine.Replica == decide.ReplicaRunning
 }
 
-// Wary reports whether this node has a lower election priority, because of unverified data or a
+// Deprioritized reports whether this node has a lower election priority, because of unverified data or a
 // health problem.
-func (s *Snapshot) Wary() bool {
-	return s.Unverified || slices.ContainsFunc(s.View.Health, func(p decide.Problem) bool { return p.Wary })
+func (s *Snapshot) Deprioritized() bool {
+	return s.Unverified || slices.ContainsFunc(s.View.Health, func(p decide.Problem) bool { return p.Deprioritized })
 }
 
 // State returns the node's state as shown in the admin API.
@@ -120,15 +120,15 @@ func (s *Snapshot) State() api.State {
 			return api.StatePromoting
 		}
 		return api.StateDemoting
-	case v.Lead.Self && v.Engine.State == decide.EngineRunning && v.Outside == decide.OutsideNone && v.Ineligible() == "":
+	case v.Lead.Self && v.Engine.State == decide.EngineRunning && v.ExternalSource == decide.OutsideNone && v.Ineligible() == "":
 		return api.StatePromoting
 	case v.Engine.Replica == decide.ReplicaBroken && !v.Engine.Retrying:
 		return api.StateFaulty
 	case v.Engine.State != decide.EngineRunning || v.Engine.Replica != decide.ReplicaRunning:
 		return api.StateStarting
-	case v.Restore.Unverified && !s.Followed:
+	case v.Rebuild.Unverified && !s.CaughtUp:
 		return api.StateStarting
-	case v.Restore.Unverified || v.Restore.Differs != "":
+	case v.Rebuild.Unverified || v.Rebuild.Differs != "":
 		return api.StateVerifying
 	}
 	return api.StateFollower

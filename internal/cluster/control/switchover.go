@@ -58,7 +58,7 @@ func (p *requests) accept(target paxos.NodeID) {
 // while clients continue to write. That shortens the later pause in writes. A target that has not
 // caught up after half of the timeout counts as too far behind.
 func (s *switchover) begin(ctx context.Context, o *Options, loop inbox, now time.Time) {
-	if o.Approach == nil {
+	if o.AwaitCatchUp == nil {
 		s.approached(false, now)
 		return
 	}
@@ -66,7 +66,7 @@ func (s *switchover) begin(ctx context.Context, o *Options, loop inbox, now time
 	s.approach = cancel
 	go func() {
 		defer cancel()
-		near := o.Approach(ctx, s.target)
+		near := o.AwaitCatchUp(ctx, s.target)
 		loop.post(func() { s.approached(!near, time.Now()) })
 	}()
 }
@@ -192,8 +192,8 @@ func (l *loop) writesDrained() {
 		return
 	}
 	sw := l.requests.switchover
-	if l.o.Objection != nil {
-		if p := l.o.Objection(sw.target); p.Name != "" {
+	if l.o.Veto != nil {
+		if p := l.o.Veto(sw.target); p.Name != "" {
 			l.endSwitchover(p)
 			return
 		}

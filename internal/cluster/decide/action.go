@@ -250,7 +250,7 @@ func (a HandOver) String() string {
 	return fmt.Sprintf("%s to=%d reason=%q", a.Kind(), a.To, a.Reason)
 }
 func (a SetCandidacy) String() string {
-	return fmt.Sprintf("%s able=%v delay=%v", a.Kind(), a.Candidacy.Able, a.Candidacy.Delay.Round(time.Millisecond))
+	return fmt.Sprintf("%s able=%v delay=%v", a.Kind(), a.Candidacy.Electable, a.Candidacy.Delay.Round(time.Millisecond))
 }
 func (a RouteTo) String() string          { return fmt.Sprintf("%s %s", a.Kind(), a.Route) }
 func (a AcceptSwitchover) String() string { return fmt.Sprintf("%s target=%d", a.Kind(), a.Target) }
@@ -270,7 +270,7 @@ func (r Route) String() string {
 		return "local"
 	case RouteRemote:
 		return fmt.Sprintf("remote node=%d", r.Node)
-	case RouteOutside:
+	case RouteExternal:
 		return "outside"
 	}
 	return "none"

@@ -53,9 +53,9 @@ func (c *checker) action(a Action) error {
 	readWrite := rule{!v.ReadOnly, "the cluster is read-only"}
 	switch a := a.(type) {
 	case OpenReads:
-		return verify(rule{v.Restore.Differs == "" && !v.Restore.Unverified, "the data differs or is unverified"})
+		return verify(rule{v.Rebuild.Differs == "" && !v.Rebuild.Unverified, "the data differs or is unverified"})
 	case SetCandidacy:
-		return verify(rule{!a.Candidacy.Able || v.Ineligible() == "", "this node is ineligible"})
+		return verify(rule{!a.Candidacy.Electable || v.Ineligible() == "", "this node is ineligible"})
 	case CloseGate:
 		c.closed = true
 	case OpenGate:
@@ -85,15 +85,15 @@ func (c *checker) action(a Action) error {
 		return verify(rule{e.State == EngineStopped || (e.State == EngineCrashed && e.Wait <= 0), "wrong state"})
 	case FetchCopy:
 		return verify(running, clean, rule{c.closed, "the gate is not closed"}, rule{v.Tail == TailOff && e.Replica == ReplicaOff, "the server is in use"},
-			rule{v.Restore.Need == NeedCopy, "no copy is needed"})
+			rule{v.Rebuild.Need == NeedCopy, "no copy is needed"})
 	case AdoptCopy:
-		return verify(clean, rule{v.Restore.Ready, "there is no copy"}, rule{down(e.State), "the server is not down"})
+		return verify(clean, rule{v.Rebuild.Ready, "there is no copy"}, rule{down(e.State), "the server is not down"})
 	case SetAside:
-		return verify(clean, rule{v.Restore.Need == NeedFresh && !v.Restore.Ready, "the data is not damaged"},
+		return verify(clean, rule{v.Rebuild.Need == NeedFresh && !v.Rebuild.Ready, "the data is not damaged"},
 			rule{down(e.State), "the server is not down"},
 			rule{!v.Lead.Self, "this node is the leader"})
 	case RepositionLog:
-		return verify(clean, rule{!v.Lead.Self, "this node is the leader"}, rule{v.Restore.Need == NeedReposition, "the log needs no repositioning"})
+		return verify(clean, rule{!v.Lead.Self, "this node is the leader"}, rule{v.Rebuild.Need == NeedReposition, "the log needs no repositioning"})
 	case DetachTail:
 		return verify(clean)
 	case ProposeEpoch:
@@ -110,7 +110,7 @@ func (c *checker) mayPromote() rule {
 		return rule{false, "this node is ineligible"}
 	}
 	return rule{v.Member && v.Role == paxos.Voter && v.current() && v.Engine.Applied &&
-		v.Engine.Replica == ReplicaOff && v.Engine.Errant == "" && !v.Stopping && v.Outside == OutsideNone,
+		v.Engine.Replica == ReplicaOff && v.Engine.Errant == "" && !v.Stopping && v.ExternalSource == OutsideNone,
 		"not the leader of the newest epoch with everything executed"}
 }
 

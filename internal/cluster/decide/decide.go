@@ -123,7 +123,7 @@ func (v *View) closeReason() string {
 		return "this node is not a voting member"
 	case v.Stopping:
 		return "this node is stopping"
-	case v.Outside != OutsideNone:
+	case v.ExternalSource != OutsideNone:
 		return "the cluster replicates from another server"
 	case !v.Lead.Self:
 		return "leadership is lost"
@@ -202,7 +202,7 @@ func (p *plan) stepNonVoter() {
 			return
 		}
 		p.doSlow(StopEngine{})
-	case v.Restore.Need == NeedReposition && !v.Engine.Dirty && !v.Lead.Self:
+	case v.Rebuild.Need == NeedReposition && !v.Engine.Dirty && !v.Lead.Self:
 		p.doSlow(RepositionLog{})
 	}
 }
@@ -211,7 +211,7 @@ func (p *plan) stepNonVoter() {
 // no rebuild is needed, or if the rebuild must be postponed.
 func (p *plan) rebuild() bool {
 	v := p.v
-	r := v.Restore
+	r := v.Rebuild
 	switch {
 	case !v.replacingData():
 		return false
@@ -352,11 +352,11 @@ func (p *plan) reads() {
 		reason = "the server is not running"
 	case v.Engine.Errant != "":
 		reason = "the server has diverged"
-	case v.Restore.Differs != "":
+	case v.Rebuild.Differs != "":
 		reason = "the server's data differs from the master's"
-	case v.Restore.active() && !v.hasOnlyCopy():
+	case v.Rebuild.active() && !v.hasOnlyCopy():
 		reason = "the server's data is being replaced"
-	case v.Restore.Unverified:
+	case v.Rebuild.Unverified:
 		reason = "the server's data is new and has not been verified against another member yet"
 	}
 	switch {
@@ -371,16 +371,16 @@ func (p *plan) reads() {
 func (p *plan) candidacy() {
 	v := p.v
 	_, severe := v.severe()
-	want := Candidacy{Able: v.Member && v.Role == paxos.Voter && !v.Stopping && !severe &&
+	want := Candidacy{Electable: v.Member && v.Role == paxos.Voter && !v.Stopping && !severe &&
 		v.Engine.State == EngineRunning && v.Engine.Errant == "" && !v.replacingData() && v.Ineligible() == "" &&
-		(v.Lead.Self || !v.Held && (v.Engine.Replica == ReplicaRunning || v.Engine.Retrying) && !(v.Restore.Unverified && v.hasBetterCandidate()))}
-	if want.Able && !v.Lead.Self {
+		(v.Lead.Self || !v.FailoverBlocked && (v.Engine.Replica == ReplicaRunning || v.Engine.Retrying) && !(v.Rebuild.Unverified && v.hasBetterCandidate()))}
+	if want.Electable && !v.Lead.Self {
 		want.Delay = min(maxDelay, time.Duration(v.Engine.Behind)*time.Second/applyRate).Truncate(delayStep)
 		want.Delay = min(maxDelay, want.Delay+time.Duration(v.Rank)*rankDelay)
 		if v.deprioritized() {
 			want.Delay = maxDelay // let other members be elected first
 		}
-		if v.Restore.Unverified && !v.Restore.Accepted {
+		if v.Rebuild.Unverified && !v.Rebuild.Accepted {
 			want.Delay = maxDelay + unverifiedDelay // wait even longer than deprioritized members
 		}
 	}
@@ -393,9 +393,9 @@ func (p *plan) candidacy() {
 func (p *plan) route() {
 	v := p.v
 	want := Route{}
-	if v.Member && v.Outside == OutsideFollowed {
-		want = Route{Kind: RouteOutside}
-	} else if v.Outside != OutsideNone { // set no route, so that new sessions wait for a master
+	if v.Member && v.ExternalSource == ExternalReplicating {
+		want = Route{Kind: RouteExternal}
+	} else if v.ExternalSource != OutsideNone { // set no route, so that new sessions wait for a master
 	} else if v.Lead.Self {
 		if p.opening || (v.Gate == GateOpen && !p.closing) {
 			want = Route{Kind: RouteLocal}

@@ -13,7 +13,7 @@ import (
 // wait, or the cluster would have no master until that period is over.
 
 // electableIn returns how long it will be until the target of a switchover can be elected. A member
-// that has restarted stays out of elections for a while (Peer.Barred). That period must be over for
+// that has restarted stays out of elections for a while (Peer.ElectableIn). That period must be over for
 // the target and for a majority of the voters.
 func (v *View) electableIn(target Peer) time.Duration {
 	voters, waits := 1, []time.Duration{0} // the leader itself
@@ -22,11 +22,11 @@ func (v *View) electableIn(target Peer) time.Duration {
 			continue
 		}
 		if voters++; p.Alive {
-			waits = append(waits, p.Barred)
+			waits = append(waits, p.ElectableIn)
 		}
 	}
 	slices.Sort(waits)
-	return max(target.Barred, waits[min(voters/2, len(waits)-1)])
+	return max(target.ElectableIn, waits[min(voters/2, len(waits)-1)])
 }
 
 // switchReserve is the time that must remain for a switchover itself after waiting for its target.
@@ -43,7 +43,7 @@ func (v *View) electableInTime(target Peer) bool {
 // member is therefore chosen only if the operator prefers it, or if no other member is ready.
 func (v *View) switchTarget() paxos.NodeID {
 	best, _ := v.peer(v.best())
-	if later, ok := v.peer(v.bestOf(v.electableInTime)); ok && (best.Barred > 0 || later.Rank < best.Rank) {
+	if later, ok := v.peer(v.bestOf(v.electableInTime)); ok && (best.ElectableIn > 0 || later.Rank < best.Rank) {
 		return later.ID
 	}
 	return best.ID

@@ -11,7 +11,7 @@ import (
 func TestSwitchoverWaitsForRestartedMembers(t *testing.T) {
 	const soon, late = time.Second, time.Minute
 	for name, c := range map[string]struct {
-		barred            []time.Duration // Peer.Barred for members 2, 3, and so on
+		barred            []time.Duration // Peer.ElectableIn for members 2, 3, and so on
 		target, preferred paxos.NodeID
 		want              string
 	}{
@@ -27,7 +27,7 @@ func TestSwitchoverWaitsForRestartedMembers(t *testing.T) {
 		v := View{Self: 1, Gate: GateOpen, Switch: &Switchover{Target: c.target, Left: 15 * time.Second}}
 		v.Lead.Self, v.Epoch.State, v.Epoch.Node = true, EpochChosen, 1
 		for i, barred := range c.barred {
-			peer := Peer{ID: paxos.NodeID(i + 2), Role: paxos.Voter, Alive: true, Able: true, Barred: barred}
+			peer := Peer{ID: paxos.NodeID(i + 2), Role: paxos.Voter, Alive: true, Electable: true, ElectableIn: barred}
 			if peer.ID != c.preferred {
 				peer.Rank = 1
 			}

@@ -11,12 +11,12 @@ import (
 // chosen it. A node is also eligible once its server has been made writable, because the data of a
 // writable server is authoritative.
 func (v *View) Ineligible() string {
-	switch r := v.Restore; {
+	switch r := v.Rebuild; {
 	case v.Engine.Dirty || r.Accepted:
 		return ""
 	case r.Differs != "":
 		return r.Differs
-	case r.Unverified && v.Outside == OutsideNone && v.verifiedMayReturn():
+	case r.Unverified && v.ExternalSource == OutsideNone && v.verifiedMayReturn():
 		// While the cluster replicates from an external server, a member with unverified data may
 		// lead, because the leader does not become the master during that time.
 		return "its data is new and has not been verified against a master, and a member with verified data may return"
@@ -31,5 +31,5 @@ func (v *View) verifiedMayReturn() bool {
 
 // Replaceable reports whether another member is the master or could become the master.
 func (v *View) Replaceable() bool {
-	return slices.ContainsFunc(v.Peers, func(p Peer) bool { return p.Role == paxos.Voter && p.Alive && (p.Able || p.Gate) })
+	return slices.ContainsFunc(v.Peers, func(p Peer) bool { return p.Role == paxos.Voter && p.Alive && (p.Electable || p.Gate) })
 }

@@ -72,13 +72,13 @@ func (m *model) done() {
 	case KindStartEngine:
 		e.State = EngineRunning
 	case KindFetchCopy:
-		v.Restore.Ready = true
+		v.Rebuild.Ready = true
 	case KindSetAside:
-		v.Restore, e.State, e.Crashes = Rebuild{}, EngineStopped, 0
+		v.Rebuild, e.State, e.Crashes = Rebuild{}, EngineStopped, 0
 	case KindAdoptCopy:
-		v.Restore, e.State, e.Errant = Rebuild{}, EngineStopped, ""
+		v.Rebuild, e.State, e.Errant = Rebuild{}, EngineStopped, ""
 	case KindRepositionLog:
-		v.Restore.Need = NeedNothing
+		v.Rebuild.Need = NeedNothing
 	case KindStartReplica:
 		e.Replica = ReplicaRunning
 	case KindStopReplica:
@@ -195,27 +195,27 @@ func (m *model) setMore(key, val string, n uint64, yes bool, d time.Duration) er
 	case "errant":
 		v.Engine.Errant = val
 	case "need":
-		v.Restore.Need, v.Restore.Reason = map[string]Need{"place": NeedReposition, "copy": NeedCopy, "fresh": NeedFresh}[val], "it lacks what no log has"
+		v.Rebuild.Need, v.Rebuild.Reason = map[string]Need{"place": NeedReposition, "copy": NeedCopy, "fresh": NeedFresh}[val], "it lacks what no log has"
 	case "outside": // the state of replication from an external server
-		now := map[string]Outside{"none": OutsideNone, "followed": OutsideFollowed, "leaves": OutsideCutover}[val]
+		now := map[string]ExternalSource{"none": OutsideNone, "followed": ExternalReplicating, "leaves": OutsideCutover}[val]
 		if now == OutsideNone { // the end of external replication ends the epoch, as in package control
 			v.Epoch.State, v.Engine.Applied = EpochEnded, false
 		}
-		v.Outside = now
+		v.ExternalSource = now
 	case "read-only":
 		v.ReadOnly = yes
 	case "held":
-		v.Held = yes
+		v.FailoverBlocked = yes
 	case "rank":
 		v.Rank = int(n)
 	case "lasted":
-		v.Restore.Lasted = d
+		v.Rebuild.Lasted = d
 	case "unproved":
-		v.Restore.Unverified = yes
+		v.Rebuild.Unverified = yes
 	case "differs":
-		v.Restore.Differs = val
+		v.Rebuild.Differs = val
 	case "accepted":
-		v.Restore.Accepted = yes
+		v.Rebuild.Accepted = yes
 	case "tail":
 		if val == "failed" {
 			v.Tail, v.Epoch.State = TailFailed, EpochEnded
@@ -237,9 +237,9 @@ func (m *model) setMore(key, val string, n uint64, yes bool, d time.Duration) er
 	case "well":
 		v.Health = nil
 	case "on-probation":
-		v.Health = []Problem{{Name: "on_probation", Reason: "it was unfit a moment ago", Wary: true}}
+		v.Health = []Problem{{Name: "on_probation", Reason: "it was unfit a moment ago", Deprioritized: true}}
 	case "disk-low":
-		v.Health = []Problem{{Name: "disk_low", Reason: "the disk is almost full", Wary: true, Yield: true}}
+		v.Health = []Problem{{Name: "disk_low", Reason: "the disk is almost full", Deprioritized: true, Yield: true}}
 	case "sick":
 		v.Health = []Problem{{Name: "disk_stall", Reason: "the log's disk does not answer", Severe: true}}
 	default:
@@ -258,9 +258,9 @@ func (m *model) peer(line string) {
 		case w == "alive":
 			p.Alive = true
 		case w == "able":
-			p.Able = true
+			p.Electable = true
 		case w == "wary":
-			p.Wary = true
+			p.Deprioritized = true
 		case w == "gate":
 			p.Gate = true
 		case w == "applied":

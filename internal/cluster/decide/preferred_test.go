@@ -9,10 +9,10 @@ import (
 // The operator's preference applies only among healthy members with little lag.
 func TestMasterPreferenceAppliesOnlyToHealthyMembers(t *testing.T) {
 	healthy := func(id paxos.NodeID, rank int, behind uint64) Peer {
-		return Peer{ID: id, Role: paxos.Voter, Alive: true, Able: true, Rank: rank, Behind: behind}
+		return Peer{ID: id, Role: paxos.Voter, Alive: true, Electable: true, Rank: rank, Behind: behind}
 	}
 	wary := healthy(3, 0, 0)
-	wary.Wary = true
+	wary.Deprioritized = true
 	for name, c := range map[string]struct {
 		peers []Peer
 		want  paxos.NodeID

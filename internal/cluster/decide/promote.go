@@ -17,7 +17,7 @@ func (p *plan) lead() {
 	if to := v.lessLaggedPeer(); to != 0 && p.stepDownTo(to, "this server has a larger backlog than another member") {
 		return
 	}
-	if v.Restore.Unverified && !v.Engine.Dirty && v.Switch == nil && p.yieldIfBetter("its data has not been verified against another member yet") {
+	if v.Rebuild.Unverified && !v.Engine.Dirty && v.Switch == nil && p.yieldIfBetter("its data has not been verified against another member yet") {
 		return
 	}
 	if !v.current() && v.Epoch.State != EpochProposed {
@@ -32,7 +32,7 @@ func (p *plan) lead() {
 	if !p.engineUp() || v.Engine.Errant != "" {
 		return
 	}
-	if v.Outside != OutsideNone {
+	if v.ExternalSource != OutsideNone {
 		p.followExternal()
 		return
 	}
@@ -132,7 +132,7 @@ func (p *plan) stepDownTo(to paxos.NodeID, reason string) bool {
 // little lag. The result is true if the transfer is planned.
 func (p *plan) yieldIfBetter(reason string) bool {
 	to, ok := p.v.peer(p.v.best())
-	if !ok || to.Wary || !to.nearlyCaughtUp() {
+	if !ok || to.Deprioritized || !to.nearlyCaughtUp() {
 		return false
 	}
 	return p.stepDown(reason)
@@ -197,7 +197,7 @@ func (v *View) validateSwitchover() (paxos.NodeID, Problem) {
 	case !t.Alive:
 		return 0, Problem{Name: "target_down", Reason: "there has been no recent contact with the target",
 			Hint: "start it, or check the network between the members"}
-	case !t.Able:
+	case !t.Electable:
 		return 0, Problem{Name: "target_not_able", Reason: "the target reports that it cannot lead", Hint: "see its problems in 'phxsql status'"}
 	case !t.nearlyCaughtUp():
 		return 0, targetBehind
@@ -226,7 +226,7 @@ func (v *View) switchOutcome() (bool, Problem) {
 		return false, Problem{} // the transfer is in progress
 	case s.TooFarBehind && v.Gate == GateOpen:
 		return true, targetBehind
-	case !t.Alive || !t.Able:
+	case !t.Alive || !t.Electable:
 		return true, Problem{Name: "target_lost", Reason: "the target has become unable to lead", Hint: "see its problems in 'phxsql status'"}
 	case t.Declined:
 		return true, Problem{Name: "target_declined", Reason: "the target did not take leadership", Hint: "check its log, then retry"}

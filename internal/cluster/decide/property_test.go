@@ -23,7 +23,7 @@ func left(t *rapid.T, name string) time.Duration {
 func anyView(t *rapid.T) View {
 	v := View{
 		Self: 1, Member: yes(t, "member"), Role: pick[paxos.Role](t, "role", 3) + 1,
-		Outside:  rapid.SampledFrom([]Outside{OutsideNone, OutsideNone, OutsideFollowed, OutsideCutover}).Draw(t, "outside"),
+		ExternalSource:  rapid.SampledFrom([]ExternalSource{OutsideNone, OutsideNone, ExternalReplicating, OutsideCutover}).Draw(t, "outside"),
 		ReadOnly: yes(t, "read-only"),
 		Lead: Lead{
 			Leader: paxos.NodeID(rapid.IntRange(0, 3).Draw(t, "leader")),
@@ -44,7 +44,7 @@ func anyView(t *rapid.T) View {
 		},
 		Tail: pick[Tail](t, "tail", 3), Gate: pick[Gate](t, "gate", 3), Drained: yes(t, "drained"), Reads: yes(t, "reads"),
 		Stopping: rapid.IntRange(0, 7).Draw(t, "stopping") == 0, StopLeft: left(t, "stop-left"),
-		Restore: Rebuild{
+		Rebuild: Rebuild{
 			Need:  rapid.SampledFrom([]Need{NeedNothing, NeedNothing, NeedReposition, NeedCopy, NeedFresh}).Draw(t, "need"),
 			Ready: rapid.IntRange(0, 5).Draw(t, "copied") == 0, Unverified: rapid.IntRange(0, 3).Draw(t, "unproved") == 0,
 			Differs: rapid.SampledFrom([]string{"", "", "", "rows"}).Draw(t, "differs"), Accepted: rapid.IntRange(0, 3).Draw(t, "chosen") == 0,
@@ -61,7 +61,7 @@ func anyView(t *rapid.T) View {
 	}
 	for id := paxos.NodeID(2); id <= 3; id++ {
 		v.Peers = append(v.Peers, Peer{
-			ID: id, Role: pick[paxos.Role](t, "peer-role", 3) + 1, Alive: yes(t, "alive"), Able: yes(t, "able"),
+			ID: id, Role: pick[paxos.Role](t, "peer-role", 3) + 1, Alive: yes(t, "alive"), Electable: yes(t, "able"),
 			Gate: yes(t, "peer-gate"), Applied: yes(t, "peer-applied"), Declined: yes(t, "declined"),
 			Unverified: yes(t, "peer-unproved"), Current: yes(t, "current"),
 			Near: yes(t, "near"), Behind: uint64(rapid.IntRange(0, 9000).Draw(t, "peer-behind")),
@@ -96,7 +96,7 @@ func TestInvariantsHoldForAnyView(t *testing.T) {
 				reads = false
 			}
 		}
-		if reads && (v.Restore.Unverified || v.Restore.Differs != "") {
+		if reads && (v.Rebuild.Unverified || v.Rebuild.Differs != "") {
 			t.Fatalf("a node serves data that differs or is unverified: %v", acts)
 		}
 		if gate != GateClosed && (!v.Lead.Self || !v.Lead.Lease || !v.current()) {
@@ -127,7 +127,7 @@ func (m *model) disturb(t *rapid.T) {
 		v.Lead.Lease = v.Lead.Self && yes(t, "lease")
 	case 8:
 		v.Peers = []Peer{{
-			ID: 2, Role: paxos.Voter, Alive: yes(t, "alive"), Able: yes(t, "able"), Gate: v.Lead.Leader == 2,
+			ID: 2, Role: paxos.Voter, Alive: yes(t, "alive"), Electable: yes(t, "able"), Gate: v.Lead.Leader == 2,
 			Applied: yes(t, "peer-applied"), Declined: yes(t, "declined"),
 		}}
 	case 9:
@@ -219,7 +219,7 @@ func TestBacklogDoesNotCauseEndlessLeadershipTransfers(t *testing.T) {
 			}
 			for id := range backlog {
 				if id != leader {
-					v.Peers = append(v.Peers, Peer{ID: id, Role: paxos.Voter, Alive: true, Able: true, Behind: announced[id], Current: current[id]})
+					v.Peers = append(v.Peers, Peer{ID: id, Role: paxos.Voter, Alive: true, Electable: true, Behind: announced[id], Current: current[id]})
 				}
 			}
 			lagging += tick

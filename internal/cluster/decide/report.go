@@ -50,22 +50,22 @@ func (v *View) problems() []Problem {
 		add("diverged", "the server holds transactions that the log does not: "+e.Errant,
 			"it clones another member automatically; its own data is moved to data.old")
 	}
-	if v.Restore.Differs != "" {
-		add(RowsDiffer, v.Restore.Differs,
+	if v.Rebuild.Differs != "" {
+		add(RowsDiffer, v.Rebuild.Differs,
 			"this member serves no reads and is not promoted until it has been repaired or rebuilt, which is automatic; 'phxsql why' has the details")
 	}
-	if v.Restore.active() && e.Errant == "" {
+	if v.Rebuild.active() && e.Errant == "" {
 		text := "this is automatic: 'phxsql status' shows the progress"
 		if v.lastFollower() {
 			text = "this starts automatically when another follower is able to take over"
 		}
-		add(Rebuilding, v.Restore.Reason, text)
+		add(Rebuilding, v.Rebuild.Reason, text)
 	}
-	if v.Restore.Unverified && !v.Restore.active() {
+	if v.Rebuild.Unverified && !v.Rebuild.active() {
 		reason, hint := "the server's data is new: it is verified against the master before it serves reads",
 			"this is automatic: 'phxsql status' shows the progress"
-		if v.Restore.VerifyBlocker != "" {
-			reason, hint = "the server's data is new, and cannot be verified against another member now: "+v.Restore.VerifyBlocker,
+		if v.Rebuild.VerifyBlocker != "" {
+			reason, hint = "the server's data is new, and cannot be verified against another member now: "+v.Rebuild.VerifyBlocker,
 				"retried automatically; a master must be serving and able to reach this node"
 		}
 		add("unproved", reason, hint)

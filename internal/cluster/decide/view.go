@@ -20,12 +20,12 @@ type View struct {
 	// Rank is this node's position in the operator's preference for the master; 0 is the most
 	// preferred.
 	Rank int
-	// Held is set if this node must not take over, because an operator has paused failover and
+	// FailoverBlocked is set if this node must not take over, because an operator has paused failover and
 	// another member is the master.
-	Held bool
+	FailoverBlocked bool
 
-	// Outside is the state of replication from an external server, according to the log.
-	Outside Outside
+	// ExternalSource is the state of replication from an external server, according to the log.
+	ExternalSource ExternalSource
 	// ReadOnly is set while the cluster is in read-only mode: the master serves clients, but has
 	// super_read_only set.
 	ReadOnly bool
@@ -51,7 +51,7 @@ type View struct {
 	// since. Accepting or finishing a switchover clears it.
 	Failed Failure
 
-	Restore Rebuild
+	Rebuild Rebuild
 
 	Switch *Switchover
 	Peers  []Peer
@@ -64,15 +64,15 @@ type View struct {
 	StopLeft time.Duration
 }
 
-// Outside is the state of the cluster's replication from an external server. During that
+// ExternalSource is the state of the cluster's replication from an external server. During that
 // replication, the external server's transactions are appended to the log, all members apply them,
 // and no member is the master.
-type Outside uint8
+type ExternalSource uint8
 
 // The states of replication from an external server.
 const (
-	OutsideNone     Outside = iota // there is no external source
-	OutsideFollowed                // the read-write port forwards to the external source
+	OutsideNone     ExternalSource = iota // there is no external source
+	ExternalReplicating                // the read-write port forwards to the external source
 	OutsideCutover                 // the cluster is about to take over from the external source; no writes are accepted
 )
 
@@ -231,14 +231,14 @@ const SettledAfter = 3 * time.Second
 // node first waits for SettledAfter. If two followers could take over and both need a clone, the
 // one with the lower ID is rebuilt first.
 func (v *View) lastFollower() bool {
-	e, r := v.Engine, v.Restore
+	e, r := v.Engine, v.Rebuild
 	could := v.Member && v.Role == paxos.Voter && !v.Lead.Self && e.State == EngineRunning && e.Replica == ReplicaRunning &&
 		e.Errant == "" && !r.Unverified && r.Differs == "" && e.Behind <= MaxSwitchBehind
 	if r.Need != NeedCopy || r.Ready || !could {
 		return false
 	}
 	return r.Lasted < SettledAfter || !slices.ContainsFunc(v.Peers, func(p Peer) bool {
-		return p.Role == paxos.Voter && p.Alive && p.Able && !p.Gate && (!p.Rebuilding || p.ID > v.Self)
+		return p.Role == paxos.Voter && p.Alive && p.Electable && !p.Gate && (!p.Rebuilding || p.ID > v.Self)
 	})
 }
 
@@ -246,12 +246,12 @@ func (v *View) lastFollower() bool {
 // the donor. The node then keeps using its own data, provided that the data contains all
 // transactions in the log.
 func (v *View) hasOnlyCopy() bool {
-	return v.Lead.Self && v.Restore.Need == NeedCopy && !v.Restore.Ready && !v.HasHealthyPeer() && v.Ineligible() == ""
+	return v.Lead.Self && v.Rebuild.Need == NeedCopy && !v.Rebuild.Ready && !v.HasHealthyPeer() && v.Ineligible() == ""
 }
 
 // replacingData reports whether the server's data is being replaced.
 func (v *View) replacingData() bool {
-	return v.Restore.active() && !v.lastFollower() && !v.hasOnlyCopy()
+	return v.Rebuild.active() && !v.lastFollower() && !v.hasOnlyCopy()
 }
 
 // Tail is the state of the one semi-sync replica of the local server.
@@ -276,7 +276,7 @@ const (
 
 // Candidacy is whether, and after what delay, a node stands for election.
 type Candidacy struct {
-	Able  bool
+	Electable  bool
 	Delay time.Duration
 }
 
@@ -288,7 +288,7 @@ const (
 	RouteNone    RouteKind = iota // no master is known: sessions wait, then are refused
 	RouteLocal                    // to the local server
 	RouteRemote                   // to the read-write port of the member in Route.Node
-	RouteOutside                  // to the external source server
+	RouteExternal                  // to the external source server
 )
 
 // Route is the destination of new sessions of the read-write port.
@@ -310,8 +310,8 @@ type Peer struct {
 	ID     paxos.NodeID
 	Role   paxos.Role
 	Alive  bool // the peer has announced itself recently
-	Able   bool // the peer's server is healthy
-	Wary   bool // the peer is deprioritized: it leads only if no other member can
+	Electable   bool // the peer's server is healthy
+	Deprioritized   bool // the peer is deprioritized: it leads only if no other member can
 	Gate   bool // the peer admits clients as the master
 	Rank   int  // see View.Rank
 	Behind uint64
@@ -329,8 +329,8 @@ type Peer struct {
 	Rebuilding bool
 	// Declined is set if a recent leadership transfer to the peer has failed.
 	Declined bool
-	// Barred is the time until a restarted peer takes part in elections again.
-	Barred time.Duration
+	// ElectableIn is the time until a restarted peer takes part in elections again.
+	ElectableIn time.Duration
 }
 
 // Switchover is a planned change of master, requested from the current master.
@@ -354,10 +354,10 @@ type Problem struct {
 	Hint   string
 	// Severe is set if the problem makes the node unable to lead.
 	Severe bool
-	// Wary is set if the problem lowers the node's priority, so that it leads only if no other
+	// Deprioritized is set if the problem lowers the node's priority, so that it leads only if no other
 	// member can. If Yield is also set and the node is the leader, it transfers leadership to a
 	// member with normal priority.
-	Wary, Yield bool
+	Deprioritized, Yield bool
 }
 
 // current reports whether this node is the leader, and the epoch that it proposed is the newest
@@ -382,14 +382,14 @@ func (v *View) peer(id paxos.NodeID) (Peer, bool) {
 // HasHealthyPeer reports whether another member is healthy and has data.
 func (v *View) HasHealthyPeer() bool {
 	return slices.ContainsFunc(v.Peers, func(p Peer) bool {
-		return p.Role != paxos.Witness && p.Alive && (p.Able || p.Gate)
+		return p.Role != paxos.Witness && p.Alive && (p.Electable || p.Gate)
 	})
 }
 
 // hasBetterCandidate reports whether a live member with verified data is the master or could lead.
 func (v *View) hasBetterCandidate() bool {
 	return slices.ContainsFunc(v.Peers, func(p Peer) bool {
-		return p.Role == paxos.Voter && p.Alive && (p.Able && !p.Wary || p.Gate)
+		return p.Role == paxos.Voter && p.Alive && (p.Electable && !p.Deprioritized || p.Gate)
 	})
 }
 
@@ -405,7 +405,7 @@ func (v *View) severe() (Problem, bool) {
 
 // deprioritized reports whether a health problem makes other members preferable as the leader.
 func (v *View) deprioritized() bool {
-	return slices.ContainsFunc(v.Health, func(h Problem) bool { return h.Wary })
+	return slices.ContainsFunc(v.Health, func(h Problem) bool { return h.Deprioritized })
 }
 
 // yields returns the first health problem that should make a leader transfer leadership to a
@@ -428,7 +428,7 @@ func (v *View) yields() (Problem, bool) {
 //   - the smallest backlog;
 //   - the lowest ID.
 func (v *View) best() paxos.NodeID {
-	if ready := v.bestOf(func(p Peer) bool { return p.Barred == 0 && !p.Wary && p.nearlyCaughtUp() }); ready != 0 {
+	if ready := v.bestOf(func(p Peer) bool { return p.ElectableIn == 0 && !p.Deprioritized && p.nearlyCaughtUp() }); ready != 0 {
 		return ready
 	}
 	return v.bestOf(func(Peer) bool { return true })
@@ -439,7 +439,7 @@ func (v *View) bestOf(suits func(Peer) bool) paxos.NodeID {
 	var best Peer
 	for _, p := range v.Peers {
 		switch {
-		case p.ID == v.Self || p.Role != paxos.Voter || !p.Alive || !p.Able || p.Declined || !suits(p):
+		case p.ID == v.Self || p.Role != paxos.Voter || !p.Alive || !p.Electable || p.Declined || !suits(p):
 		case best.ID == 0, p.before(best):
 			best = p
 		}
@@ -461,15 +461,15 @@ func (v *View) lessLaggedPeer() paxos.NodeID {
 	wary := v.deprioritized()
 	return v.bestOf(func(p Peer) bool {
 		enough := p.Behind == 0 || p.Behind <= e.Behind/4 && e.Behind-p.Behind >= MinBacklogAdvantage
-		return p.Current && enough && (wary || !p.Wary)
+		return p.Current && enough && (wary || !p.Deprioritized)
 	})
 }
 
 // before reports whether p is a better choice of leader than o. Both must be able to lead.
 func (p Peer) before(o Peer) bool {
 	switch {
-	case p.Wary != o.Wary:
-		return !p.Wary
+	case p.Deprioritized != o.Deprioritized:
+		return !p.Deprioritized
 	case p.Rank != o.Rank && p.nearlyCaughtUp() && o.nearlyCaughtUp():
 		return p.Rank < o.Rank
 	case p.Behind != o.Behind:

@@ -98,7 +98,7 @@ func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
 	if !e.set.ContainsSet(extra) {
 		unknown := extra.Minus(e.set)
 		statements := unknown.Minus(e.o.Markers())
-		found, err := e.o.Binlog.Logged(ctx, statements, queryevent.ChangesNothing)
+		found, err := e.o.Binlog.FindHarmless(ctx, statements, queryevent.ChangesNothing)
 		if err != nil {
 			e.o.Logger.Debug("binary log not read", telemetry.KeyError, err)
 		}

@@ -318,11 +318,11 @@ func (l *Log) fetch(ctx context.Context) {
 	l.mu.Unlock()
 }
 
-// Verdict returns the latest event that reports a difference between this node's rows and the
+// Divergence returns the latest event that reports a difference between this node's rows and the
 // master's rows. The second result is true if that report still applies. A report no longer applies
 // once the node has been rebuilt. It also ceases to apply once the node has been the master,
 // because clients have then seen the node's rows.
-func (l *Log) Verdict() (events.Event, bool) {
+func (l *Log) Divergence() (events.Event, bool) {
 	var found events.Event
 	open := false
 	for _, e := range l.Newest(0) {

@@ -82,8 +82,8 @@ func (l *Log) onHistory(context.Context, paxos.NodeID, peers.Nothing) (historyAn
 	return historyAnswer{list[from:]}, nil
 }
 
-// Place appends a notice from this node to the log. The node must be the leader.
-func (l *Log) Place(ctx context.Context, kind entry.Kind, text []byte) error {
+// AppendNotice appends a notice from this node to the log. The node must be the leader.
+func (l *Log) AppendNotice(ctx context.Context, kind entry.Kind, text []byte) error {
 	_, err := l.onNotice(ctx, l.o.Self, noticeRequest{Kind: kind, Text: string(text)})
 	return err
 }

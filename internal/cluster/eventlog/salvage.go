@@ -26,7 +26,7 @@ type Salvage struct {
 }
 
 // NewSalvage returns a Salvage that saves binary logs in dir. If dir already holds unchecked binary
-// logs, Salvage.Judge checks them later.
+// logs, Salvage.Check checks them later.
 func NewSalvage(l *Log, dir string, acked func() semisync.Position) *Salvage {
 	s := &Salvage{events: l, acked: acked, folder: discarded.Folder{Dir: dir}}
 	if waiting, err := s.folder.Pending(); err == nil && len(waiting) > 0 {
@@ -41,22 +41,22 @@ func (s *Salvage) Keep(file string) error {
 	if p := s.acked(); p.File == filepath.Base(file) {
 		l.Acked = int64(p.Pos)
 	}
-	took, err := s.folder.Take(file, l)
+	took, err := s.folder.Save(file, l)
 	if took {
 		s.waiting.Store(true)
 	}
 	return err
 }
 
-// Judge determines which transactions in the saved binary logs of a former master were committed.
+// Check determines which transactions in the saved binary logs of a former master were committed.
 // Such a transaction is committed only if it entered the replicated log before the next master's
-// epoch began. Judge therefore does nothing until newest, the latest epoch in the log, is later
+// epoch began. Check therefore does nothing until newest, the latest epoch in the log, is later
 // than this node's last epoch as the master. The parameters log and engine are the GTID sets of the
 // replicated log and of the local server.
 //
-// Judge must be called before this server becomes the master again, because the server would then
+// Check must be called before this server becomes the master again, because the server would then
 // reuse the GTIDs of the rolled-back transactions.
-func (s *Salvage) Judge(newest uint64, through paxos.Instance, log, engine *gtid.Set) {
+func (s *Salvage) Check(newest uint64, through paxos.Instance, log, engine *gtid.Set) {
 	if !s.waiting.Load() || newest <= s.events.lastEpoch() {
 		return
 	}
@@ -81,13 +81,13 @@ func (s *Salvage) Judge(newest uint64, through paxos.Instance, log, engine *gtid
 }
 
 func (s *Salvage) judgeOne(p discarded.Pending, through paxos.Instance, known discarded.Known) error {
-	k, path, err := s.folder.Judge(p, known, uint64(through), time.Now().UTC())
+	k, path, err := s.folder.Compare(p, known, uint64(through), time.Now().UTC())
 	if err != nil {
 		return err
 	}
 	d := &events.Discard{
 		Count: k.Count, GTIDs: k.GTIDs, Chosen: k.Chosen, Through: through, InEngine: k.InEngine, EngineKnown: known.Engine != nil,
-		AckKnown: p.Acked > 0, BeforeAck: k.BeforeAck, Evidence: path, Truncated: k.Cut,
+		AckKnown: p.Acked > 0, BeforeAck: k.BeforeAck, Evidence: path, Truncated: k.Truncated,
 	}
 	s.events.o.Logger.Info("binary log checked", telemetry.KeyFile, p.File, telemetry.KeyCount, k.Count, telemetry.KeyGTIDs, d.GTIDs, telemetry.KeyDir, path)
 	if !d.Clean() {

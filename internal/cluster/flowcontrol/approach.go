@@ -10,7 +10,7 @@ import (
 // is barely more than a network round trip.
 const approachNear = 20 * time.Millisecond
 
-// Approach throttles writes so that the target of a switchover can catch up while clients continue
+// AwaitCatchUp throttles writes so that the target of a switchover can catch up while clients continue
 // to write. This shortens the time for which the switchover later stops writes. Writes are limited
 // to half of the member's apply rate. While that rate is unknown, they are limited to a quarter of
 // the previous write rate.
@@ -18,9 +18,9 @@ const approachNear = 20 * time.Millisecond
 // Each call of executed must block until the member has applied everything that was in the log when
 // the call began.
 //
-// Approach returns when the member has caught up or is unreachable, or when ctx is canceled. It
+// AwaitCatchUp returns when the member has caught up or is unreachable, or when ctx is canceled. It
 // returns false if ctx ended before the member had applied its initial backlog.
-func (in *Intake) Approach(ctx context.Context, executed func(context.Context) error) bool {
+func (in *Throttle) AwaitCatchUp(ctx context.Context, executed func(context.Context) error) bool {
 	defer in.flow.pace.begin()()
 	speed := float64(in.inflow.rate.Load()) / 2 // bytes per second
 	// The member's progress at its last response.

@@ -55,7 +55,7 @@ func (e *executor) executed(ctx context.Context) error {
 	}
 }
 
-// approached lets clients write at a given rate for a while, then runs Approach with a timeout.
+// approached lets clients write at a given rate for a while, then runs AwaitCatchUp with a timeout.
 func approached(t *testing.T, write, execute float64, limit time.Duration) (near bool, took, behind, longest time.Duration) {
 	e := &executor{speed: execute, at: time.Now()}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -78,7 +78,7 @@ func approached(t *testing.T, write, execute float64, limit time.Duration) (near
 	began := time.Now()
 	until, stop := context.WithTimeout(ctx, limit)
 	defer stop()
-	near = in.Approach(until, e.executed)
+	near = in.AwaitCatchUp(until, e.executed)
 	took = time.Since(began)
 	e.mu.Lock()
 	behind, longest = e.behind(time.Now()), e.longest
@@ -104,7 +104,7 @@ func TestSwitchoverTargetCatchesUpUnderLoad(t *testing.T) {
 	}
 }
 
-// Approach waits for the target of a switchover to catch up. After a timeout, it reports failure
+// AwaitCatchUp waits for the target of a switchover to catch up. After a timeout, it reports failure
 // only if the target has not even applied the backlog that it had at the start.
 func TestCatchUpTimeoutFailsOnlyIfInitialBacklogRemains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -119,7 +119,7 @@ func TestCatchUpTimeoutFailsOnlyIfInitialBacklogRemains(t *testing.T) {
 	})
 }
 
-// A delayed transaction proceeds as soon as Approach returns. Later transactions are still subject
+// A delayed transaction proceeds as soon as AwaitCatchUp returns. Later transactions are still subject
 // to the regular rate limit.
 func TestCommitsResumeAfterSwitchoverTargetCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -132,7 +132,7 @@ func TestCommitsResumeAfterSwitchoverTargetCatchesUp(t *testing.T) {
 		}
 		const near = 30 * time.Millisecond
 		took := make(chan time.Duration, 1)
-		in.Approach(t.Context(), func(context.Context) error {
+		in.AwaitCatchUp(t.Context(), func(context.Context) error {
 			go func() { took <- propose() }()
 			time.Sleep(near)
 			return context.Canceled

@@ -97,7 +97,7 @@ func (m *follower) capacityKnown() bool { return !m.busy.IsZero() && m.at.Sub(m.
 // flow limits the master's write rate. It is safe for concurrent use.
 type flow struct {
 	rate atomic.Int64 // bytes per second; 0: no limit
-	pace pace         // a second, temporary limit; see Intake.Approach
+	pace pace         // a second, temporary limit; see Throttle.AwaitCatchUp
 
 	mu           sync.Mutex
 	newest       sample // the current end of the log; the field at is not set

@@ -346,7 +346,7 @@ func TestFlowControlTracksMasterCandidates(t *testing.T) {
 	list := []paxos.Member{{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter},
 		{ID: 3, Role: paxos.Voter}, {ID: 4, Role: paxos.Learner}, {ID: 5, Role: paxos.Witness}}
 	says := func(state api.State, able bool) peers.Announcement {
-		return peers.Announcement{Boot: "b", Seq: 1, Able: able, Member: api.MemberStatus{State: state}}
+		return peers.Announcement{Boot: "b", Seq: 1, Electable: able, Member: api.MemberStatus{State: state}}
 	}
 	master, good, proving := says(api.StateMaster, true), says(api.StateFollower, true), says(api.StateVerifying, false)
 	ill := says(api.StateFollower, false)
@@ -388,9 +388,9 @@ func TestFlowControlTracksClonedAndJoiningMembers(t *testing.T) {
 		{ID: 3, Role: paxos.Voter}, {ID: 4, Role: paxos.Learner}, {ID: 5, Role: paxos.Learner}}
 	p := peers.NewTable()
 	for id, an := range map[paxos.NodeID]peers.Announcement{
-		2: {Able: true, Member: api.MemberStatus{State: api.StateFollower}},
-		3: {Arriving: true, Member: api.MemberStatus{State: api.StateVerifying}},
-		4: {Arriving: true, Member: api.MemberStatus{State: api.StateStarting, Rebuild: &api.RebuildProgress{}}},
+		2: {Electable: true, Member: api.MemberStatus{State: api.StateFollower}},
+		3: {CatchingUp: true, Member: api.MemberStatus{State: api.StateVerifying}},
+		4: {CatchingUp: true, Member: api.MemberStatus{State: api.StateStarting, Rebuild: &api.RebuildProgress{}}},
 		5: {Member: api.MemberStatus{State: api.StateFollower}},
 	} {
 		an.Seq = 1
@@ -416,7 +416,7 @@ func (p *proposals) Propose(_ []byte, done func(paxos.Instance, error)) error {
 	return nil
 }
 
-// Pausing commits (Shut) waits for the transactions that are already entering the log, but not for
+// Pausing commits (Pause) waits for the transactions that are already entering the log, but not for
 // the new ones that it blocks. Otherwise a consistency check could never pause commits under
 // sustained load.
 func TestPausingCommitsWaitsForPendingProposals(t *testing.T) {
@@ -430,7 +430,7 @@ func TestPausingCommitsWaitsForPendingProposals(t *testing.T) {
 		}
 		propose()
 		shut := make(chan error, 1)
-		go func() { shut <- in.Shut(t.Context()) }()
+		go func() { shut <- in.Pause(t.Context()) }()
 		synctest.Wait()
 		go propose()
 		synctest.Wait()
@@ -441,7 +441,7 @@ func TestPausingCommitsWaitsForPendingProposals(t *testing.T) {
 		if err := <-shut; err != nil || len(l) != 0 {
 			t.Fatal(len(l), err)
 		}
-		in.Open()
+		in.Resume()
 		(<-l)(2, nil)
 	})
 }

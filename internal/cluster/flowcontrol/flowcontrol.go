@@ -23,7 +23,7 @@ type Log interface {
 	Propose(data []byte, done func(paxos.Instance, error)) error
 }
 
-// Options configures an Intake.
+// Options configures a Throttle.
 type Options struct {
 	Self  paxos.NodeID
 	Log   Log
@@ -38,9 +38,9 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// Intake passes the master's transactions to the replicated log, and delays them when writes are
+// Throttle passes the master's transactions to the replicated log, and delays them when writes are
 // throttled or paused. It is safe for concurrent use.
-type Intake struct {
+type Throttle struct {
 	o       Options
 	end     context.Context // values are no longer delayed once this context is canceled
 	flow    flow
@@ -49,13 +49,13 @@ type Intake struct {
 	inflow  inflow
 }
 
-// New returns an open Intake. It stops delaying values when ctx is canceled.
-func New(ctx context.Context, o Options) *Intake { return &Intake{o: o, end: ctx} }
+// New returns a Throttle that is not paused. It stops delaying values when ctx is canceled.
+func New(ctx context.Context, o Options) *Throttle { return &Throttle{o: o, end: ctx} }
 
 // Propose queues a value for the log, and returns when the value is in flight. The callback is
 // called once, with the value's log position or an error. The callback can run before Propose
 // returns, so the caller must not hold a lock that the callback acquires.
-func (in *Intake) Propose(data []byte, done func(paxos.Instance, error)) error {
+func (in *Throttle) Propose(data []byte, done func(paxos.Instance, error)) error {
 	in.inflow.bytes.Add(int64(len(data)))
 	if in.flow.effectiveRate() != 0 && in.o.Serves() {
 		t := time.NewTimer(in.flow.reserve(len(data), time.Now()))
@@ -83,23 +83,23 @@ func (in *Intake) Propose(data []byte, done func(paxos.Instance, error)) error {
 	return err
 }
 
-// Shut blocks new values until Open is called, and returns when no value is in flight. Only one
+// Pause blocks new values until Resume is called, and returns when no value is in flight. Only one
 // caller at a time may shut the intake.
-func (in *Intake) Shut(ctx context.Context) error { return in.valve.shut(ctx) }
+func (in *Throttle) Pause(ctx context.Context) error { return in.valve.shut(ctx) }
 
-// Open admits values again after Shut.
-func (in *Intake) Open() { in.valve.open() }
+// Resume admits values again after Pause.
+func (in *Throttle) Resume() { in.valve.open() }
 
 // CommitTime returns the 95th percentile of the time that values waited for a quorum in the last
 // second, or 0 if no value was chosen in that second.
-func (in *Intake) CommitTime() time.Duration { return in.commits.recent() }
+func (in *Throttle) CommitTime() time.Duration { return in.commits.recent() }
 
 // Flow returns the current throttling state, or nil if there is no lag and nothing was ever
 // delayed.
-func (in *Intake) Flow() *api.Flow { return in.flow.status() }
+func (in *Throttle) Flow() *api.Flow { return in.flow.status() }
 
 // Run adjusts the rate limit to the followers' progress until ctx is canceled.
-func (in *Intake) Run(ctx context.Context) {
+func (in *Throttle) Run(ctx context.Context) {
 	measured, limited := time.Now(), false
 	for range retry.Every(ctx, flowEvery) {
 		now := time.Now()

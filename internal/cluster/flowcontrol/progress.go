@@ -30,11 +30,11 @@ func progressOf(p *peers.Table, list []paxos.Member, self paxos.NodeID, now time
 		if m.ID == self || !ok || age >= peers.AliveFor {
 			continue
 		}
-		s := progress{id: m.ID, applied: an.Member.Log.Applied, at: now.Add(-age), arriving: an.Arriving}
+		s := progress{id: m.ID, applied: an.Member.Log.Applied, at: now.Add(-age), arriving: an.CatchingUp}
 		switch voter := m.Role == paxos.Voter; {
 		case voter && an.Member.State == api.StateVerifying:
 			proving = append(proving, len(out))
-		case voter && an.Able && an.Member.Rebuild == nil:
+		case voter && an.Electable && an.Member.Rebuild == nil:
 			s.able, proved = true, true
 		case !s.arriving:
 			continue

@@ -8,33 +8,33 @@ import (
 )
 
 const (
-	// settleFirstTimeout is how long the first attempt of ShutSettled blocks new log values. The
+	// settleFirstTimeout is how long the first attempt of PauseAndDrain blocks new log values. The
 	// time doubles with each further attempt.
 	settleFirstTimeout = 20 * time.Millisecond
 	// settlePoll is the interval at which the server is polled.
 	settlePoll = 2 * time.Millisecond
-	// settleReopen is how long ShutSettled lets commits through between two attempts, so that a
+	// settleReopen is how long PauseAndDrain lets commits through between two attempts, so that a
 	// group commit can complete.
 	settleReopen = 10 * time.Millisecond
 )
 
-// ShutSettled pauses commits, and waits until the server has committed every transaction that has
+// PauseAndDrain pauses commits, and waits until the server has committed every transaction that has
 // already entered the log. It polls the function settled to find out when that is the case. If it
 // fails, commits are not left paused.
 //
 // mysqld commits a group of transactions only when all of them are acknowledged. A transaction in
 // the log can therefore be waiting for a paused transaction of the same group. If the wait times
-// out, ShutSettled lets commits through briefly, and then pauses them again.
-func (in *Intake) ShutSettled(ctx context.Context, settled func(context.Context) (bool, error)) error {
+// out, PauseAndDrain lets commits through briefly, and then pauses them again.
+func (in *Throttle) PauseAndDrain(ctx context.Context, settled func(context.Context) (bool, error)) error {
 	for limit := settleFirstTimeout; ; limit *= 2 {
-		if err := in.Shut(ctx); err != nil {
+		if err := in.Pause(ctx); err != nil {
 			return err
 		}
 		ok, err := retry.Within(ctx, limit, settlePoll, func() (bool, error) { return settled(ctx) })
 		if ok {
 			return nil
 		}
-		in.Open()
+		in.Resume()
 		if err != nil {
 			return err
 		}

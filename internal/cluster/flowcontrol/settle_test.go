@@ -26,7 +26,7 @@ func TestPausingCommitsDoesNotStallGroupCommit(t *testing.T) {
 		send()
 		polls := 0
 		began := time.Now()
-		err := in.ShutSettled(t.Context(), func(context.Context) (bool, error) {
+		err := in.PauseAndDrain(t.Context(), func(context.Context) (bool, error) {
 			if polls++; polls == 1 {
 				go send() // the group's second transaction arrives after the intake is shut
 			}
@@ -46,12 +46,12 @@ func TestPausingCommitsDoesNotStallGroupCommit(t *testing.T) {
 			t.Error("a value got in")
 		default:
 		}
-		in.Open()
+		in.Resume()
 		<-shut
 	})
 }
 
-// Commits resume if ShutSettled fails, which happens when the server never finishes committing the
+// Commits resume if PauseAndDrain fails, which happens when the server never finishes committing the
 // admitted values.
 func TestCommitsResumeAfterFailedPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -59,11 +59,11 @@ func TestCommitsResumeAfterFailedPause(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		never := func(context.Context) (bool, error) { return false, nil }
-		if err := in.ShutSettled(ctx, never); !errors.Is(err, context.DeadlineExceeded) {
+		if err := in.PauseAndDrain(ctx, never); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%v", err)
 		}
 		broken := errors.New("no answer")
-		if err := in.ShutSettled(t.Context(), func(context.Context) (bool, error) { return false, broken }); !errors.Is(err, broken) {
+		if err := in.PauseAndDrain(t.Context(), func(context.Context) (bool, error) { return false, broken }); !errors.Is(err, broken) {
 			t.Errorf("%v", err)
 		}
 		done := false

@@ -26,7 +26,7 @@ type Commits interface {
 // count as stalled if sessions are waiting to commit and there is no sign of progress. Each of
 // these is such a sign: the server sends transactions to the agent, a log value is in flight, or
 // the server writes as much data as it would for a large transaction.
-func (c *Canaries) WatchCommits(ctx context.Context, of Commits, log *slog.Logger) {
+func (c *Checks) WatchCommits(ctx context.Context, of Commits, log *slog.Logger) {
 	var got, wrote uint64
 	for range retry.Every(ctx, commitEvery) {
 		if !of.Serves() {

@@ -23,7 +23,7 @@ func (w *waitingCommits) Committing(context.Context) (int, error) {
 
 func TestSessionsAreQueriedOnlyWhileNoTransactionArrives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var c Canaries
+		var c Checks
 		var master waitingCommits
 		go c.WatchCommits(t.Context(), &master, slog.New(slog.DiscardHandler))
 		for i, step := range []struct{ bytes, queries, stalledRounds uint64 }{{1, 0, 0}, {2, 0, 0}, {2, 1, 1}, {2, 2, 2}, {3, 2, 0}} {

@@ -3,7 +3,7 @@ package health
 import "github.com/phxsql/phxsql/vfs"
 
 // FS wraps the log's file system, so that stalled writes and syncs are detected.
-func (c *Canaries) FS(fs vfs.FS) vfs.FS { return watchedFS{fs, &c.log} }
+func (c *Checks) FS(fs vfs.FS) vfs.FS { return watchedFS{fs, &c.log} }
 
 // watchedFS tracks the log's writes and syncs.
 type watchedFS struct {

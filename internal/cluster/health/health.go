@@ -31,9 +31,9 @@ const (
 	minCommitBytes = 512 << 10
 )
 
-// Canaries are the health checks of one node. An operation that stalls for longer than the limit
-// makes the node unable to lead. All methods except Judge are safe for concurrent use.
-type Canaries struct {
+// Checks are the health checks of one node. An operation that stalls for longer than the limit
+// makes the node unable to lead. All methods except Problems are safe for concurrent use.
+type Checks struct {
 	limit    time.Duration
 	minFree  int64
 	log      watch
@@ -42,17 +42,17 @@ type Canaries struct {
 	found    atomic.Pointer[decide.Problem] // the result of the last completed probe
 	lowSpace atomic.Pointer[decide.Problem]
 
-	logAge, dataAge age // used only by Judge
+	logAge, dataAge age // used only by Problems
 }
 
 // New returns health checks that report stalls longer than limit, and disks with fewer than minFree
 // bytes free.
-func New(limit time.Duration, minFree int64) *Canaries {
-	return &Canaries{limit: limit, minFree: minFree}
+func New(limit time.Duration, minFree int64) *Checks {
+	return &Checks{limit: limit, minFree: minFree}
 }
 
 // Limit returns how long an operation may stall.
-func (c *Canaries) Limit() time.Duration { return c.limit }
+func (c *Checks) Limit() time.Duration { return c.limit }
 
 // watch tracks operations in progress. It is safe for concurrent use.
 type watch struct {
@@ -108,9 +108,9 @@ func (a *age) update(w *watch, passed time.Duration) time.Duration {
 	return a.time
 }
 
-// Judge returns the current health problems. Its argument is the time since the previous call. Only
+// Problems returns the current health problems. Its argument is the time since the previous call. Only
 // one goroutine may call it.
-func (c *Canaries) Judge(passed time.Duration) []decide.Problem {
+func (c *Checks) Problems(passed time.Duration) []decide.Problem {
 	var ps []decide.Problem
 	stalled := func(name string, d time.Duration, what, hint string) {
 		if d > c.limit {
@@ -136,7 +136,7 @@ const FileName = "canary"
 // Probe writes and syncs a small file in dir every second, until ctx is canceled. It also checks
 // the free space on the disk of dir and on the log's disk. Probe blocks if a disk stalls, so
 // callers must not wait for Probe to return.
-func (c *Canaries) Probe(ctx context.Context, dir, log string) {
+func (c *Checks) Probe(ctx context.Context, dir, log string) {
 	t := retry.NewTicker(probeEvery)
 	defer t.Stop()
 	for {
@@ -184,7 +184,7 @@ func probeFile(path string) *decide.Problem {
 
 // checkFreeSpace returns a problem if a disk is almost full. To avoid flapping, the problem clears
 // only when the free space is 25% above the configured minimum.
-func (c *Canaries) checkFreeSpace(dirs ...string) *decide.Problem {
+func (c *Checks) checkFreeSpace(dirs ...string) *decide.Problem {
 	need := c.minFree
 	if c.lowSpace.Load() != nil {
 		need += need / 4
@@ -192,7 +192,7 @@ func (c *Canaries) checkFreeSpace(dirs ...string) *decide.Problem {
 	for _, dir := range dirs {
 		if size, free := datadir.Volume(dir); size > 0 && free < need {
 			return &decide.Problem{
-				Name: "disk_low", Wary: true, Yield: true,
+				Name: "disk_low", Deprioritized: true, Yield: true,
 				Reason: fmt.Sprintf("the disk of %s has only %v free", dir, config.Size(max(0, free>>20<<20))),
 				Hint:   fmt.Sprintf("free at least %v on that disk; a master hands over to a member with enough free space", config.Size(need)),
 			}

@@ -20,11 +20,11 @@ func names(ps []decide.Problem) string {
 }
 
 func TestStalledOperationsAreReported(t *testing.T) {
-	c := &Canaries{limit: 3 * time.Second}
+	c := &Checks{limit: 3 * time.Second}
 	const turn = 200 * time.Millisecond
 	judge := func(n int) (last string) {
 		for range n {
-			last = names(c.Judge(turn))
+			last = names(c.Problems(turn))
 		}
 		return last
 	}
@@ -51,7 +51,7 @@ func TestStalledOperationsAreReported(t *testing.T) {
 	if got := judge(20); got != "data_stalled commit_stalled " {
 		t.Errorf("healthy log, stalled data disk and commits: %q", got)
 	}
-	for _, p := range c.Judge(0) {
+	for _, p := range c.Problems(0) {
 		if !p.Severe || p.Hint == "" {
 			t.Errorf("%s has no hint, or is not severe", p.Name)
 		}
@@ -61,11 +61,11 @@ func TestStalledOperationsAreReported(t *testing.T) {
 // Time during which this process was paused does not count as a stall.
 func TestHealthProbesIgnoreProcessPauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &Canaries{limit: 3 * time.Second}
+		c := &Checks{limit: 3 * time.Second}
 		defer c.log.begin()()
-		c.Judge(200 * time.Millisecond)
+		c.Problems(200 * time.Millisecond)
 		time.Sleep(time.Hour)
-		if got := names(c.Judge(200 * time.Millisecond)); got != "" {
+		if got := names(c.Problems(200 * time.Millisecond)); got != "" {
 			t.Errorf("after a pause of an hour: %s", got)
 		}
 	})
@@ -85,12 +85,12 @@ func TestDiskProblemsAreDetected(t *testing.T) {
 	if p := probeFile(filepath.Join(dir, "folder")); p == nil || p.Name != "data_disk_fails" || !p.Severe {
 		t.Errorf("an unwritable path: %+v", p)
 	}
-	c := &Canaries{minFree: 1}
+	c := &Checks{minFree: 1}
 	if p := c.checkFreeSpace(dir); p != nil {
 		t.Errorf("a disk with free space: %+v", p)
 	}
 	c.minFree = 1 << 60
-	if p := c.checkFreeSpace(dir); p == nil || p.Severe || !p.Wary || !p.Yield {
+	if p := c.checkFreeSpace(dir); p == nil || p.Severe || !p.Deprioritized || !p.Yield {
 		t.Errorf("a disk that is almost full: %+v", p)
 	}
 }

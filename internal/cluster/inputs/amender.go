@@ -87,7 +87,7 @@ func (a *Amender) amend(ctx context.Context, logged, events []byte, whole bool) 
 	if m, ok := rowevent.ReadMapHead(next); ok && isScratch(string(m.Schema), string(m.Name)) {
 		return a.m.redirectRows(m, events)
 	}
-	changesRows := queryevent.Begins(first) && !createsTable(next)
+	changesRows := queryevent.IsBegin(first) && !createsTable(next)
 	var amended []byte
 	var err error
 	switch {
@@ -97,7 +97,7 @@ func (a *Amender) amend(ctx context.Context, logged, events []byte, whole bool) 
 		}
 	case changesRows:
 		amended = a.rows(ctx, first, rest, whole)
-	case queryevent.Begins(first):
+	case queryevent.IsBegin(first):
 		amended = a.withSession(ctx, first)
 		clear(a.traits)
 		clear(a.emptyTables)

@@ -176,7 +176,7 @@ func findDependents(ctx context.Context, server *sqladmin.Inspector, virtual boo
 	if !found {
 		return &d, nil
 	}
-	uses, err := server.Uses(ctx)
+	uses, err := server.References(ctx)
 	for _, names := range d {
 		for grown := len(names) > 0; grown; {
 			grown = false

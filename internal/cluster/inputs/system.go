@@ -83,7 +83,7 @@ func (c *systemCheck) event(ctx context.Context, event binlog.Event) error {
 	if _, ok := queryevent.First(event); !ok {
 		return nil
 	}
-	if c.connection = queryevent.Connection(event); queryevent.Begins(event) {
+	if c.connection = queryevent.Connection(event); queryevent.IsBegin(event) {
 		return nil
 	}
 	q, _ := queryevent.Parse(event)

@@ -37,9 +37,9 @@ func TestAdminTokenIsValidUntilRevokedOrExpired(t *testing.T) {
 		secret, want string
 		role         api.Access
 	}{
-		{0, "prometheus", "", api.AccessLook}, {0, "hour", "", api.AccessOperate}, {0, "gone", "token_revoked", 0},
+		{0, "prometheus", "", api.AccessViewer}, {0, "hour", "", api.AccessOperator}, {0, "gone", "token_revoked", 0},
 		{0, "joins", "unknown_token", 0}, {0, "nobody", "unknown_token", 0},
-		{time.Hour, "hour", "token_expired", 0}, {10000 * time.Hour, "prometheus", "", api.AccessLook},
+		{time.Hour, "hour", "token_expired", 0}, {10000 * time.Hour, "prometheus", "", api.AccessViewer},
 	} {
 		got, err := bearer(&s.Settings, c.secret, now.Add(c.after))
 		if refusedBy(err).Name != c.want || got.Role != c.role || err == nil && got.Name != "token "+c.secret {

@@ -69,7 +69,7 @@ func (s *Service) transferLeadershipFrom(ctx context.Context, id paxos.NodeID) e
 		return nil
 	}
 	if s.o.Peers.Master() == id && s.o.Peers.Reaches(id) {
-		if err := s.o.Members.GiveWay(ctx, id); err != nil {
+		if err := s.o.Members.StepDown(ctx, id); err != nil {
 			return err
 		}
 	}
@@ -159,7 +159,7 @@ func (s *Service) invite(ctx context.Context, ms paxos.Members, req api.AddReque
 // considers itself caught up.
 func (s *Service) onPromote(ctx context.Context, _ paxos.NodeID, req promoteRequest) (peers.Nothing, error) {
 	if req.Replace == s.o.Self {
-		if err := s.o.Members.GiveWay(ctx, s.o.Self); err != nil {
+		if err := s.o.Members.StepDown(ctx, s.o.Self); err != nil {
 			return peers.Nothing{}, err
 		}
 		return peers.Nothing{}, api.Unavailable("leader_moves",

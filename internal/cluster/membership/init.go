@@ -242,7 +242,7 @@ func (s *Service) accept(req joinRequest, n State) error {
 		return err
 	}
 	if api.RoleOf(w.Role) != paxos.Witness {
-		s.o.Node.Distrust()
+		s.o.Node.MarkUnverified()
 	}
 	s.o.Roster.connect()
 	return nil

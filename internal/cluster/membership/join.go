@@ -58,7 +58,7 @@ func (s *Service) joinStep(ctx context.Context, w Join) (done bool, err error) {
 	want := api.RoleOf(w.Role)
 	switch {
 	case member && m.Role == want:
-		return want == paxos.Witness || s.o.Node.State().Proved, nil
+		return want == paxos.Witness || s.o.Node.State().Verified, nil
 	case member:
 		if !s.caughtUpToJoin() {
 			return false, nil
@@ -88,7 +88,7 @@ func replaceText(id paxos.NodeID) string {
 // check before it promotes the node to a voter.
 func (s *Service) caughtUpToJoin() bool {
 	n := s.o.Node.State()
-	if !n.Whole {
+	if !n.Intact {
 		return false
 	}
 	leader, ok := s.o.Peers.Alive(s.o.Group.Leader().Leader)
@@ -98,5 +98,5 @@ func (s *Service) caughtUpToJoin() bool {
 	if s.o.PendingJoin.Role() == paxos.Witness {
 		return s.o.Group.Chosen() >= leader.Member.Log.Chosen // the leader's last announced position
 	}
-	return n.State == api.StateFollower && n.Near && n.Proved
+	return n.State == api.StateFollower && n.Near && n.Verified
 }

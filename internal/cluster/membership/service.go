@@ -17,11 +17,11 @@ import (
 type State struct {
 	State api.State
 	Empty bool // the node's server holds no transactions
-	Whole bool // neither the log nor the data needs a rebuild
+	Intact bool // neither the log nor the data needs a rebuild
 	// Near is set if the replication lag is at most peers.NearLag.
 	Near bool
-	// Proved is set if the data has been verified against the other members' data.
-	Proved bool
+	// Verified is set if the data has been verified against the other members' data.
+	Verified bool
 }
 
 // Node is the interface to the local node.
@@ -29,9 +29,9 @@ type Node interface {
 	State() State
 	// Find looks up a member by name or ID. The empty string matches no member.
 	Find(who string) (paxos.NodeID, error)
-	// Distrust marks the node's data as new and unverified, so that it is compared with another
+	// MarkUnverified marks the node's data as new and unverified, so that it is compared with another
 	// member's.
-	Distrust()
+	MarkUnverified()
 	// HasClients reports whether the server has client accounts. CreateUser creates a client
 	// account.
 	HasClients(ctx context.Context) (bool, error)
@@ -40,8 +40,8 @@ type Node interface {
 
 // Members provides the operations on other members that a membership change requires.
 type Members interface {
-	// GiveWay asks the given member, which must be the master, to switch over to another member.
-	GiveWay(ctx context.Context, id paxos.NodeID) error
+	// StepDown asks the given member, which must be the master, to switch over to another member.
+	StepDown(ctx context.Context, id paxos.NodeID) error
 	// AwaitApplied waits until a member has applied the log up to and including an instance.
 	AwaitApplied(ctx context.Context, id paxos.NodeID, through paxos.Instance) error
 }

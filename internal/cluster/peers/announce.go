@@ -36,8 +36,8 @@ type Announcement struct {
 	// Boot identifies the sender's process. Seq increases with every announcement of that process.
 	Boot string `json:"boot"`
 	Seq  uint64 `json:"seq"`
-	Able bool   `json:"able"`           // the sender can stand for election
-	Wary bool   `json:"wary,omitempty"` // the sender is deprioritized: it leads only if no other member can
+	Electable bool   `json:"able"`           // the sender can stand for election
+	Deprioritized bool   `json:"wary,omitempty"` // the sender is deprioritized: it leads only if no other member can
 	// Unverified is set if the sender's data is new and not verified yet. Repairing is set if the
 	// sender is out of service until its rows have been repaired. Older releases omit both.
 	Unverified bool `json:"unverified,omitempty"`
@@ -45,9 +45,9 @@ type Announcement struct {
 	// ReadsClosed is set if the sender's server is closed to reads, for example because the sender is
 	// stopping. Older releases omit it.
 	ReadsClosed bool `json:"reads_closed,omitempty"`
-	// Barred is the time until the sender takes part in elections again after a restart. Older
+	// ElectableIn is the time until the sender takes part in elections again after a restart. Older
 	// releases omit it.
-	Barred *time.Duration `json:"barred_ns,omitempty"`
+	ElectableIn *time.Duration `json:"barred_ns,omitempty"`
 	// Outage is set if the sender has known a master before, but now knows of no member that
 	// accepts writes. Older releases omit it.
 	Outage *Outage `json:"outage,omitempty"`
@@ -56,9 +56,9 @@ type Announcement struct {
 	Counted paxos.Instance `json:"counted,omitempty"`
 	// Near is set if the sender's replication lag is at most NearLag.
 	Near bool `json:"near,omitempty"`
-	// Arriving is set if the sender is replicating, but is still joining, verifying new data or
+	// CatchingUp is set if the sender is replicating, but is still joining, verifying new data or
 	// being repaired. The master throttles writes so that the sender can catch up.
-	Arriving bool `json:"arriving,omitempty"`
+	CatchingUp bool `json:"arriving,omitempty"`
 	// Cluster is the ID of the sender's cluster.
 	Cluster string `json:"cluster"`
 	// Notices is set if the sender supports notice entries in the log.
@@ -75,21 +75,21 @@ type Announcement struct {
 	// Pauses is set if the sender supports pausing failover: it does not take over while failover
 	// is paused.
 	Pauses bool `json:"pauses,omitempty"`
-	// Follows is set if the sender supports replication from an external server, during which no
+	// ExternalReplication is set if the sender supports replication from an external server, during which no
 	// member accepts writes.
-	Follows bool `json:"follows,omitempty"`
-	// Closes is set if the sender obeys the cluster settings that restrict access:
+	ExternalReplication bool `json:"follows,omitempty"`
+	// RestrictsAccess is set if the sender obeys the cluster settings that restrict access:
 	// admin.open_metrics and mysqld's require_secure_transport.
-	Closes bool `json:"closes,omitempty"`
-	// EndsTLS is set if the sender terminates client TLS at its client ports.
-	EndsTLS bool `json:"ends_tls,omitempty"`
+	RestrictsAccess bool `json:"closes,omitempty"`
+	// TerminatesTLS is set if the sender terminates client TLS at its client ports.
+	TerminatesTLS bool `json:"ends_tls,omitempty"`
 	// KeepsReaders is set if the sender retains the log for registered binary log readers. Readers
 	// holds the positions of those readers, as known to the sender.
 	KeepsReaders bool             `json:"keeps_readers,omitempty"`
 	Readers      []api.KeptReader `json:"readers,omitempty"`
-	// TellsPlace is set if the sender reports its log position to members that forward client
+	// ReportsPosition is set if the sender reports its log position to members that forward client
 	// sessions to it.
-	TellsPlace bool `json:"tells_place,omitempty"`
+	ReportsPosition bool `json:"tells_place,omitempty"`
 	// DrainNotices is set if the sender supports version 4 of the hop header, which precedes a
 	// session that one member forwards to another. In that version, the receiving member can ask
 	// the forwarding member to migrate the session.
@@ -215,7 +215,7 @@ func (p *Peers) HandleApp(from paxos.NodeID, payload []byte) {
 		return // the announcement is for another cluster, as can happen before an init
 	}
 	old, _, known := p.Get(from, time.Now())
-	if p.Put(from, a, time.Now()) && (!known || old.Able != a.Able || old.Wary != a.Wary || old.Member.Master != a.Member.Master ||
+	if p.Put(from, a, time.Now()) && (!known || old.Electable != a.Electable || old.Deprioritized != a.Deprioritized || old.Member.Master != a.Member.Master ||
 		old.Member.State != a.Member.State || old.Member.RWAddr != a.Member.RWAddr) {
 		p.o.Changed()
 	}

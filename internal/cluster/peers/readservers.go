@@ -79,5 +79,5 @@ func (a *Announcement) servesReads() bool {
 	case m.State == api.StateMaster:
 		return true
 	}
-	return m.State == api.StateFollower && m.Lease.Holder != 0 && m.Rebuild == nil && !a.Wary && a.Near && time.Duration(m.LagSeconds) <= NearLag
+	return m.State == api.StateFollower && m.Lease.Holder != 0 && m.Rebuild == nil && !a.Deprioritized && a.Near && time.Duration(m.LagSeconds) <= NearLag
 }

@@ -44,7 +44,7 @@ func TestOnlyHealthyMembersAreListedAsReadServers(t *testing.T) {
 		"diverged":         {func(s *scene) { s.Member.State = api.StateFaulty }, self},
 		"being repaired":   {func(s *scene) { s.Member.State = api.StateVerifying }, self},
 		"being rebuilt":    {func(s *scene) { s.Member.Rebuild = &api.RebuildProgress{} }, self},
-		"unhealthy":        {func(s *scene) { s.Wary = true }, self},
+		"unhealthy":        {func(s *scene) { s.Deprioritized = true }, self},
 		"stopping":         {func(s *scene) { s.ReadsClosed = true }, self},
 		"not a member":     {func(s *scene) { s.members = s.members[1:] }, nil},
 	} {

@@ -82,10 +82,10 @@ func (p *Peers) Unreachable(id paxos.NodeID) api.Problem {
 	return problem
 }
 
-// Expelled reports whether this node has been removed from the cluster. A node counts as removed if
+// Removed reports whether this node has been removed from the cluster. A node counts as removed if
 // other members reject its connections because it is not a member, and no member sends it
 // announcements.
-func (p *Peers) Expelled() bool {
+func (p *Peers) Removed() bool {
 	for _, m := range p.o.Known() {
 		if _, ok := p.Alive(m.ID); ok {
 			return false

@@ -38,20 +38,20 @@ func (t *Table) Put(from paxos.NodeID, a Announcement, now time.Time) bool {
 	return true
 }
 
-// barredMargin is the safety margin that Table.Barred allows for clock drift between two nodes
+// barredMargin is the safety margin that Table.ElectableIn allows for clock drift between two nodes
 // since the last announcement.
 const barredMargin = 50 * time.Millisecond
 
-// Barred returns the time until a restarted node takes part in elections again. If the node's
-// release does not announce that time, Barred assumes one lease period from the node's first
+// ElectableIn returns the time until a restarted node takes part in elections again. If the node's
+// release does not announce that time, ElectableIn assumes one lease period from the node's first
 // announcement.
-func (t *Table) Barred(id paxos.NodeID, lease time.Duration, now time.Time) time.Duration {
+func (t *Table) ElectableIn(id paxos.NodeID, lease time.Duration, now time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	h := t.by[id]
 	from, length := h.first, lease
-	if h.Barred != nil {
-		from, length = h.at, *h.Barred
+	if h.ElectableIn != nil {
+		from, length = h.at, *h.ElectableIn
 	}
 	if length <= 0 {
 		return 0

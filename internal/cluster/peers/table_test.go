@@ -19,9 +19,9 @@ func TestElectionDelayIsAnnouncedOrDefaultsToOneLease(t *testing.T) {
 		{"new", new(time.Minute), 59*time.Second + barredMargin},
 		{"new", new(time.Duration), 0},
 	} {
-		table.Put(2, Announcement{Boot: c.boot, Seq: uint64(i), Barred: c.announced}, now)
+		table.Put(2, Announcement{Boot: c.boot, Seq: uint64(i), ElectableIn: c.announced}, now)
 		now = now.Add(time.Second)
-		if got := table.Barred(2, lease, now); got != c.want {
+		if got := table.ElectableIn(2, lease, now); got != c.want {
 			t.Errorf("announcement %d: barred for %v, want %v", i, got, c.want)
 		}
 	}

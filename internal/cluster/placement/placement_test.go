@@ -95,13 +95,13 @@ func TestPreferredMemberBecomesMasterOnlyAfterClusterIsStable(t *testing.T) {
 func TestOnlyHealthyFollowerWithLowLagCanTakeOver(t *testing.T) {
 	for i, change := range []func(*peers.Announcement){
 		func(*peers.Announcement) {},
-		func(a *peers.Announcement) { a.Able = false },
-		func(a *peers.Announcement) { a.Wary = true },
+		func(a *peers.Announcement) { a.Electable = false },
+		func(a *peers.Announcement) { a.Deprioritized = true },
 		func(a *peers.Announcement) { a.Near = false },
 		func(a *peers.Announcement) { a.Member.State = api.StateVerifying },
 		func(a *peers.Announcement) { a.Member.ConcurrentAlter = &api.Operation{} },
 	} {
-		an := peers.Announcement{Able: true, Near: true, Member: api.MemberStatus{State: api.StateFollower}}
+		an := peers.Announcement{Electable: true, Near: true, Member: api.MemberStatus{State: api.StateFollower}}
 		if change(&an); canTakeOver(&an) != (i == 0) {
 			t.Errorf("wrong result for %+v", an)
 		}

@@ -173,5 +173,5 @@ func (p *Preference) members() []member {
 // canTakeOver reports whether a member is a healthy follower with little lag.
 func canTakeOver(an *peers.Announcement) bool {
 	m := &an.Member
-	return an.Able && !an.Wary && an.Near && m.State == api.StateFollower && m.Ineligible == "" && m.ConcurrentAlter == nil
+	return an.Electable && !an.Deprioritized && an.Near && m.State == api.StateFollower && m.Ineligible == "" && m.ConcurrentAlter == nil
 }

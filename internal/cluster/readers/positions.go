@@ -57,7 +57,7 @@ func (p positions) merge(list []api.KeptReader) {
 func (p positions) observe(self paxos.NodeID, now time.Time, live []binlogserver.Reader, connections map[connection]int64) {
 	for name, old := range p {
 		for _, r := range live {
-			if r.Ends || !isNamed(r, name) {
+			if r.NonBlocking || !isNamed(r, name) {
 				continue
 			}
 			key := connection{name, r.Connection, r.Since}

@@ -90,7 +90,7 @@ func TestReaderIsMatchedToRegisteredName(t *testing.T) {
 		{"cdc@%", reads(1, 5), true},
 		{"server-7", reads(1, 5), true},
 		{"server", reads(1, 5), false},
-		{"cdc", binlogserver.Reader{Connection: 1, Through: 5, Account: "cdc@%", Ends: true}, false}, // a one-time read with mysqlbinlog
+		{"cdc", binlogserver.Reader{Connection: 1, Through: 5, Account: "cdc@%", NonBlocking: true}, false}, // a one-time read with mysqlbinlog
 	} {
 		m := newMember(1, c.name)
 		m.see(0, c.r)
@@ -119,7 +119,7 @@ func TestUnregisteredReaderIsDropped(t *testing.T) {
 
 func TestFailedWriteOfPositionsIsRepeated(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "missing")
-	k := &Kept{o: Options{Dir: dir}, positions: positions{}, changed: true}
+	k := &Registry{o: Options{Dir: dir}, positions: positions{}, changed: true}
 	if k.save(noon) == nil {
 		t.Fatal("the write to a missing directory succeeded")
 	}

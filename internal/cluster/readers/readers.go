@@ -42,7 +42,7 @@ const (
 	maxKept = 64
 )
 
-// Options configures Kept.
+// Options configures a Registry.
 type Options struct {
 	Self    paxos.NodeID
 	Dir     string // the node's data directory
@@ -59,8 +59,8 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// Kept tracks the registered readers. It is safe for concurrent use.
-type Kept struct {
+// Registry tracks the registered readers. It is safe for concurrent use.
+type Registry struct {
 	o     Options
 	began time.Time
 
@@ -74,8 +74,8 @@ type Kept struct {
 
 // New returns a tracker that starts from the reader positions that this node last stored, and
 // registers the peer calls.
-func New(o Options) *Kept {
-	k := &Kept{o: o, began: time.Now(), positions: positions{}, connections: map[connection]int64{}, lost: map[string]bool{}}
+func New(o Options) *Registry {
+	k := &Registry{o: o, began: time.Now(), positions: positions{}, connections: map[connection]int64{}, lost: map[string]bool{}}
 	stored, _, err := datadir.Load[positions](filepath.Join(o.Dir, fileName))
 	if err != nil {
 		o.Logger.Warn("reader positions not known: the log is retained until they are", telemetry.KeyError, err)
@@ -87,7 +87,7 @@ func New(o Options) *Kept {
 }
 
 // Run tracks the readers' positions until ctx is canceled.
-func (k *Kept) Run(ctx context.Context) {
+func (k *Registry) Run(ctx context.Context) {
 	for now := range retry.Every(ctx, pollInterval) {
 		k.poll(now)
 		if err := k.save(now); err != nil {
@@ -101,7 +101,7 @@ func (k *Kept) Run(ctx context.Context) {
 
 // poll updates the positions from the registrations, the other members' announcements and the
 // readers that are connected to this node.
-func (k *Kept) poll(now time.Time) {
+func (k *Registry) poll(now time.Time) {
 	live, first := k.o.Live(), k.firstAnywhere(now)
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -120,7 +120,7 @@ func (k *Kept) poll(now time.Time) {
 //
 // The parameter first is the oldest log position that any member has. The parameter known is true
 // once this node has had time to receive all members' announcements. The caller holds mu.
-func (k *Kept) detectLost(first paxos.Instance, known bool) {
+func (k *Registry) detectLost(first paxos.Instance, known bool) {
 	maps.DeleteFunc(k.lost, func(name string, _ bool) bool { _, ok := k.positions[name]; return !ok })
 	if !known {
 		return
@@ -140,7 +140,7 @@ func lostText(name string, r api.KeptReader) string {
 
 // refresh updates the reader positions from the registrations in the log and from the other
 // members' announcements. The caller holds mu.
-func (k *Kept) refresh(now time.Time) {
+func (k *Registry) refresh(now time.Time) {
 	s, _ := k.o.Journal.Settings()
 	k.positions.setRegistered(registered(s))
 	for _, m := range k.o.Members() {
@@ -161,7 +161,7 @@ func registered(s *journal.Settings) map[string]paxos.Instance {
 
 // firstAnywhere returns the oldest log position that any member still stores. Members that are down
 // count too, because they may come back.
-func (k *Kept) firstAnywhere(now time.Time) paxos.Instance {
+func (k *Registry) firstAnywhere(now time.Time) paxos.Instance {
 	first := k.o.First()
 	for _, m := range k.o.Members() {
 		if an, _, ok := k.o.Peers.Get(m.ID, now); ok && m.ID != k.o.Self {
@@ -173,7 +173,7 @@ func (k *Kept) firstAnywhere(now time.Time) paxos.Instance {
 
 // save writes the positions to disk if a periodic write is due. It does not hold the lock while it
 // writes, so that a stalled disk blocks no other caller.
-func (k *Kept) save(now time.Time) error {
+func (k *Registry) save(now time.Time) error {
 	k.mu.Lock()
 	due := k.changed && now.Sub(k.saved) >= saveEvery
 	current := maps.Clone(k.positions)
@@ -194,7 +194,7 @@ func (k *Kept) save(now time.Time) error {
 }
 
 // Known returns the reader positions that this node knows, for its announcements.
-func (k *Kept) Known() []api.KeptReader {
+func (k *Registry) Known() []api.KeptReader {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return slices.SortedFunc(maps.Values(k.positions), func(a, b api.KeptReader) int { return cmp.Compare(a.Name, b.Name) })
@@ -204,7 +204,7 @@ func (k *Kept) Known() []api.KeptReader {
 // That position lies margin bytes before the last position sent to the reader. A reader saves its
 // position only occasionally, so after a restart it may ask for entries that it has already
 // received. Readers whose position has already been trimmed are omitted.
-func (k *Kept) Needs(margin uint64) map[string]paxos.Instance {
+func (k *Registry) Needs(margin uint64) map[string]paxos.Instance {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s, _ := k.o.Journal.Settings()
@@ -219,7 +219,7 @@ func (k *Kept) Needs(margin uint64) map[string]paxos.Instance {
 }
 
 // List returns the registered readers for display.
-func (k *Kept) List() []api.KeptReader {
+func (k *Registry) List() []api.KeptReader {
 	now, files := time.Now(), k.o.Journal.Binlog().Files
 	k.mu.Lock()
 	k.refresh(now)
@@ -238,7 +238,7 @@ func (k *Kept) List() []api.KeptReader {
 
 // Problems reports the readers whose position has been trimmed from the log. Only the master
 // reports them.
-func (k *Kept) Problems() []api.Problem {
+func (k *Registry) Problems() []api.Problem {
 	if !k.o.Master() {
 		return nil
 	}
@@ -257,16 +257,16 @@ func (k *Kept) Problems() []api.Problem {
 }
 
 // Keep registers a reader, so that the log is retained for it. It can be called on any member.
-func (k *Kept) Keep(ctx context.Context, req api.ReaderRequest) (res api.KeptReader, err error) {
+func (k *Registry) Keep(ctx context.Context, req api.ReaderRequest) (res api.KeptReader, err error) {
 	return res, k.o.Peers.CallLeader(ctx, callKeep, req, &res)
 }
 
 // Forget unregisters a reader. It can be called on any member.
-func (k *Kept) Forget(ctx context.Context, req api.ReaderRequest) (res api.KeptReader, err error) {
+func (k *Registry) Forget(ctx context.Context, req api.ReaderRequest) (res api.KeptReader, err error) {
 	return res, k.o.Peers.CallLeader(ctx, callForget, req, &res)
 }
 
-func (k *Kept) onKeep(ctx context.Context, _ paxos.NodeID, req api.ReaderRequest) (api.KeptReader, error) {
+func (k *Registry) onKeep(ctx context.Context, _ paxos.NodeID, req api.ReaderRequest) (api.KeptReader, error) {
 	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if readerKeys.Key(req.Name).IsSet(now) {
 			return entry.Change{}, nil
@@ -287,7 +287,7 @@ func (k *Kept) onKeep(ctx context.Context, _ paxos.NodeID, req api.ReaderRequest
 // would ignore a reader's registration.
 var retainsLog = peers.Capability{Name: "retaining the log for readers", Has: func(an peers.Announcement) bool { return an.KeepsReaders }}
 
-func (k *Kept) onForget(ctx context.Context, _ paxos.NodeID, req api.ReaderRequest) (api.KeptReader, error) {
+func (k *Registry) onForget(ctx context.Context, _ paxos.NodeID, req api.ReaderRequest) (api.KeptReader, error) {
 	was := k.lookup(req.Name)
 	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if !readerKeys.Key(req.Name).IsSet(now) {
@@ -301,7 +301,7 @@ func (k *Kept) onForget(ctx context.Context, _ paxos.NodeID, req api.ReaderReque
 }
 
 // lookup returns the current state of a reader.
-func (k *Kept) lookup(name string) api.KeptReader {
+func (k *Registry) lookup(name string) api.KeptReader {
 	k.poll(time.Now())
 	for _, r := range k.List() {
 		if r.Name == name {

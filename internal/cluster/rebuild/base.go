@@ -135,7 +135,7 @@ func (s BaseStore) Recover() (journal.Base, error) {
 	if err != nil || b.Next <= 1 {
 		return b, err
 	}
-	st, err := replica.Marks(s.Log, s.Group)
+	st, err := replica.RecoverMetadata(s.Log, s.Group)
 	if err != nil {
 		return b, err
 	}

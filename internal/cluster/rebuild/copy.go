@@ -109,7 +109,7 @@ func (s *Rebuilder) FetchCopy(ctx context.Context) (paxos.Instance, error) {
 	s.clone.set(copyFetching, o)
 	s.o.Logger.Info("copy begins", telemetry.KeyFrom, uint64(o.Node), telemetry.KeyBytes, o.Bytes)
 	began := time.Now()
-	err = s.o.Server.Copies.Fetch(ctx, mysqld.Donor{Host: "127.0.0.1", Port: port, Password: o.Password, Bytes: o.Bytes})
+	err = s.o.Server.Clones.Fetch(ctx, mysqld.Donor{Host: "127.0.0.1", Port: port, Password: o.Password, Bytes: o.Bytes})
 	var at location
 	if err == nil {
 		err = s.o.Peers.Call(ctx, o.Node, callLocate, locateRequest{Any: true}, &at)
@@ -124,13 +124,13 @@ func (s *Rebuilder) FetchCopy(ctx context.Context) (paxos.Instance, error) {
 	s.donors.endSearch()
 	s.clone.through.Store(max(s.clone.through.Load(), uint64(at.Chosen)))
 	s.clone.set(copyApplying, o)
-	s.o.Logger.Info("copy complete", telemetry.KeyFrom, uint64(o.Node), telemetry.KeyBytes, s.o.Server.Copies.Size(), telemetry.KeyDuration, time.Since(began))
+	s.o.Logger.Info("copy complete", telemetry.KeyFrom, uint64(o.Node), telemetry.KeyBytes, s.o.Server.Clones.Size(), telemetry.KeyDuration, time.Since(began))
 	return at.Chosen, nil
 }
 
 // AdoptCopy replaces the node's data with the clone.
 func (s *Rebuilder) AdoptCopy(ctx context.Context, keep bool) error {
-	return s.replaceData(func() error { return s.o.Server.Copies.Adopt(ctx, keep) })
+	return s.replaceData(func() error { return s.o.Server.Clones.Adopt(ctx, keep) })
 }
 
 // SetAside replaces data on which the server cannot run with a new data directory.
@@ -150,10 +150,10 @@ func (s *Rebuilder) replaceData(replace func() error) error {
 // data is kept for inspection.
 func (s *Rebuilder) Restored() {
 	s.clone.set(copyNone, offer{})
-	if err := s.o.Server.Data.Prove(); err != nil {
+	if err := s.o.Server.Data.MarkVerified(); err != nil {
 		s.o.Logger.Warn("replaced data not removed", telemetry.KeyError, err)
 	}
-	if path, there := s.o.Server.Data.Refused(); there {
+	if path, there := s.o.Server.Data.Rejected(); there {
 		s.o.Logger.Warn("rejected data is kept", telemetry.KeyDir, path,
 			telemetry.KeyHint, "this clone differed from the master; remove the directory when it is no longer needed")
 	}
@@ -207,7 +207,7 @@ func (s *Rebuilder) CopyStream(ctx context.Context) (net.Conn, error) {
 		if s.o.Node.Altering(ctx) { // checking once is enough, because no concurrent ALTER TABLE starts while the clone account is unlocked
 			return nil, fmt.Errorf("copy data: %w", sqladmin.ErrBusy)
 		}
-		if err := s.o.Server.Copies.PrepareDonor(ctx); err != nil {
+		if err := s.o.Server.Clones.PrepareDonor(ctx); err != nil {
 			return nil, err
 		}
 		var d net.Dialer
@@ -313,12 +313,12 @@ func (s *Rebuilder) watchLogGap(ctx context.Context) {
 		if err != nil {
 			continue
 		}
-		if st.Lacking == 0 || st.Chosen != at {
+		if st.OldestAvailable == 0 || st.Chosen != at {
 			times, at = 0, st.Chosen
 			continue
 		}
 		if times++; times >= logGapChecks {
-			s.o.Node.Lacks(st.Lacking)
+			s.o.Node.Lacks(st.OldestAvailable)
 		}
 	}
 }

@@ -40,7 +40,7 @@ func (s *Rebuilder) onOffer(ctx context.Context, _ paxos.NodeID, _ peers.Nothing
 	n, _ := s.o.Node.State()
 	o := offer{Node: s.o.Self, Version: s.o.Version, Admin: s.o.Admin}
 	switch {
-	case !n.Whole:
+	case !n.Intact:
 		o.Refusal, o.Lacks = "its own data is being replaced", true
 	case n.State != api.StateFollower && n.State != api.StateMaster:
 		o.Refusal = "it is " + string(n.State)
@@ -54,7 +54,7 @@ func (s *Rebuilder) onOffer(ctx context.Context, _ paxos.NodeID, _ peers.Nothing
 			return o, err
 		}
 		o.Rate = s.pacer.limited()
-		o.Master, o.Behind, o.Password = n.State == api.StateMaster, n.Behind, s.o.Server.Copies.Password()
+		o.Master, o.Behind, o.Password = n.State == api.StateMaster, n.Behind, s.o.Server.Clones.Password()
 	}
 	return o, nil
 }

@@ -29,7 +29,7 @@ type Group interface {
 type State struct {
 	State   api.State
 	Behind  uint64 // number of transactions that the server has yet to apply
-	Whole   bool   // neither the log nor the data needs a rebuild
+	Intact   bool   // neither the log nor the data needs a rebuild
 	Witness bool   // the node is a witness, or is joining as a witness
 	Runs    bool   // the server is running
 	// Executed is the server's executed GTID set, or nil if it is unknown.
@@ -38,9 +38,9 @@ type State struct {
 	// older generation do not apply to the current data.
 	Data int
 	// Unverified is set if the data is new and has not yet been compared with the master's data.
-	// Followed is set once the new data has caught up with the log. FromLog is set if the data
+	// CaughtUp is set once the new data has caught up with the log. FromLog is set if the data
 	// directory started empty and is populated by replaying the log.
-	Unverified, Followed, FromLog bool
+	Unverified, CaughtUp, FromLog bool
 }
 
 // Node is the interface through which a Rebuilder queries the local node and reports results.
@@ -83,7 +83,7 @@ type Options struct {
 	Node         Node
 	// Compare asks the master to compare the next batch of this node's rows with the master's rows,
 	// starting at the given cursor; see consistency.Auditor.
-	Compare func(ctx context.Context, master paxos.NodeID, from *consistency.Cursor) (consistency.ProveAnswer, error)
+	Compare func(ctx context.Context, master paxos.NodeID, from *consistency.Cursor) (consistency.VerifyAnswer, error)
 	// CommitTime returns this node's commit latency if it is the master, or 0 if it is unknown.
 	CommitTime func() time.Duration
 	// KeepRole prevents the server from switching between master and replica until release is

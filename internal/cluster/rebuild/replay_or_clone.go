@@ -31,9 +31,9 @@ type distanceRequest struct {
 
 type distanceAnswer struct {
 	// Bytes is the size of the part of the log that the server has not executed. It is valid only
-	// if Whole is set.
+	// if LogComplete is set.
 	Bytes int64 `json:"bytes"`
-	Whole bool  `json:"whole"` // the log still has all transactions that the server lacks
+	LogComplete bool  `json:"whole"` // the log still has all transactions that the server lacks
 }
 
 func (s *Rebuilder) onDistance(_ context.Context, _ paxos.NodeID, req distanceRequest) (distanceAnswer, error) {
@@ -42,7 +42,7 @@ func (s *Rebuilder) onDistance(_ context.Context, _ paxos.NodeID, req distanceRe
 		return distanceAnswer{}, err
 	}
 	n, _, err := s.o.Journal.Distance(set)
-	return distanceAnswer{Bytes: int64(n), Whole: err == nil}, nil
+	return distanceAnswer{Bytes: int64(n), LogComplete: err == nil}, nil
 }
 
 const (
@@ -175,9 +175,9 @@ func (s *Rebuilder) watchReplay(ctx context.Context) {
 	for range retry.Every(ctx, replayCheckInterval) {
 		n, known := s.o.Node.State()
 		switch {
-		case !known || !n.Unverified || n.Followed:
+		case !known || !n.Unverified || n.CaughtUp:
 			s.replay.reset()
-		case n.FromLog && n.Whole && n.Runs && n.Executed != nil:
+		case n.FromLog && n.Intact && n.Runs && n.Executed != nil:
 			s.measureReplay(ctx, n)
 		}
 	}
@@ -193,7 +193,7 @@ func (s *Rebuilder) measureReplay(ctx context.Context, n State) {
 		return
 	}
 	var d distanceAnswer
-	if err := s.o.Peers.Call(ctx, leader, callDistance, distanceRequest{n.Executed.String()}, &d); err != nil || !d.Whole {
+	if err := s.o.Peers.Call(ctx, leader, callDistance, distanceRequest{n.Executed.String()}, &d); err != nil || !d.LogComplete {
 		s.o.Logger.Debug("the size of the log is unknown", telemetry.KeyError, err)
 		return
 	}

@@ -64,12 +64,12 @@ func (p *verifier) cursor() *consistency.Cursor {
 
 // note adds the result of one step of the row comparison with the master to the total progress. It
 // returns that total, and whether it is time to save it to disk.
-func (p *verifier) note(ans consistency.ProveAnswer) (v verification, store bool) {
+func (p *verifier) note(ans consistency.VerifyAnswer) (v verification, store bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.From, p.Rows, p.Took = ans.Next, p.Rows+ans.Rows, time.Since(p.began)
 	p.Skipped = append(p.Skipped, ans.Skipped...)
-	p.EstimatedRows, p.tables, p.tablesTotal = max(p.EstimatedRows, ans.About, int64(p.Rows)), ans.Tables, ans.TablesTotal
+	p.EstimatedRows, p.tables, p.tablesTotal = max(p.EstimatedRows, ans.EstimatedRows, int64(p.Rows)), ans.Tables, ans.TablesTotal
 	if store = time.Since(p.stored) >= verificationSaveInterval; store {
 		p.stored = time.Now()
 	}
@@ -113,7 +113,7 @@ func (p *verifier) done() (rows uint64, skipped []string) {
 func (p *verifier) abandonIfObsolete(n State) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.began.IsZero() || n.Unverified && n.Whole && n.Data == p.data {
+	if p.began.IsZero() || n.Unverified && n.Intact && n.Data == p.data {
 		return false
 	}
 	p.began = time.Time{}
@@ -155,7 +155,7 @@ func (s *Rebuilder) runVerification(ctx context.Context) {
 				s.o.Logger.Warn("progress of the verification not removed", telemetry.KeyError, err)
 			}
 		}
-		if n.Unverified && n.Followed && n.Whole && n.State != api.StateMaster {
+		if n.Unverified && n.CaughtUp && n.Intact && n.State != api.StateMaster {
 			more, err := s.verifyStep(ctx, n.Data)
 			s.reportVerifyError(err)
 			switch {

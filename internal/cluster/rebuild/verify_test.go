@@ -18,8 +18,8 @@ func TestCloneVerificationResumesAtSavedCursor(t *testing.T) {
 		t.Error("it does not begin at the beginning")
 	}
 	at := &consistency.Cursor{Table: consistency.Table{Schema: "s", Name: "b"}}
-	p.note(consistency.ProveAnswer{Next: at, Rows: 10, About: 40})
-	p.note(consistency.ProveAnswer{Next: at, Rows: 10, Skipped: []string{"s.c: it has no key"}})
+	p.note(consistency.VerifyAnswer{Next: at, Rows: 10, EstimatedRows: 40})
+	p.note(consistency.VerifyAnswer{Next: at, Rows: 10, Skipped: []string{"s.c: it has no key"}})
 	if !p.continues(1) || p.cursor() != at {
 		t.Error("verification does not resume at its cursor")
 	}
@@ -31,7 +31,7 @@ func TestCloneVerificationResumesAtSavedCursor(t *testing.T) {
 		t.Error("other data are not compared from the beginning")
 	}
 	p.begin(2, verification{})
-	p.note(consistency.ProveAnswer{Rows: 5, About: 1})
+	p.note(consistency.VerifyAnswer{Rows: 5, EstimatedRows: 1})
 	if rows, skipped := p.done(); rows != 5 || len(skipped) != 0 {
 		t.Errorf("%d rows, skipped %v", rows, skipped)
 	}
@@ -43,10 +43,10 @@ func TestCloneVerificationResumesAtSavedCursor(t *testing.T) {
 // A verification that can no longer finish, for example after a promotion, leaves the status.
 func TestObsoleteVerificationIsAbandoned(t *testing.T) {
 	for n, running := range map[State]bool{
-		{Data: 1, Whole: true, Unverified: true}: true,
-		{Data: 1, Whole: true}:                   false,
+		{Data: 1, Intact: true, Unverified: true}: true,
+		{Data: 1, Intact: true}:                   false,
 		{Data: 1, Unverified: true}:              false,
-		{Data: 2, Whole: true, Unverified: true}: false,
+		{Data: 2, Intact: true, Unverified: true}: false,
 	} {
 		var p verifier
 		p.begin(1, verification{})

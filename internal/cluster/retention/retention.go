@@ -190,7 +190,7 @@ func (r *Retention) expired(b budget) paxos.Instance {
 	if err != nil {
 		r.o.Logger.Debug("age of the log not determined", telemetry.KeyError, err)
 	}
-	if excess, ok := r.o.Journal.Cut(chosen, uint64(b.history)); ok {
+	if excess, ok := r.o.Journal.TrimPoint(chosen, uint64(b.history)); ok {
 		through = max(through, excess.Next-1)
 	}
 	return through
@@ -237,11 +237,11 @@ func (r *Retention) updateDurable(ctx context.Context, flushAfter time.Duration)
 	}
 	held := r.o.Group.Chosen()
 	if s.View.Role != paxos.Witness {
-		if s.View.Engine.State != decide.EngineRunning || s.View.Restore.Need != decide.NeedNothing || s.View.Restore.Ready {
+		if s.View.Engine.State != decide.EngineRunning || s.View.Rebuild.Need != decide.NeedNothing || s.View.Rebuild.Ready {
 			return
 		}
 		set := s.Seen.Executed
-		if set == nil || r.flushedSet != nil && r.flushedSet.Equal(set) && r.o.Journal.Held(set) <= paxos.Instance(r.durable.Load()) {
+		if set == nil || r.flushedSet != nil && r.flushedSet.Equal(set) && r.o.Journal.TrimmableThrough(set) <= paxos.Instance(r.durable.Load()) {
 			return
 		}
 		ctx, cancel := context.WithTimeout(ctx, flushTimeout)
@@ -254,7 +254,7 @@ func (r *Retention) updateDurable(ctx context.Context, flushAfter time.Duration)
 			r.o.Logger.Debug("engine not flushed", telemetry.KeyError, err)
 			return
 		}
-		r.flushedSet, held = set, r.o.Journal.Held(set)
+		r.flushedSet, held = set, r.o.Journal.TrimmableThrough(set)
 	}
 	r.flushed = time.Now()
 	if _, err := r.o.WAL.Sync(); err != nil { // sync the log, because the record that marks this position as chosen may not be durable yet
@@ -277,8 +277,8 @@ func (r *Retention) trim(u usage, b budget) {
 		through = max(lowest(hs), forcedTrimPosition(hs))
 	}
 	through = min(through, r.o.Saved(), expired)
-	base, ok := r.o.Journal.Cut(through, keep)
-	most, more := r.o.Journal.Cut(expired, keep)
+	base, ok := r.o.Journal.TrimPoint(through, keep)
+	most, more := r.o.Journal.TrimPoint(expired, keep)
 	r.holders.Store(heldBy(hs, readers, most.Next))
 	r.full.Store(shouldWarn(r.full.Load(), size, limit, more, ok))
 	r.space.note(time.Now(), u, limit, more, ok)

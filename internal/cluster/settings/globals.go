@@ -128,7 +128,7 @@ func (sh *Shared) globalsRequest(now *journal.Settings, c proxy.GlobalChange) (a
 		req.Unset = append(req.Unset, key)
 	}
 	followCollation(&req)
-	if need := api.ChangeSettings.RoleFor(&req); need > api.AccessOperate {
+	if need := api.ChangeSettings.RoleFor(&req); need > api.AccessOperator {
 		return req, &api.Error{Status: http.StatusForbidden, Problem: api.Problem{Name: "not_allowed",
 			Reason: "this option runs SQL in other sessions or changes their privileges", Hint: "use 'phxsql config set' with the role " + need.String()}}
 	}

@@ -56,7 +56,7 @@ func (k optionKeeper) run(ctx context.Context) {
 		left, restart := k.applyOptions(ctx)
 		newest := k.effectiveStartup(k.o.Journal.Point())
 		// Restart for new startup options only once the server has no backlog. Older transactions
-		// may need the earlier options; see Shared.Differ.
+		// may need the earlier options; see Shared.NeedsRestart.
 		outdated := k.loop.Last().View.Engine.Behind == 0 && !maps.Equal(newest, k.o.Server.Options.Running())
 		switch {
 		case !restart && !outdated:

@@ -161,7 +161,7 @@ func (sh *Shared) reload() <-chan struct{} {
 		zone = sh.o.Own()[config.ZoneOption]
 	}
 	sh.o.Server.Options.Configure(c.Engine.Options, zone)
-	sh.o.Server.Options.ForAll(config.SharedOptions(sharedValues(s)))
+	sh.o.Server.Options.SetClusterWide(config.SharedOptions(sharedValues(s)))
 	sh.o.Server.Options.SetMaxConnections(c.Engine.MaxConnections)
 	sh.o.Server.Options.SetPersisted(persistedVariables(sharedValues(s)))
 	sh.o.Server.SetPasswordPolicy(c.ValidatePassword.Variables())
@@ -187,7 +187,7 @@ func reconciled(c config.Config) config.Config {
 		c.Log.Keep = min(c.Log.Keep, c.Log.Limit/2)
 	}
 	c.Switchover.Drain = min(c.Switchover.Drain, c.Switchover.Limit/2)
-	c.Consensus.Lease = max(c.Consensus.Lease, config.LeaseBeats*c.Consensus.Heartbeat)
+	c.Consensus.Lease = max(c.Consensus.Lease, config.MinHeartbeatsPerLease*c.Consensus.Heartbeat)
 	return c
 }
 

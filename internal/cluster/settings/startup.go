@@ -88,10 +88,10 @@ func (sh *Shared) RecordRunning(ctx context.Context) error {
 	return err
 }
 
-// replicaOptions is the state of Shared.Differ.
+// replicaOptions is the state of Shared.NeedsRestart.
 type replicaOptions struct {
 	mu sync.Mutex
-	// The fields epoch and settings cache the last result of Differ: transactions of this epoch
+	// The fields epoch and settings cache the last result of NeedsRestart: transactions of this epoch
 	// under these settings need no restart of the server.
 	epoch    paxos.Instance
 	settings *journal.Settings
@@ -123,9 +123,9 @@ func (sh *Shared) pinForStart() {
 	}
 }
 
-// Differ reports whether the server's startup options differ from those that the transactions at a
+// NeedsRestart reports whether the server's startup options differ from those that the transactions at a
 // log position need. If so, the server must restart before it applies these transactions.
-func (sh *Shared) Differ(_ context.Context, at journal.Point) (bool, error) {
+func (sh *Shared) NeedsRestart(_ context.Context, at journal.Point) (bool, error) {
 	r := &sh.replica
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -49,7 +49,7 @@ func capabilities(key, value string) (all []peers.Capability) {
 	case slices.Contains(retentionKeys, key), key == "log.limit" && limit.UnmarshalText([]byte(value)) == nil && limit == 0: // 0 means automatic
 		c.Has = func(an peers.Announcement) bool { return an.RetentionPeriods }
 	case key == "proxy.reads":
-		c.Has = func(an peers.Announcement) bool { return an.TellsPlace }
+		c.Has = func(an peers.Announcement) bool { return an.ReportsPosition }
 	case key == config.VirtualIPKey, key == config.PreferZoneKey, key == config.ReturnAfterKey:
 		c.Has = func(an peers.Announcement) bool { return an.Placement }
 	case key == config.ForwardKey, key == config.MaxStalenessKey:
@@ -57,7 +57,7 @@ func capabilities(key, value string) (all []peers.Capability) {
 	case key == config.MaxTransactionRowsKey:
 		c.Has, c.DataOnly = func(an peers.Announcement) bool { return an.RowLimit }, true
 	case slices.Contains(accessRestrictionKeys, key):
-		c.Has = func(an peers.Announcement) bool { return an.Closes }
+		c.Has = func(an peers.Announcement) bool { return an.RestrictsAccess }
 	case key == config.MaxConnectionsKey, strings.HasPrefix(key, config.ValidatePasswordPrefix):
 		c.Has, c.DataOnly = func(an peers.Announcement) bool { return an.Globals }, true
 	}

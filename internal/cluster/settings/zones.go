@@ -63,7 +63,7 @@ func (k *zoneKeeper) run(ctx context.Context) {
 func (k *zoneKeeper) fill(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, zonesTimeout)
 	defer cancel()
-	some, err := k.o.Server.Zones.Known(ctx)
+	some, err := k.o.Server.Zones.Loaded(ctx)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (k *zoneKeeper) fill(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return k.o.Server.Zones.Fill(ctx, db)
+		return k.o.Server.Zones.Load(ctx, db)
 	}
 	return k.update(ctx, release, load, k.Change)
 }

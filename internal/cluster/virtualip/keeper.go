@@ -215,7 +215,7 @@ func (k *Keeper) inspect(ctx context.Context, v View, now time.Time) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.eligibility = Response{Able: k.link != nil && !v.Stopping, Routed: v.Routed}
+	k.eligibility = Response{Eligible: k.link != nil && !v.Stopping, Routed: v.Routed}
 }
 
 // reasonToResign returns why this node should give up the lease, or "". Moving the address

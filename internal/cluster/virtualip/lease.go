@@ -166,7 +166,7 @@ func (k *Keeper) successor(v View) (id paxos.NodeID, routed bool) {
 	defer k.mu.Unlock()
 	for _, c := range candidates {
 		switch r := k.responses[c]; {
-		case !r.Able || time.Since(r.at) > responseAge:
+		case !r.Eligible || time.Since(r.at) > responseAge:
 		case r.Routed:
 			return c, true
 		case id == 0:

@@ -29,8 +29,8 @@ type Request struct {
 // the address.
 type Response struct {
 	Granted bool `json:"granted,omitempty"`
-	// Able is set if the member can hold the address. Routed is set if it reaches a master.
-	Able   bool `json:"able,omitempty"`
+	// Eligible is set if the member can hold the address. Routed is set if it reaches a master.
+	Eligible   bool `json:"able,omitempty"`
 	Routed bool `json:"routed,omitempty"`
 }
 

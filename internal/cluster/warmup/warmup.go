@@ -37,7 +37,7 @@ const (
 // Pool is the local server's buffer pool; see sqladmin.BufferPool.
 type Pool interface {
 	Available(ctx context.Context) (bool, error)
-	Turnover(ctx context.Context) (uint64, error)
+	PagesLoaded(ctx context.Context) (uint64, error)
 	Size(ctx context.Context) (uint64, error)
 	Save(ctx context.Context) (sqladmin.PageSet, error)
 	Describe(ctx context.Context, pages sqladmin.PageSet) (sqladmin.WorkingSet, error)
@@ -63,7 +63,7 @@ type Warmer struct {
 	saved atomic.Pointer[snapshot] // snapshot of the local pool; nil while this node loads the master's snapshots
 
 	latest   sqladmin.PageSet // the pages listed by the last save; nil before the first save
-	turnover uint64           // Pool.Turnover at the last save; it changes whenever a page enters the pool
+	turnover uint64           // Pool.PagesLoaded at the last save; it changes whenever a page enters the pool
 	settled  bool             // no page entered the pool between the last two saves
 	loaded   string           // version of the master's snapshot that was loaded last
 	filling  bool             // the last refresh made the local pool grow
@@ -107,7 +107,7 @@ func (w *Warmer) refresh(ctx context.Context) error {
 // the pages that were also in the previous list. If the data is larger than the buffer pool, many
 // pages are cached only briefly, and loading them would only keep the followers' disks busy.
 func (w *Warmer) save(ctx context.Context) error {
-	turnover, err := w.o.Pool.Turnover(ctx)
+	turnover, err := w.o.Pool.PagesLoaded(ctx)
 	if err != nil || w.settled && turnover == w.turnover {
 		return err
 	}

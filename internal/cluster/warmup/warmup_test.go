@@ -45,7 +45,7 @@ func (p *fakePool) Available(context.Context) (ok bool, _ error) {
 	return ok, nil
 }
 
-func (p *fakePool) Turnover(context.Context) (n uint64, _ error) {
+func (p *fakePool) PagesLoaded(context.Context) (n uint64, _ error) {
 	p.with(func() { n = p.turnover })
 	return n, nil
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// ErrNotBlank is returned by Bootstrap if the member already has a membership.
-var ErrNotBlank = errors.New("this member already belongs to a group")
+// ErrAlreadyBootstrapped is returned by Bootstrap if the member already has a membership.
+var ErrAlreadyBootstrapped = errors.New("this member already belongs to a group")
 
 // Bootstrap writes the first membership into the log of a running member that has no membership
 // yet. The member then stands for election, and proposes that membership so that it is chosen. Call
@@ -44,7 +44,7 @@ func (g *Group) install(through paxos.Instance, ms paxos.Members) error {
 	g.chosen.Store(uint64(through))
 	g.chosenAdvanced.Send()
 	for i := range answers {
-		answers[i].Give()
+		answers[i].Deliver()
 	}
 	return nil
 }
@@ -55,7 +55,7 @@ func (g *Group) install(through paxos.Instance, ms paxos.Members) error {
 // on it.
 func (g *Group) bootstrap(ms paxos.Members) error {
 	if c := g.rep.Core(); !c.Members().Blank() || c.Chosen() != 0 {
-		return fmt.Errorf("bootstrap group %d: %w", g.id, ErrNotBlank)
+		return fmt.Errorf("bootstrap group %d: %w", g.id, ErrAlreadyBootstrapped)
 	}
 	if err := replica.Bootstrap(g.host.opt.Log, wal.Group(g.id), g.cfg.Self, ms); err != nil {
 		return err

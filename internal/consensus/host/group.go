@@ -72,11 +72,11 @@ type Progress = paxos.Progress
 type Status struct {
 	View
 	Chosen   paxos.Instance
-	Heard    paxos.Instance // newest instance that a leader has announced as chosen
-	Lacking  paxos.Instance // if this member needs a snapshot: the oldest instance that other members still have; otherwise 0
+	LeaderChosen    paxos.Instance // newest instance that a leader has announced as chosen
+	OldestAvailable  paxos.Instance // if this member needs a snapshot: the oldest instance that other members still have; otherwise 0
 	Promised paxos.Ballot
 	Lease    time.Duration // remaining time of this member's own lease
-	Length   time.Duration // duration of the leases that this member grants
+	LeaseDuration   time.Duration // duration of the leases that this member grants
 	First    paxos.Instance
 	Progress []Progress // set only on a leader
 }
@@ -213,7 +213,7 @@ func (g *Group) turn() error {
 		g.host.requestSync()
 	}
 	for i := range out.Answers {
-		out.Answers[i].Give()
+		out.Answers[i].Deliver()
 	}
 	if g.reads.answer(out.Reads) {
 		g.hasWork.Store(true)
@@ -222,7 +222,7 @@ func (g *Group) turn() error {
 	if g.advanced != nil && len(out.Chosen) > 0 {
 		g.advanced(g.Chosen())
 	}
-	if more && g.rep.Room() {
+	if more && g.rep.CanPropose() {
 		g.hasWork.Store(true)
 	}
 	g.awaitsSync.Store(g.rep.AwaitsSync())
@@ -292,12 +292,12 @@ const (
 // While the disk is full, it passes nothing, because the log would have to buffer the records in
 // memory. The proposals stay in the queue, whose size limit then blocks further proposers.
 func (g *Group) stepProposals(now paxos.Time) bool {
-	if g.host.DiskFull() || !g.rep.Room() {
+	if g.host.DiskFull() || !g.rep.CanPropose() {
 		return false
 	}
 	batch, more := g.inbox.takeProposals(g.batch[:0])
 	for i := range batch {
-		if !g.rep.Room() {
+		if !g.rep.CanPropose() {
 			g.inbox.putBack(batch[i:])
 			more = false
 			break
@@ -375,7 +375,7 @@ func (g *Group) shutdown() {
 		p.done(0, replica.ErrTermLost)
 	}
 	for _, t := range g.rep.Abandon() {
-		t.Give()
+		t.Deliver()
 	}
 }
 
@@ -437,8 +437,8 @@ func (g *Group) LeaseRemaining() time.Duration {
 	return max(0, time.Duration(paxos.Time(g.lease.Load())-g.host.opt.Clock()))
 }
 
-// Barred returns the time remaining until this member may take part in elections after a restart.
-func (g *Group) Barred() time.Duration {
+// ElectableIn returns the time remaining until this member may take part in elections after a restart.
+func (g *Group) ElectableIn() time.Duration {
 	return max(0, time.Duration(paxos.Time(g.barred.Load())-g.host.opt.Clock()))
 }
 
@@ -449,8 +449,8 @@ func (g *Group) Status(ctx context.Context) (Status, error) {
 			// Build the View from the core, because the published View predates this turn of the
 			// event loop.
 			View:   View{Leadership: c.Leadership(), Members: c.Members(), Integrity: g.rep.Integrity()},
-			Chosen: c.Chosen(), Heard: c.Heard(), Lacking: c.Lacking(), Promised: c.Promised(),
-			Lease: g.LeaseRemaining(), Length: c.LeaseLength(), First: g.First(), Progress: c.Progress(),
+			Chosen: c.Chosen(), LeaderChosen: c.Heard(), OldestAvailable: c.Lacking(), Promised: c.Promised(),
+			Lease: g.LeaseRemaining(), LeaseDuration: c.LeaseLength(), First: g.First(), Progress: c.Progress(),
 		}
 	})
 }

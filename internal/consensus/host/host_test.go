@@ -416,7 +416,7 @@ func TestLeaseDurationCanBeRaisedWhileGroupRuns(t *testing.T) {
 		}
 	}
 	for k, n := range nodes {
-		if got := status(t, n).Length; got != long {
+		if got := status(t, n).LeaseDuration; got != long {
 			t.Errorf("member %d grants %v, want %v", k+1, got, long)
 		}
 	}

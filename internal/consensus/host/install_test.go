@@ -30,7 +30,7 @@ func status(t *testing.T, n *node) Status {
 }
 
 // TestMemberBehindTrimmedLogResumesFromSnapshot makes all other members trim the entries that one
-// member still needs. That member must report Lacking, install a snapshot and follow the leader. It
+// member still needs. That member must report OldestAvailable, install a snapshot and follow the leader. It
 // must still follow the leader after a restart.
 func TestMemberBehindTrimmedLogResumesFromSnapshot(t *testing.T) {
 	t.Parallel()
@@ -73,7 +73,7 @@ func TestMemberBehindTrimmedLogResumesFromSnapshot(t *testing.T) {
 	net.setCut(lateID, false)
 
 	deadline := time.After(60 * time.Second)
-	for status(t, again).Lacking != through+1 {
+	for status(t, again).OldestAvailable != through+1 {
 		select {
 		case <-time.After(10 * time.Millisecond):
 		case <-deadline:
@@ -94,7 +94,7 @@ func TestMemberBehindTrimmedLogResumesFromSnapshot(t *testing.T) {
 	if got := values(t, again, lead.group.Chosen()); len(got) != 5 || got[0] != 210 {
 		t.Fatalf("the member continues with %v, want 210 to 214", got)
 	}
-	if st := status(t, again); st.Lacking != 0 || st.First != through+1 {
+	if st := status(t, again); st.OldestAvailable != 0 || st.First != through+1 {
 		t.Fatalf("after the snapshot: %+v", st)
 	}
 	again.close()

@@ -12,7 +12,7 @@ import (
 
 // Recover reads the state of a group from its log.
 func Recover(log Reader, group wal.Group) (paxos.State, error) {
-	st, err := Marks(log, group)
+	st, err := RecoverMetadata(log, group)
 	if err != nil {
 		return st, err
 	}
@@ -56,10 +56,10 @@ func checkFirstInstance(log Reader, group wal.Group, chosen paxos.Instance) erro
 	return nil
 }
 
-// Marks is like Recover but does not read the entries, so it succeeds even if entries are damaged.
+// RecoverMetadata is like Recover but does not read the entries, so it succeeds even if entries are damaged.
 // It returns the promised ballot, the newest chosen instance, the longest lease granted and the
 // membership.
-func Marks(log Reader, group wal.Group) (paxos.State, error) {
+func RecoverMetadata(log Reader, group wal.Group) (paxos.State, error) {
 	var st paxos.State
 	if b, ok := log.State(group, stateBallot); ok {
 		if len(b) != 16 {
@@ -147,7 +147,7 @@ func Install(log SyncedLog, group wal.Group, through paxos.Instance, ms paxos.Me
 	if err := ms.Check(); err != nil {
 		return fmt.Errorf("install snapshot through %d: %w", through, err)
 	}
-	st, err := Marks(log, group)
+	st, err := RecoverMetadata(log, group)
 	if err == nil && st.Chosen >= through {
 		err = fmt.Errorf("chosen is %d: %w", st.Chosen, ErrOldSnapshot)
 	}

@@ -46,7 +46,7 @@ func TestQuorumLossRecoveryKeepsAllAcceptedEntries(t *testing.T) {
 	if _, err := l.Append(recs...); err != nil {
 		t.Fatal(err)
 	}
-	if err := Refound(l, 0, now); err != nil {
+	if err := ForceMembership(l, 0, now); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.Close(); err != nil {
@@ -85,7 +85,7 @@ func TestQuorumLossRecoveryKeepsAllAcceptedEntries(t *testing.T) {
 }
 
 func TestQuorumLossRecoveryRejectsEmptyLog(t *testing.T) {
-	if err := Refound(openLog(t, vfs.NewMem()), 0, single()); err == nil {
+	if err := ForceMembership(openLog(t, vfs.NewMem()), 0, single()); err == nil {
 		t.Error("Refound succeeded on a group with no chosen entries")
 	}
 }

@@ -90,7 +90,7 @@ func TestLogFromFirstReleaseIsReadable(t *testing.T) {
 				chosenAt = i
 			})
 			for _, w := range append(flush(t, r, now).Answers, syncAll(t, l, r, now).Answers...) {
-				w.Give()
+				w.Deliver()
 			}
 		}
 	}

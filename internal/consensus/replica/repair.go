@@ -31,7 +31,7 @@ func Assess(log Reader, group wal.Group, ds []wal.Damage) ([]paxos.Instance, err
 	if len(ds) == 0 {
 		return nil, nil
 	}
-	st, err := Marks(log, group)
+	st, err := RecoverMetadata(log, group)
 	if err != nil {
 		return nil, err
 	}

@@ -95,18 +95,18 @@ type Replica struct {
 }
 
 // Answer is the result of one proposal. The caller first publishes the new state (see Output), then
-// calls Give.
+// calls Deliver.
 type Answer struct {
 	done     Done
 	instance paxos.Instance
 	err      error
 }
 
-// Give delivers the result to the proposer.
-func (a Answer) Give() { a.done(a.instance, a.err) }
+// Deliver delivers the result to the proposer.
+func (a Answer) Deliver() { a.done(a.instance, a.err) }
 
 // Output lists the actions that the caller of Flush must take, in this order. First, publish
-// Leadership, Lease and Chosen. Second, send Messages. Third, call Give on each of the Answers. If
+// Leadership, Lease and Chosen. Second, send Messages. Third, call Deliver on each of the Answers. If
 // Sync is set, the caller must also sync the log and then call Synced.
 type Output struct {
 	Answers    []Answer
@@ -166,10 +166,10 @@ func (r *Replica) Step(now paxos.Time, ev paxos.Event) {
 	r.core.Step(now, ev)
 }
 
-// Room reports whether the core can accept another proposal, so that Propose may be called.
-func (r *Replica) Room() bool { return r.core.Room() }
+// CanPropose reports whether the core can accept another proposal, so that Propose may be called.
+func (r *Replica) CanPropose() bool { return r.core.Room() }
 
-// Propose proposes a value for the next instance. Room must be true.
+// Propose proposes a value for the next instance. CanPropose must be true.
 func (r *Replica) Propose(now paxos.Time, data []byte, done Done) {
 	r.noteTerm()
 	r.core.Step(now, paxos.Event{Kind: paxos.EventPropose, Data: data})

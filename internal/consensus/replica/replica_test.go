@@ -91,7 +91,7 @@ func TestProposalCompletesAfterSync(t *testing.T) {
 	if len(out.Answers) != 1 {
 		t.Fatalf("after the sync: %+v", out)
 	}
-	out.Answers[0].Give()
+	out.Answers[0].Deliver()
 	if e, err := r.Read(at); err != nil || string(e.Data) != "value" {
 		t.Fatalf("instance %d is %v, %v", at, e, err)
 	}
@@ -102,7 +102,7 @@ func TestAbandonedProposalsFailWithErrTermLost(t *testing.T) {
 	var got error
 	r.Propose(paxos.Time(3*time.Second), []byte("value"), func(_ paxos.Instance, err error) { got = err })
 	for _, answer := range r.Abandon() {
-		answer.Give()
+		answer.Deliver()
 	}
 	if !errors.Is(got, ErrTermLost) {
 		t.Fatalf("got %v", got)

@@ -12,7 +12,7 @@ import (
 // write the initial content of a single-member group that Install has created. Seed fails if the
 // group has ever run.
 func Seed(log SyncedLog, group wal.Group, value []byte) error {
-	st, err := Marks(log, group)
+	st, err := RecoverMetadata(log, group)
 	if err != nil {
 		return err
 	}

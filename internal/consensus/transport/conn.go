@@ -166,7 +166,7 @@ func (c *conn) writeVectored(pieces net.Buffers) error {
 		to = raw.Conn
 	}
 	if s, ok := to.(*socket.Conn); ok {
-		to = s.Below() // net.Buffers uses writev only on the unwrapped connection
+		to = s.Unwrap() // net.Buffers uses writev only on the unwrapped connection
 	}
 	if _, err := pieces.WriteTo(to); err != nil {
 		return c.writeError(err)

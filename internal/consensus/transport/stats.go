@@ -47,11 +47,11 @@ type PeerStatus struct {
 	BytesIn     uint64 `json:"bytes_in"`
 	MessagesIn  uint64 `json:"messages_in"`
 	// DroppedFull counts messages dropped because the queue was full. DroppedDown counts messages
-	// dropped because there was no connection. DroppedFalse counts received messages that had the
+	// dropped because there was no connection. DroppedInvalid counts received messages that had the
 	// wrong sender or receiver, or an unknown kind.
 	DroppedFull  uint64 `json:"dropped_full"`
 	DroppedDown  uint64 `json:"dropped_down"`
-	DroppedFalse uint64 `json:"dropped_false"`
+	DroppedInvalid uint64 `json:"dropped_false"`
 }
 
 func (s *stats) fill(p *PeerStatus) {
@@ -59,7 +59,7 @@ func (s *stats) fill(p *PeerStatus) {
 	p.BytesOut, p.MessagesOut = s.bytesOut.Load(), s.messagesOut.Load()
 	p.BytesIn, p.MessagesIn = s.bytesIn.Load(), s.messagesIn.Load()
 	p.DroppedFull, p.DroppedDown = s.droppedFull.Load(), s.droppedDown.Load()
-	p.DroppedFalse = s.droppedFalse.Load()
+	p.DroppedInvalid = s.droppedFalse.Load()
 }
 
 // Refusal describes connections that this node refused, or that closed before the peer was

@@ -27,7 +27,7 @@ func TestMessagesArriveInOrder(t *testing.T) {
 			t.Fatalf("message %d is %+v", i, m)
 		}
 	}
-	if s := peerStatus(two, 1); s.MessagesIn != n || s.DroppedFalse != 0 {
+	if s := peerStatus(two, 1); s.MessagesIn != n || s.DroppedInvalid != 0 {
 		t.Errorf("receiver counts %+v", s)
 	}
 	waitPeer(t, one, 2, func(s PeerStatus) bool { return s.RTT > 0 && s.MessagesOut == n })
@@ -73,8 +73,8 @@ func TestMessageWithWrongSenderOrReceiverIsDropped(t *testing.T) {
 	if m := two.rec.messages(t, 1)[0]; m.From != 1 || m.To != 2 {
 		t.Errorf("got %+v", m)
 	}
-	if s := peerStatus(two, 1); s.DroppedFalse != 2 {
-		t.Errorf("dropped %d, want 2", s.DroppedFalse)
+	if s := peerStatus(two, 1); s.DroppedInvalid != 2 {
+		t.Errorf("dropped %d, want 2", s.DroppedInvalid)
 	}
 }
 

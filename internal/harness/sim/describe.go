@@ -16,7 +16,7 @@ func (w *world) describe() string {
 		}
 		c := n.rep.Core()
 		fmt.Fprintf(&b, "\n  n%d chosen %d heard %d promised %v leads %+v lease %v room %v queue %d members %s progress %+v",
-			n.id, c.Chosen(), c.Heard(), c.Promised(), n.lead, n.holdsLease(), n.rep.Room(), len(n.queue), c.Members().Encode(), c.Progress())
+			n.id, c.Chosen(), c.Heard(), c.Promised(), n.lead, n.holdsLease(), n.rep.CanPropose(), len(n.queue), c.Members().Encode(), c.Progress())
 	}
 	return b.String()
 }

@@ -286,13 +286,13 @@ func (n *node) turn() {
 		n.w.net.send(n, &out.Messages[k])
 	}
 	for k := range out.Answers {
-		out.Answers[k].Give()
+		out.Answers[k].Deliver()
 	}
 	for _, r := range out.Reads {
 		n.read(r)
 	}
 	n.seek()
-	if more && n.rep.Room() {
+	if more && n.rep.CanPropose() {
 		n.wake()
 	}
 }
@@ -301,7 +301,7 @@ const maxTurn = 16
 
 func (n *node) propose(now paxos.Time) (more bool) {
 	for range maxTurn {
-		if len(n.queue) == 0 || n.full || !n.rep.Room() {
+		if len(n.queue) == 0 || n.full || !n.rep.CanPropose() {
 			return false
 		}
 		p := n.queue[0]

@@ -126,7 +126,7 @@ func (n *node) install(now paxos.Time) (alive bool) {
 		w.fail("order", "node %d goes back from instance %d to %d with a snapshot", n.id, was, n.declared)
 	}
 	for k := range answers {
-		answers[k].Give()
+		answers[k].Deliver()
 	}
 	n.command(paxos.Event{Kind: paxos.EventCandidacy, Able: n.able})
 	return true
@@ -135,7 +135,7 @@ func (n *node) install(now paxos.Time) (alive bool) {
 // complete finishes a snapshot installation that a crash interrupted: the application has restored
 // the snapshot, but the log does not record it yet.
 func (n *node) complete(log *wal.Log) error {
-	st, err := replica.Marks(log, 0)
+	st, err := replica.RecoverMetadata(log, 0)
 	if err != nil || st.Chosen >= n.app.through {
 		return err
 	}

@@ -129,7 +129,7 @@ func (o *sqlLoad) Stop() {
 func (o *sqlLoad) Evidence(violations []string) []string { return o.log.relatedTo(violations) }
 
 // Check cleans up before the members are compared. It removes prepared transactions and scheduled
-// events. It also drops the schema statements.Letters, because MySQL converts the non-ASCII object
+// events. It also drops the schema statements.NonASCIISchema, because MySQL converts the non-ASCII object
 // names in that schema differently on each member. The drop must remove the schema's objects on all
 // members.
 func (o *sqlLoad) Check(ctx context.Context) (Finding, error) {
@@ -157,7 +157,7 @@ func (o *sqlLoad) Check(ctx context.Context) (Finding, error) {
 	if err != nil {
 		return f, fmt.Errorf("list events: %w", err)
 	}
-	for _, q := range append(append(cleanup, events...), "DROP DATABASE "+statements.Letters) {
+	for _, q := range append(append(cleanup, events...), "DROP DATABASE "+statements.NonASCIISchema) {
 		if _, err := db.ExecContext(ctx, q); err != nil {
 			f.Violations = append(f.Violations, fmt.Sprintf("%s: %v", q, err))
 		}

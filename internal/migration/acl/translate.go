@@ -36,7 +36,7 @@ func (t *target) translate(a *Account) []Grant {
 
 // globalGrants returns the global privileges that a source account should have in the cluster.
 // Privileges that clients of a cluster cannot have are replaced or omitted, by the rules that
-// rewrite.Dumped applies to the GRANT statements in a dump.
+// rewrite.AsDumpStatement applies to the GRANT statements in a dump.
 func (t *target) globalGrants(a *Account) []Grant {
 	var all []Grant
 	for _, g := range append(a.grantsAt(Global), a.grantsAt(Dynamic)...) {
@@ -65,7 +65,7 @@ func allowed(privilege string) []string {
 		return []string{"SET_ANY_DEFINER", "ALLOW_NONEXISTENT_DEFINER"}
 	}
 	const head, tail = "GRANT ", " ON *.* TO u"
-	list := rewrite.Dumped(head+privilege+tail, sqltext.Mode{})
+	list := rewrite.AsDumpStatement(head+privilege+tail, sqltext.Mode{})
 	if list = strings.TrimSuffix(strings.TrimPrefix(list, head), tail); list == "USAGE" {
 		return nil
 	}

@@ -219,7 +219,7 @@ func replace(ctx context.Context, conn *sql.Conn, o Object) error {
 		extra = append(extra, "SET SESSION collation_database = "+o.SchemaCollation)
 	}
 	for _, q := range slices.Concat([]string{o.Drop()}, o.Statements(extra...), []string{clusterSession}) {
-		if _, err := conn.ExecContext(ctx, rewrite.Dumped(q, o.Mode())); err != nil && !catalog.IsExpired(err) {
+		if _, err := conn.ExecContext(ctx, rewrite.AsDumpStatement(q, o.Mode())); err != nil && !catalog.IsExpired(err) {
 			return err
 		}
 	}

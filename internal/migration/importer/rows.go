@@ -101,7 +101,7 @@ func (m *chunkCopier) close() {
 
 // copy makes a chunk in the cluster identical to the same chunk in the source's snapshot.
 func (m *chunkCopier) copy(ctx context.Context, t task) error {
-	if t.definition.Divides() {
+	if t.definition.UsesDivision() {
 		t.exclusive.Lock()
 		defer t.exclusive.Unlock()
 	}

@@ -89,7 +89,7 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 	if err := st.Filter.Validate(); err != nil {
 		return 0, api.BadRequest("bad_filter", err.Error(), "a pattern is db or db.table, where * matches any characters")
 	}
-	if i := slices.IndexFunc(st.Addrs(), f.o.Own); i >= 0 {
+	if i := slices.IndexFunc(st.Addrs(), f.o.IsOwnAddr); i >= 0 {
 		return 0, api.Refused("own_member", st.Addrs()[i]+" is a port of this cluster", "specify the other server")
 	}
 	a, err := f.probeSource(ctx, &st, &req)
@@ -113,7 +113,7 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 		if err := checkNotReplicating(now); err != nil {
 			return entry.Change{}, err
 		}
-		if err := f.o.Able(!st.Filter.Empty()); err != nil {
+		if err := f.o.CheckSupport(!st.Filter.Empty()); err != nil {
 			return entry.Change{}, err
 		}
 		c := endImport(req.By, now)

@@ -235,7 +235,7 @@ func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFai
 		if now, leads := a.o.Leads(); !leads || now != epoch {
 			return errStateChanged
 		}
-		set, err := journal.FromMissing(a.o.Journal, cur.executed, first.GTID)
+		set, err := journal.MissingFrom(a.o.Journal, cur.executed, first.GTID)
 		if err != nil {
 			return err
 		}

@@ -94,7 +94,7 @@ func (n *node) announcements() []*api.FollowStatus {
 }
 
 func (n *node) canServe() error {
-	if why := n.o.Unfit(); why != "" {
+	if why := n.o.WhyNotPromotable(); why != "" {
 		return api.Refused("cannot_serve", "the leader cannot become the master: "+why, "see the problems in 'phxsql status'")
 	}
 	return nil

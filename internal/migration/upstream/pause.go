@@ -200,7 +200,7 @@ func (f *Replicator) checkResume(p *api.FollowPause, req api.FollowResume) error
 		return api.Refused("not_replaceable", "only a DDL statement can be replaced", "to correct a table first, use 'phxsql import retry --before STATEMENT'")
 	}
 	s := sqltext.Tokenize(req.Statement, sqltext.Mode{})
-	_, why := rewrite.Followed(p.Schema, req.Statement, sqltext.Mode{})
+	_, why := rewrite.FromExternalSource(p.Schema, req.Statement, sqltext.Mode{})
 	if semicolon := s.Find(0, ";"); !isDefinition(s) || why != "" || !s.DefinesProgram() && semicolon >= 0 && semicolon < len(s)-1 {
 		return api.BadRequest("bad_statement", "the statement must be one DDL statement on a database or an object in it", "")
 	}

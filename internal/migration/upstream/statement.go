@@ -161,7 +161,7 @@ var droppable = []ddl.Kind{ddl.Table, ddl.View, ddl.Procedure, ddl.Function, ddl
 func (r *eventReader) definition(q query) []byte {
 	t := r.txn
 	if t.replacement != "" {
-		text, _ := rewrite.Followed(q.Schema, t.replacement, q.Mode)
+		text, _ := rewrite.FromExternalSource(q.Schema, t.replacement, q.Mode)
 		return queryevent.WithUTF8Text(q.event, text)
 	}
 	e := sqltext.Editor{Text: q.Text}
@@ -186,7 +186,7 @@ func (r *eventReader) definition(q query) []byte {
 	}
 	text, why := r.rewrite(q, e.String())
 	switch {
-	case why == rewrite.Needless:
+	case why == rewrite.ReasonNoEffect:
 		return nil
 	case why != "":
 		t.omitted = [2]string{q.display(), why}
@@ -205,7 +205,7 @@ func (r *eventReader) definition(q query) []byte {
 	// Allow zero dates: for CREATE TABLE ... SELECT, MySQL 5.7 logs zero dates as column defaults, even if the
 	// logged sql_mode forbids them.
 	if q.ddl.Is(ddl.Create, ddl.Table) {
-		event = queryevent.AllowingZeroDates(event)
+		event = queryevent.WithZeroDatesAllowed(event)
 	}
 	return event
 }
@@ -214,9 +214,9 @@ func (r *eventReader) definition(q query) []byte {
 // second result gives the reason.
 func (r *eventReader) rewrite(q query, text string) (instead, why string) {
 	if r.trusted {
-		return text, rewrite.FollowedCluster(text, q.Mode)
+		return text, rewrite.StandbySkipReason(text, q.Mode)
 	}
-	return rewrite.Followed(q.Schema, rewrite.Older(text, q.Mode, r.version), q.Mode)
+	return rewrite.FromExternalSource(q.Schema, rewrite.FromOlderVersion(text, q.Mode, r.version), q.Mode)
 }
 
 // credentials matches the part of a statement that may contain a password. It matches IDENTIFIED

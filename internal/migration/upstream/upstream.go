@@ -63,15 +63,15 @@ type Options struct {
 	Expedite func(ctx context.Context, set *gtid.Set) error
 	// Replicates reports whether this node's server is running and applies the log.
 	Replicates func() bool
-	// Unfit returns why this node could not become the master, or "".
-	Unfit func() string
+	// WhyNotPromotable returns why this node could not become the master, or "".
+	WhyNotPromotable func() string
 	// Change changes the replicated settings. It succeeds only on the leader.
 	Change journal.ChangeFunc
-	// Able returns nil if all members are known to support replication from a source, and an error
+	// CheckSupport returns nil if all members are known to support replication from a source, and an error
 	// otherwise. If the argument is true, the members must also support filters.
-	Able func(filtered bool) error
-	// Own reports whether an address is a client port of a member of this cluster.
-	Own func(addr string) bool
+	CheckSupport func(filtered bool) error
+	// IsOwnAddr reports whether an address is a client port of a member of this cluster.
+	IsOwnAddr func(addr string) bool
 	// Clients returns the current use of this node's read-write port.
 	Clients func() Clients
 	Record  func(events.Event)
@@ -106,7 +106,7 @@ func New(o Options) *Replicator {
 
 // Outside reports whether the cluster replicates from an external server or is cutting over from
 // it, according to this node's journal.
-func Outside(j *journal.Journal) decide.Outside {
+func Outside(j *journal.Journal) decide.ExternalSource {
 	s, _ := j.Settings()
 	st, ok := Followed(s)
 	switch {
@@ -115,7 +115,7 @@ func Outside(j *journal.Journal) decide.Outside {
 	case st.Finishing:
 		return decide.OutsideCutover
 	}
-	return decide.OutsideFollowed
+	return decide.ExternalReplicating
 }
 
 // Run replicates until ctx is canceled.

@@ -74,7 +74,7 @@ func (a *Agents) Password() string {
 // Rotate changes the passwords of the agent accounts. The parameter secret, which is SecretSize
 // bytes of lowercase hex, becomes the password of AgentUser. The password of CopyUser is derived
 // from that secret. The agent can log in throughout: the server accepts both the old and the new
-// passwords until ForgetOld is called, and the new passwords are saved for the next start before
+// passwords until DiscardOldPasswords is called, and the new passwords are saved for the next start before
 // they are used. Rotate can be interrupted at any point and retried.
 //
 // Nothing is written to the binary log. On a replica, Rotate must clear super_read_only briefly,
@@ -99,9 +99,9 @@ func (a *Agents) Rotate(ctx context.Context, secret string) error {
 	})
 }
 
-// ForgetOld makes the server accept only the new passwords. The caller must first wait for logins
+// DiscardOldPasswords makes the server accept only the new passwords. The caller must first wait for logins
 // that began with the old password to finish. A restart also discards the old passwords.
-func (a *Agents) ForgetOld(ctx context.Context) error {
+func (a *Agents) DiscardOldPasswords(ctx context.Context) error {
 	if !a.twoPasswords.Load() {
 		return nil
 	}

@@ -47,7 +47,7 @@ func rotate(t *testing.T, s *Server, secret string) {
 	if err := s.Agents.Rotate(sqltest.Context(t), secret); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Agents.ForgetOld(sqltest.Context(t)); err != nil {
+	if err := s.Agents.DiscardOldPasswords(sqltest.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 }

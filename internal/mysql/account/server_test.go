@@ -44,7 +44,7 @@ func pair(t *testing.T) (source, replica *Server) {
 
 func caughtUp(t *testing.T, source, replica *Server) {
 	t.Helper()
-	if err := replica.Replica.WaitForExecuted(sqltest.Context(t), sqltest.Executed(t, source)); err != nil {
+	if err := replica.Replica.WaitForExecutedKillingClients(sqltest.Context(t), sqltest.Executed(t, source)); err != nil {
 		t.Fatal(err)
 	}
 }

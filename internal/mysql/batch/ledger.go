@@ -15,7 +15,7 @@ const (
 	// behindAfter is how long a batch may stay uncommitted before the applier is considered to be
 	// lagging.
 	behindAfter = 500 * time.Millisecond
-	// urgentFor extends the effect of Ledger.Hurry. For this long after a caller has stopped
+	// urgentFor extends the effect of Ledger.AddWaiter. For this long after a caller has stopped
 	// waiting for the replica, transactions are still sent without a batching delay.
 	urgentFor = 100 * time.Millisecond
 	// maxIdle limits how long the applier stays without work while Ledger.Pause holds back a
@@ -83,7 +83,7 @@ type Ledger struct {
 }
 
 // Changed returns a channel that is closed when a batch is added or removed, a pause or suspension
-// begins or ends, or Hurry is called.
+// begins or ends, or AddWaiter is called.
 func (l *Ledger) Changed() <-chan struct{} { return l.changed.Wait() }
 
 // Attach begins a new connection from the replica, and invalidates all earlier connections. The
@@ -211,10 +211,10 @@ func (l *Ledger) Next() (label gtid.GTID, ok bool) {
 	return gtid.GTID{}, false
 }
 
-// Pressed reports whether the GTIDs of committed batches should be added to gtid_executed without
+// ShouldStoreNow reports whether the GTIDs of committed batches should be added to gtid_executed without
 // delay. This is the case if a caller is waiting for those GTIDs, or if Table will soon have no
 // free rows.
-func (l *Ledger) Pressed() bool {
+func (l *Ledger) ShouldStoreNow() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.pending) >= slots/2 || len(l.pending) > 0 && l.urgent()
@@ -298,10 +298,10 @@ func (l *Ledger) Serialize(d time.Duration) {
 	l.serialUntil = time.Now().Add(d)
 }
 
-// Hurry records that the caller is waiting for the replica, until the returned function is called.
+// AddWaiter records that the caller is waiting for the replica, until the returned function is called.
 // Meanwhile, accumulated transactions are sent to the replica immediately, and a batch's GTIDs are
 // added to gtid_executed as soon as the batch commits.
-func (l *Ledger) Hurry() (done func()) {
+func (l *Ledger) AddWaiter() (done func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.waiters++
@@ -317,10 +317,10 @@ func (l *Ledger) Hurry() (done func()) {
 
 func (l *Ledger) urgent() bool { return l.waiters > 0 || time.Now().Before(l.urgentUntil) }
 
-// Urgent tells a caller that accumulates transactions for a batch when to stop waiting for more. It
+// WaiterArrived tells a caller that accumulates transactions for a batch when to stop waiting for more. It
 // returns nil if the caller should send its transactions to the replica now. Otherwise it returns a
-// channel that is closed when someone begins to wait for the replica; see Hurry.
-func (l *Ledger) Urgent() <-chan struct{} {
+// channel that is closed when someone begins to wait for the replica; see AddWaiter.
+func (l *Ledger) WaiterArrived() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.urgent() || l.suspended > 0 || l.paused > 0 || l.failed != nil {

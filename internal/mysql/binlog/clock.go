@@ -54,9 +54,9 @@ const (
 	sequenceAt      = 34
 )
 
-// NextAlone is like Next, but makes the replica apply the transaction serially, while no other
+// NextSerial is like Next, but makes the replica apply the transaction serially, while no other
 // transaction is running.
-func (c *Clock) NextAlone(events []byte) (gtid, rest []byte) { return c.next(events, true) }
+func (c *Clock) NextSerial(events []byte) (gtid, rest []byte) { return c.next(events, true) }
 
 // Next renumbers the next transaction in the stream, given its leading events. It returns a
 // renumbered copy of the GTID event, and the remaining events. The copy is valid until the next

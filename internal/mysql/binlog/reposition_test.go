@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// After Move changes an event's position, the event has a valid checksum, and corruption is still
+// After SetLogPos changes an event's position, the event has a valid checksum, and corruption is still
 // detected.
 func TestChangingEventPositionUpdatesChecksum(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
@@ -20,7 +20,7 @@ func TestChangingEventPositionUpdatesChecksum(t *testing.T) {
 		}
 		for _, pos := range []uint32{0, 4, 1<<32 - 1, r.Uint32()} {
 			event := AppendEvent(nil, Header{Timestamp: unix(time.Now()), Type: Query, ServerID: 7}, body, r.Uint32())
-			sum := Move(event[:HeaderSize], pos)
+			sum := SetLogPos(event[:HeaderSize], pos)
 			tail := event[len(event)-ChecksumSize:]
 			binary.LittleEndian.PutUint32(tail, binary.LittleEndian.Uint32(tail)^sum)
 			if h, err := ParseHeader(event); err != nil || h.LogPos != pos || !Verify(event) {

@@ -42,9 +42,9 @@ func (c *Conn) Authenticate(login *wire.Login, password string, nonce []byte) ([
 			plugin, data, _ := bytes.Cut(p[1:], []byte{0})
 			nonce = wire.TrimNUL(data)
 			response, err = c.authResponse(string(plugin), password, nonce)
-		case bytes.Equal(p, []byte{wire.MarkMore, wire.FastOK}):
+		case bytes.Equal(p, []byte{wire.MarkMore, wire.FastAuthSuccess}):
 			continue
-		case bytes.Equal(p, []byte{wire.MarkMore, wire.AskFull}):
+		case bytes.Equal(p, []byte{wire.MarkMore, wire.PerformFullAuth}):
 			response, err = c.fullAuthResponse(password, nonce)
 		default:
 			err = fmt.Errorf("authenticate: packet %#x: %w", p[0], ErrProtocol)
@@ -89,7 +89,7 @@ func (c *Conn) fullAuthResponse(password string, nonce []byte) ([]byte, error) {
 	if c.o.Secure {
 		return append([]byte(password), 0), nil
 	}
-	if err := c.writePacket([]byte{wire.AskKey}); err != nil {
+	if err := c.writePacket([]byte{wire.RequestPublicKey}); err != nil {
 		return nil, err
 	}
 	p, err := c.ReadPacket()

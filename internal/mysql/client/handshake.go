@@ -47,7 +47,7 @@ func (c *Conn) Handshake(cfg Config) error {
 	if c.o.LegacyAuth {
 		login.Plugin = g.Plugin
 	}
-	if login.Answer, err = c.authResponse(login.Plugin, cfg.Password, g.Nonce); err != nil {
+	if login.AuthResponse, err = c.authResponse(login.Plugin, cfg.Password, g.Nonce); err != nil {
 		// This client does not support the server's default plugin, so it offers
 		// mysql_native_password. If the account uses a different plugin, the server then asks the
 		// client to switch.

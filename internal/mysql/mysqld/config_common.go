@@ -67,9 +67,9 @@ func StartupOf(options map[string]string) Startup {
 	return s
 }
 
-// Over returns a copy of the given options, in which the StartupOptions are replaced with those in
+// Override returns a copy of the given options, in which the StartupOptions are replaced with those in
 // s.
-func (s Startup) Over(options map[string]string) map[string]string {
+func (s Startup) Override(options map[string]string) map[string]string {
 	all := map[string]string{}
 	for name, value := range options {
 		if !slices.Contains(StartupOptions(), NormalizeOption(name)) {
@@ -118,7 +118,7 @@ type Options struct {
 
 	mu      sync.Mutex        // guards the fields below
 	options map[string]string // desired options, set by Configure; if nil, Config.Options applies
-	forAll  map[string]string // options that operators have set for all members; see ForAll
+	forAll  map[string]string // options that operators have set for all members; see SetClusterWide
 	zone    string
 	pinned  Startup        // set by Pin
 	applied runtimeOptions // the values of the most recently started server
@@ -129,17 +129,17 @@ type Options struct {
 
 // Configure replaces the common options (see CommonOption) and the server's system time zone. An
 // empty zone selects the machine's time zone. The change takes effect at the next start, or with
-// Apply. All other options keep the values passed to Open, unless ForAll overrides them.
+// Apply. All other options keep the values passed to Open, unless SetClusterWide overrides them.
 func (o *Options) Configure(options map[string]string, zone string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.options, o.zone = maps.Clone(options), zone
 }
 
-// ForAll replaces the server options that operators have set cluster-wide. It accepts any option,
+// SetClusterWide replaces the server options that operators have set cluster-wide. It accepts any option,
 // including those that are allowed to differ between members (see CommonOption). The given options
 // override those passed to Open. They take effect at the next start, or when Apply is called.
-func (o *Options) ForAll(options map[string]string) {
+func (o *Options) SetClusterWide(options map[string]string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.forAll = maps.Clone(options)
@@ -147,7 +147,7 @@ func (o *Options) ForAll(options map[string]string) {
 
 // Pin overrides the StartupOptions for all later server starts, so that a replica can use the same
 // values as the master whose transactions it applies. The given values take precedence over those
-// from Configure and ForAll. Passing nil removes the override.
+// from Configure and SetClusterWide. Passing nil removes the override.
 func (o *Options) Pin(s Startup) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -199,7 +199,7 @@ func (o *Options) configured() Config {
 	c.Options, c.MaxConnections = o.wanted(), o.wantedConnections()
 	zone := o.zone
 	if o.pinned != nil {
-		c.Options, zone = o.pinned.Over(c.Options), o.pinned[ZoneOption]
+		c.Options, zone = o.pinned.Override(c.Options), o.pinned[ZoneOption]
 		delete(c.Options, ZoneOption)
 	}
 	o.applied = newRuntimeOptions(c.Options, zone)
@@ -286,7 +286,7 @@ func (o *Options) environment(env []string) ([]string, error) {
 // PasswordPolicyOption is the name under which Apply reports a rejected password policy.
 const PasswordPolicyOption = "validate_password"
 
-// Apply changes the running server to the desired settings: the options from Configure and ForAll,
+// Apply changes the running server to the desired settings: the options from Configure and SetClusterWide,
 // the connection limit and the password policy. It returns the names of the options that the server
 // rejected, and whether a restart would put any of them into effect. The StartupOptions are listed
 // as rejected if they differ, but never count as a reason to restart: a replica must keep the same

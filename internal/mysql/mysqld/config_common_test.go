@@ -55,8 +55,8 @@ func TestClusterWideOptionsAreAppliedToRunningServer(t *testing.T) {
 	apply(false, "default_time_zone", "innodb_ft_min_token_size")
 	s.Options.Configure(map[string]string{"innodb_ft_min_token_size": "2"}, "UTC")
 
-	// ForAll also accepts options that may differ between members.
-	s.Options.ForAll(map[string]string{"long_query_time": "0.5", "slow_query_log": "", "sql_mode": "ANSI", "back_log": "77"})
+	// SetClusterWide also accepts options that may differ between members.
+	s.Options.SetClusterWide(map[string]string{"long_query_time": "0.5", "slow_query_log": "", "sql_mode": "ANSI", "back_log": "77"})
 	apply(true, "back_log")
 	look := "SELECT CONCAT_WS(' ', @@GLOBAL.long_query_time, @@GLOBAL.slow_query_log, @@GLOBAL.sql_mode LIKE '%ANSI', @@back_log = 77)"
 	if got := sqltest.Scan[string](t, s, look); got != "0.500000 1 1 0" {
@@ -73,7 +73,7 @@ func TestClusterWideOptionsAreAppliedToRunningServer(t *testing.T) {
 	if n, err := s.Sessions.Counters(sqltest.Context(t), "Questions", "Slow_queries", "Nonsense"); err != nil || n["Questions"] == 0 || len(n) != 2 {
 		t.Errorf("the counters are %v, %v", n, err)
 	}
-	s.Options.ForAll(nil)
+	s.Options.SetClusterWide(nil)
 	apply(true, "back_log")
 	if got := sqltest.Scan[string](t, s, look); !strings.HasPrefix(got, "10.000000 0 ") {
 		t.Errorf("after ForAll(nil), it has %q", got)
@@ -85,7 +85,7 @@ func TestClusterWideOptionsAreAppliedToRunningServer(t *testing.T) {
 func TestBinlogCacheSizeLimitsAreNotPassedToServer(t *testing.T) {
 	o := &Options{cfg: Config{Options: map[string]string{"loose-max-binlog-cache-size": "1M", "binlog_cache_size": "1M"}}}
 	for _, forAll := range []map[string]string{nil, {"max_binlog_stmt_cache_size": "4096"}} {
-		o.ForAll(forAll)
+		o.SetClusterWide(forAll)
 		if got, want := o.configured().Options, map[string]string{"binlog_cache_size": "1M"}; !maps.Equal(got, want) {
 			t.Errorf("it starts with %q, want %q", got, want)
 		}

@@ -43,9 +43,9 @@ type Donor struct {
 	Bytes    int64  // size of the donor's data
 }
 
-// Copies clones the data of another server to this server. It also prepares this server to be the
+// Clones clones the data of another server to this server. It also prepares this server to be the
 // donor of a clone.
-type Copies struct {
+type Clones struct {
 	*sqladmin.Client
 	cfg    Config
 	life   *supervisor
@@ -54,7 +54,7 @@ type Copies struct {
 }
 
 // Password returns the password that another server needs to clone this one.
-func (c *Copies) Password() string { return c.agents.CopyPassword() }
+func (c *Clones) Password() string { return c.agents.CopyPassword() }
 
 // donorTimeoutMinutes is how long a donor keeps the state needed to resume a clone after a network
 // failure.
@@ -64,7 +64,7 @@ const donorTimeoutMinutes = 2
 // account.Agents.AllowCopies. It logs in as CopyUser once, so that caching_sha2_password has the
 // account in its cache. Otherwise the server would require full authentication, which is not
 // possible over the clone's connection.
-func (c *Copies) PrepareDonor(ctx context.Context) error {
+func (c *Clones) PrepareDonor(ctx context.Context) error {
 	err := c.Exec(ctx, "configure the clone's network timeout", "SET GLOBAL clone_donor_timeout_after_network_failure = "+strconv.Itoa(donorTimeoutMinutes))
 	if err != nil {
 		return err
@@ -73,7 +73,7 @@ func (c *Copies) PrepareDonor(ctx context.Context) error {
 }
 
 // Size returns the number of bytes cloned so far.
-func (c *Copies) Size() int64 {
+func (c *Clones) Size() int64 {
 	n, _ := dirSize(c.cfg.path(dataCopyName)) // unreadable files are left out of the size
 	return n
 }
@@ -83,7 +83,7 @@ var ErrNoSpace = errors.New("not enough disk space for a copy of the data")
 
 // Fetch clones the donor's data next to the local data. The server must be running, and keeps using
 // its own data. If Fetch returns nil, the clone is complete and durable.
-func (c *Copies) Fetch(ctx context.Context, d Donor) (err error) {
+func (c *Clones) Fetch(ctx context.Context, d Donor) (err error) {
 	c.life.work.Lock()
 	defer c.life.work.Unlock()
 	dir := c.cfg.path(dataCopyName)
@@ -102,7 +102,7 @@ func (c *Copies) Fetch(ctx context.Context, d Donor) (err error) {
 		}
 	}()
 	err = c.cfg.checkFreeSpace(d.Bytes)
-	if _, exists := c.data.Refused(); exists && errors.Is(err, ErrNoSpace) {
+	if _, exists := c.data.Rejected(); exists && errors.Is(err, ErrNoSpace) {
 		err = errors.Join(c.cfg.discard(dataRefusedName), c.cfg.checkFreeSpace(d.Bytes))
 	}
 	if err != nil {
@@ -133,7 +133,7 @@ func (c *Copies) Fetch(ctx context.Context, d Donor) (err error) {
 // breaks, the server tries for several minutes to resume. TLS is normally unnecessary, because the
 // server connects to the local agent, which encrypts the traffic between nodes. Set tls only for
 // data that the donor refuses to send without TLS.
-func (c *Copies) clone(ctx context.Context, d Donor, dir string, tls bool) error {
+func (c *Clones) clone(ctx context.Context, d Donor, dir string, tls bool) error {
 	conn, err := c.DB().Conn(ctx)
 	if err != nil {
 		return fmt.Errorf("clone another server: %w", err)
@@ -201,7 +201,7 @@ func (c Config) checkFreeSpace(bytes int64) error {
 // complete makes a clone durable, and writes the clone's marker file. Before that, it copies the
 // local keyring configuration and the local TLS and RSA keys into the clone. The keys must stay the
 // same, because clients might have pinned them.
-func (c *Copies) complete(dir string) error {
+func (c *Clones) complete(dir string) error {
 	if err := c.cfg.copyKeys(dir); err != nil {
 		return err
 	}
@@ -244,7 +244,7 @@ func (c Config) copyComplete() bool {
 
 // Adopt replaces the local data with a complete clone, and moves the local data aside. If keep is
 // true, the old data is retained for inspection. The server must be stopped.
-func (c *Copies) Adopt(ctx context.Context, keep bool) error {
+func (c *Clones) Adopt(ctx context.Context, keep bool) error {
 	c.life.work.Lock()
 	defer c.life.work.Unlock()
 	if c.life.PID() != 0 {

@@ -78,17 +78,17 @@ func TestEncryptedTablesAreCopied(t *testing.T) {
 	if err := donor.Agents.AllowCopies(sqltest.Context(t), true); err != nil {
 		t.Fatal(err)
 	}
-	if err := donor.Copies.PrepareDonor(sqltest.Context(t)); err != nil {
+	if err := donor.Clones.PrepareDonor(sqltest.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	at := Donor{Host: "127.0.0.1", Port: sqltest.ListenTCP(t, donor), Password: donor.Copies.Password(), Bytes: 64 << 20}
-	if err := other.Copies.Fetch(sqltest.Context(t), at); err != nil {
+	at := Donor{Host: "127.0.0.1", Port: sqltest.ListenTCP(t, donor), Password: donor.Clones.Password(), Bytes: 64 << 20}
+	if err := other.Clones.Fetch(sqltest.Context(t), at); err != nil {
 		t.Fatal(err)
 	}
 	if err := other.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	if err := other.Copies.Adopt(sqltest.Context(t), false); err != nil {
+	if err := other.Clones.Adopt(sqltest.Context(t), false); err != nil {
 		t.Fatal(err)
 	}
 	sqltest.Start(t, other)

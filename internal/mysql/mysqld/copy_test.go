@@ -18,7 +18,7 @@ func TestCloneReplacesData(t *testing.T) {
 	sqltest.Exec(t, donor, "CREATE DATABASE d")
 	sqltest.Exec(t, donor, "CREATE TABLE d.t (id INT PRIMARY KEY)")
 	sqltest.Exec(t, donor, "INSERT INTO d.t VALUES (1), (2), (3)")
-	if err := donor.Copies.PrepareDonor(sqltest.Context(t)); err == nil {
+	if err := donor.Clones.PrepareDonor(sqltest.Context(t)); err == nil {
 		t.Error("the clone account is unlocked before AllowCopies")
 	}
 	if err := donor.Agents.AllowCopies(sqltest.Context(t), true); err != nil {
@@ -34,27 +34,27 @@ func TestCloneReplacesData(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.ServerID = 8
 	other := startServer(t, cfg)
-	if err := donor.Copies.PrepareDonor(sqltest.Context(t)); err != nil {
+	if err := donor.Clones.PrepareDonor(sqltest.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	at := Donor{Host: "127.0.0.1", Port: sqltest.ListenTCP(t, donor), Password: donor.Copies.Password(), Bytes: 1 << 60}
-	if err := other.Copies.Fetch(sqltest.Context(t), at); !errors.Is(err, ErrNoSpace) {
+	at := Donor{Host: "127.0.0.1", Port: sqltest.ListenTCP(t, donor), Password: donor.Clones.Password(), Bytes: 1 << 60}
+	if err := other.Clones.Fetch(sqltest.Context(t), at); !errors.Is(err, ErrNoSpace) {
 		t.Errorf("a copy larger than the disk: %v", err)
 	}
 	at.Bytes = size
-	if err := other.Copies.Fetch(sqltest.Context(t), at); err != nil {
+	if err := other.Clones.Fetch(sqltest.Context(t), at); err != nil {
 		t.Fatal(err)
 	}
-	if !other.Copies.Ready() || other.Copies.Size() < 10<<20 {
-		t.Errorf("the copy has %d bytes", other.Copies.Size())
+	if !other.Clones.Ready() || other.Clones.Size() < 10<<20 {
+		t.Errorf("the copy has %d bytes", other.Clones.Size())
 	}
-	if err := other.Copies.Adopt(sqltest.Context(t), false); !errors.Is(err, ErrRunning) {
+	if err := other.Clones.Adopt(sqltest.Context(t), false); !errors.Is(err, ErrRunning) {
 		t.Errorf("a copy under a running server: %v", err)
 	}
 	if err := other.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	if err := other.Copies.Adopt(sqltest.Context(t), false); err != nil {
+	if err := other.Clones.Adopt(sqltest.Context(t), false); err != nil {
 		t.Fatal(err)
 	}
 	sqltest.Start(t, other)
@@ -67,13 +67,13 @@ func TestCloneReplacesData(t *testing.T) {
 	if a, b := sqltest.Scan[string](t, other, "SELECT @@server_uuid"), sqltest.Scan[string](t, donor, "SELECT @@server_uuid"); a == b {
 		t.Error("the copy has the donor's identity")
 	}
-	if _, _, there := other.Data.Replaced(); !there || !other.Data.Unproved() {
+	if _, _, there := other.Data.Replaced(); !there || !other.Data.Unverified() {
 		t.Error("the old data is gone, or the clone is already verified")
 	}
-	if err := other.Data.Prove(); err != nil {
+	if err := other.Data.MarkVerified(); err != nil {
 		t.Error(err)
 	}
-	if _, _, there := other.Data.Replaced(); there || other.Data.Unproved() {
+	if _, _, there := other.Data.Replaced(); there || other.Data.Unverified() {
 		t.Error("the old data remains, or the clone is still unverified")
 	}
 }
@@ -160,4 +160,4 @@ func TestCloneKeepsCertificateFilePermissions(t *testing.T) {
 }
 
 // Ready reports whether a complete clone exists that Adopt can install.
-func (c *Copies) Ready() bool { return c.cfg.copyComplete() }
+func (c *Clones) Ready() bool { return c.cfg.copyComplete() }

@@ -23,13 +23,13 @@ func (d *Data) Damaged() error {
 	return err
 }
 
-// Unproved reports whether the current data has yet to be verified against a healthy member's data.
-// This applies to the data of a new member, and to data that has replaced earlier data; see Prove.
-func (d *Data) Unproved() bool { return d.cfg.unproved() }
+// Unverified reports whether the current data has yet to be verified against a healthy member's data.
+// This applies to the data of a new member, and to data that has replaced earlier data; see MarkVerified.
+func (d *Data) Unverified() bool { return d.cfg.unproved() }
 
-// Prove records that the current data has been verified against a healthy member's data. It also
+// MarkVerified records that the current data has been verified against a healthy member's data. It also
 // removes the previous data directory, unless that directory is retained for inspection.
-func (d *Data) Prove() error {
+func (d *Data) MarkVerified() error {
 	if err := d.cfg.writeMarker(d.cfg.path(dataName), false); err != nil {
 		return err
 	}
@@ -39,9 +39,9 @@ func (d *Data) Prove() error {
 	return d.cfg.discard(dataOldName)
 }
 
-// Refused returns the path of the directory for rejected data, and reports whether that directory
+// Rejected returns the path of the directory for rejected data, and reports whether that directory
 // exists. Rejected data is replacement data, such as a clone, that was found to be wrong.
-func (d *Data) Refused() (path string, exists bool) {
+func (d *Data) Rejected() (path string, exists bool) {
 	path = d.cfg.path(dataRefusedName)
 	_, err := os.Stat(path)
 	return path, err == nil

@@ -18,7 +18,7 @@ import (
 // the server must start successfully on the new directory, which confirms that the data is at fault
 // rather than the machine.
 //
-// Replacement data is unverified until Prove is called. The original data is never discarded in
+// Replacement data is unverified until MarkVerified is called. The original data is never discarded in
 // favor of unverified data. If the unverified data must be replaced too, it is removed and the
 // original stays in data.old. If it was found to be wrong, it is instead moved to data.refused for
 // inspection. That directory holds only the most recently rejected data.
@@ -146,11 +146,11 @@ func (c Config) readMarker(name string) (m marker, err error) {
 // package.
 func (c Config) writeMarker(dir string, unproved bool) error {
 	return datadir.Save(filepath.Join(dir, markerName), marker{
-		Format: 1, Engine: c.Install.Version.String(), Created: time.Now().UTC().Format(time.RFC3339), Unproved: unproved,
+		Format: 1, Engine: c.Install.Version.String(), Created: time.Now().UTC().Format(time.RFC3339), Unverified: unproved,
 	})
 }
 
 func (c Config) unproved() bool {
 	m, err := c.readMarker(dataName)
-	return err == nil && m.Unproved
+	return err == nil && m.Unverified
 }

@@ -49,8 +49,8 @@ func TestDamagedDataIsSetAside(t *testing.T) {
 		t.Fatal(err)
 	}
 	sqltest.Start(t, s)
-	if !s.Data.Unproved() || sqltest.Executed(t, s) != "" {
-		t.Errorf("the new data hold %q, unproved %v", sqltest.Executed(t, s), s.Data.Unproved())
+	if !s.Data.Unverified() || sqltest.Executed(t, s) != "" {
+		t.Errorf("the new data hold %q, unproved %v", sqltest.Executed(t, s), s.Data.Unverified())
 	}
 	if err := s.Kill(); err != nil {
 		t.Fatal(err)
@@ -58,7 +58,7 @@ func TestDamagedDataIsSetAside(t *testing.T) {
 	if err := s.SetAside(sqltest.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	if _, there := s.Data.Refused(); there {
+	if _, there := s.Data.Rejected(); there {
 		t.Error("unverified data was kept without keep")
 	}
 	copyTemplate := func(ctx context.Context) error { return mysqltest.Template{}.Copy(ctx, s.cfg.path(dataNewName)) }
@@ -68,13 +68,13 @@ func TestDamagedDataIsSetAside(t *testing.T) {
 	if err := s.cfg.replaceData(dataNewName, true); err != nil {
 		t.Fatal(err)
 	}
-	if path, there := s.Data.Refused(); !there || path == s.cfg.path(dataOldName) {
+	if path, there := s.Data.Rejected(); !there || path == s.cfg.path(dataOldName) {
 		t.Errorf("rejected data was not kept in its own directory: %s", path)
 	}
 	if b, err := os.ReadFile(filepath.Join(s.cfg.path(dataOldName), "ibdata1")); err != nil || b[0] != 0x5a {
 		t.Errorf("the first data are not kept: %v", err)
 	}
-	if err := s.Data.Prove(); err != nil {
+	if err := s.Data.MarkVerified(); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, there := s.Data.Replaced(); there {
@@ -119,7 +119,7 @@ func TestDivergedDataIsKeptAcrossRebuilds(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 3 {
-		if err := errors.Join(os.Mkdir(c.path(dataCopyName), 0o700), c.replaceData(dataCopyName, false), data.Prove()); err != nil {
+		if err := errors.Join(os.Mkdir(c.path(dataCopyName), 0o700), c.replaceData(dataCopyName, false), data.MarkVerified()); err != nil {
 			t.Fatal(err)
 		}
 		if kept, _ := filepath.Glob(c.path(dataOldName) + "*"); len(kept) != 1 {

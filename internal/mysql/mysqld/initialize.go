@@ -33,9 +33,9 @@ type marker struct {
 	Format  int    `json:"format"` // format version, currently 1
 	Engine  string `json:"engine"` // release that created the directory
 	Created string `json:"created"`
-	// Unproved means that the data is new and has not been compared with a healthy member's data.
+	// Unverified means that the data is new and has not been compared with a healthy member's data.
 	// The data either belongs to a new member, or replaces data that was set aside or lost.
-	Unproved bool `json:"unproved,omitempty"`
+	Unverified bool `json:"unproved,omitempty"`
 }
 
 // checkData returns nil if this package created the data directory. It returns ErrNotInitialized if

@@ -37,7 +37,7 @@ func spawn(cmd *exec.Cmd) (*process, error) {
 	started := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
-		proc.Tighten()
+		proc.ResetTimerSlack()
 		// Keep the server from inheriting ambient capabilities. The program already does this at
 		// startup, but in a build with cgo that call affects only one thread.
 		_ = proc.WithholdCapabilities()

@@ -34,7 +34,7 @@ type Server struct {
 	lock *os.File
 
 	Data     *Data    // the data directory and replaced data
-	Copies   *Copies  // cloning, as recipient and as donor
+	Clones   *Clones  // cloning, as recipient and as donor
 	Options  *Options // options that can change at run time
 	Logs     *Logs    // the error log and the query logs
 	Accounts *account.Clients
@@ -99,7 +99,7 @@ func open(cfg Config) (*Server, error) {
 		return nil, errors.Join(err, s.DB().Close())
 	}
 	s.Accounts = account.NewClients(s.Admin)
-	s.Copies = &Copies{Client: s.Client, cfg: cfg, life: life, data: s.Data, agents: s.Agents}
+	s.Clones = &Clones{Client: s.Client, cfg: cfg, life: life, data: s.Data, agents: s.Agents}
 	s.Options = &Options{Client: s.Client, cfg: cfg, life: life}
 	s.Logs = &Logs{Client: s.Client, cfg: cfg, seen: map[string]os.FileInfo{}}
 	return s, nil

@@ -285,7 +285,7 @@ func TestRepeatedCrashesDelayRestart(t *testing.T) {
 	case <-time.After(sqltest.Timeout):
 		t.Fatal("the end was not noticed")
 	}
-	if e, ok := s.LastExit(); !ok || e.Wanted || e.Reason != "signal: killed" {
+	if e, ok := s.LastExit(); !ok || e.Requested || e.Reason != "signal: killed" {
 		t.Errorf("exit %+v, %v", e, ok)
 	}
 	testenv.Eventually(t, "the crash counts", func() bool { return s.Crashes().Count == 1 })
@@ -315,7 +315,7 @@ func TestKillIsNotCountedAsCrash(t *testing.T) {
 	if err := s.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	if e, ok := s.LastExit(); !ok || !e.Wanted || s.Running() || s.PID() != 0 {
+	if e, ok := s.LastExit(); !ok || !e.Requested || s.Running() || s.PID() != 0 {
 		t.Errorf("exit %+v, %v", e, ok)
 	}
 	if n := s.Crashes().Count; n != 0 {

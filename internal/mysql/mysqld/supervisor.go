@@ -163,7 +163,7 @@ func (s *supervisor) Exited() <-chan struct{} {
 // Exit describes how a server exited.
 type Exit struct {
 	At     time.Time
-	Wanted bool   // caused by Kill, Shutdown or an aborted start
+	Requested bool   // caused by Kill, Shutdown or an aborted start
 	Reason string // such as "signal: killed"
 }
 
@@ -177,7 +177,7 @@ func (s *supervisor) LastExit() (Exit, bool) {
 	if s.proc == nil || s.proc.running() {
 		return Exit{}, false
 	}
-	return Exit{At: s.proc.end, Wanted: s.proc.exitRequested.Load(), Reason: s.proc.reason()}, true
+	return Exit{At: s.proc.end, Requested: s.proc.exitRequested.Load(), Reason: s.proc.reason()}, true
 }
 
 // Crashes returns the server's recent crashes.

@@ -94,8 +94,8 @@ func cutVariables(status []byte) (own, object []byte) {
 	return status, nil
 }
 
-// Begins reports whether the event begins a transaction of row changes.
-func Begins(event binlog.Event) bool {
+// IsBegin reports whether the event begins a transaction of row changes.
+func IsBegin(event binlog.Event) bool {
 	text := queryBytes(event.Body())
 	return bytes.EqualFold(text, []byte("BEGIN")) || bytes.HasPrefix(text, []byte("XA START "))
 }

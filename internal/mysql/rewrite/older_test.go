@@ -27,7 +27,7 @@ func TestStatementsFromOlderServersAreRewritten(t *testing.T) {
 		if c.want == "" {
 			c.want = c.text
 		}
-		if got := Older(c.text, sqltext.Mode{}, c.version); got != c.want {
+		if got := FromOlderVersion(c.text, sqltext.Mode{}, c.version); got != c.want {
 			t.Errorf("%s\n got %s\nwant %s", c.text, got, c.want)
 		}
 	}

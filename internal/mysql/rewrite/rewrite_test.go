@@ -347,6 +347,6 @@ func FuzzRewrite(f *testing.F) {
 				t.Errorf("%q becomes %q without a warning", text, got)
 			}
 		}
-		Followed("", text, sqltext.Mode{})
+		FromExternalSource("", text, sqltext.Mode{})
 	})
 }

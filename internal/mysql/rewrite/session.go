@@ -40,8 +40,8 @@ func (s *Session) Rewrite(text string, c Context) (rewritten string, warnings []
 	return r.editor.String(), r.warnings
 }
 
-// Dumped rewrites a single statement as if it were part of a dump.
-func Dumped(text string, mode sqltext.Mode) string {
+// AsDumpStatement rewrites a single statement as if it were part of a dump.
+func AsDumpStatement(text string, mode sqltext.Mode) string {
 	s := Session{saved: 1}
 	text, _ = s.Rewrite(text, Context{Mode: mode})
 	return text

@@ -6,13 +6,13 @@ import "strings"
 // REPLICATION SLAVE, which would also let the account read mysqld's own binary log.
 const ReadPrivilege = "GROUP_REPLICATION_STREAM"
 
-// ShownGrantWarning is the warning that SHOW GRANTS returns if ShownGrant has changed its result.
+// ShownGrantWarning is the warning that SHOW GRANTS returns if DisplayGrant has changed its result.
 const ShownGrantWarning = "phxsql: the equivalents of RELOAD and REPLICATION SLAVE are shown under those names"
 
-// ShownGrant rewrites a row of SHOW GRANTS so that it lists RELOAD and REPLICATION SLAVE, instead
+// DisplayGrant rewrites a row of SHOW GRANTS so that it lists RELOAD and REPLICATION SLAVE, instead
 // of the narrower privileges that the cluster granted in their place. The user granted the original
 // privileges, and tools check for their names.
-func ShownGrant(grant string) string {
+func DisplayGrant(grant string) string {
 	privileges := GlobalPrivileges(grant)
 	if privileges == nil {
 		return grant

@@ -5,21 +5,21 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Needless is the reason given for skipping a statement that does not affect replicated data.
-const Needless = "it has no effect in the cluster"
+// ReasonNoEffect is the reason given for skipping a statement that does not affect replicated data.
+const ReasonNoEffect = "it has no effect in the cluster"
 
-// Followed rewrites a statement from the binary log of an external source server, so that the
+// FromExternalSource rewrites a statement from the binary log of an external source server, so that the
 // members can execute the statement. If the members must skip the statement, the second result
 // gives the reason. For example, some statements would stop replication on the members.
-func Followed(schema, text string, mode sqltext.Mode) (instead, why string) {
+func FromExternalSource(schema, text string, mode sqltext.Mode) (instead, why string) {
 	s := sqltext.Head(text, mode, maxTokens)
 	switch d := ddl.Parse(s); {
 	case s.Is(0, "flush"), d.Temporary:
-		return "", Needless
+		return "", ReasonNoEffect
 	case s.Is(0, "grant", "revoke"), d.Kind == ddl.Account, s.Is(0, "set") && s.Is(1, "password", "default"):
-		return "", Needless // skip the statement, because accounts are synchronized separately, from the source's grant tables
+		return "", ReasonNoEffect // skip the statement, because accounts are synchronized separately, from the source's grant tables
 	case d.Kind == ddl.Global && s.Is(d.Keyword, "tablespace"):
-		return "", Needless // each table gets its own file; see WithoutLocations
+		return "", ReasonNoEffect // each table gets its own file; see WithoutLocations
 	case s.Is(0, "install", "uninstall"), d.Kind == ddl.Function && s.Is(d.Next, "returns"):
 		return "", "members do not load plugins, components or loadable functions"
 	case d.Verb == ddl.Create, d.Verb == ddl.Alter:
@@ -28,14 +28,14 @@ func Followed(schema, text string, mode sqltext.Mode) (instead, why string) {
 	return text, ""
 }
 
-// FollowedCluster returns the reason why a standby cluster must skip a statement from its primary
+// StandbySkipReason returns the reason why a standby cluster must skip a statement from its primary
 // cluster, or "" if it must apply the statement. A standby skips only statements on accounts that
 // belong to the server or the agent (see Reserved). The exception is the ALTER USER which records
 // that the grants no longer need partial_revokes (see RecordsConversion); that statement is
 // applied.
-func FollowedCluster(text string, mode sqltext.Mode) (why string) {
+func StandbySkipReason(text string, mode sqltext.Mode) (why string) {
 	if isReserved(soleAccount(sqltext.Head(text, mode, maxTokens))) && !RecordsConversion(text) {
-		return Needless
+		return ReasonNoEffect
 	}
 	return ""
 }

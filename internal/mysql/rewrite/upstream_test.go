@@ -32,7 +32,7 @@ func TestStatementsFromSourceServerAreRewritten(t *testing.T) {
 		{"shop", "ALTER TABLE t TABLESPACE cold, FORCE", "ALTER TABLE t TABLESPACE innodb_file_per_table, FORCE", false},
 		{"shop", "FLUSH TABLES", "", true},
 	} {
-		got, why := Followed(c.schema, c.text, sqltext.Mode{})
+		got, why := FromExternalSource(c.schema, c.text, sqltext.Mode{})
 		if got != c.want || (why != "") != c.skipped {
 			t.Errorf("%q in %q: %q, %q", c.text, c.schema, got, why)
 		}
@@ -48,7 +48,7 @@ func TestStandbySkipsStatementsOnReservedAccounts(t *testing.T) {
 		"DROP USER 'phxsql_app'@'%'":                                                       false,
 		"CREATE TABLE phxsql_notes (id INT)":                                               false,
 	} {
-		if why := FollowedCluster(text, sqltext.Mode{}); (why != "") != skipped {
+		if why := StandbySkipReason(text, sqltext.Mode{}); (why != "") != skipped {
 			t.Errorf("%q: %q", text, why)
 		}
 	}

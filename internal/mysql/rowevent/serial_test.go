@@ -25,7 +25,7 @@ func TestTransactionsUnsafeForParallelApplyAreDetected(t *testing.T) {
 		"primary key": {[][]byte{pairMap(0, pairNames+pairKey), rows(binlog.UpdateRows), commitEvent}, false},
 	} {
 		for _, events := range [][]byte{slices.Concat(c.events...), payloadOf(c.events)} {
-			if got := d.MustRunAlone(events); got != c.want {
+			if got := d.MustRunSerially(events); got != c.want {
 				t.Errorf("%s: got %v", name, got)
 			}
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// LockTolerance is how long WaitForExecuted lets clients block replication before it kills their
+// LockTolerance is how long WaitForExecutedKillingClients lets clients block replication before it kills their
 // sessions.
 const LockTolerance = waitStep
 

@@ -94,7 +94,7 @@ func (b *Batches) Run(ctx context.Context) {
 		if pause := time.After(storeEvery); err != nil || ledger.Pending() == 0 && ledger.Failed() {
 			await(ctx, nil, pause)
 		} else {
-			for changed = ledger.Changed(); !ledger.Pressed() && await(ctx, changed, pause); {
+			for changed = ledger.Changed(); !ledger.ShouldStoreNow() && await(ctx, changed, pause); {
 				changed = ledger.Changed()
 			}
 		}
@@ -161,10 +161,10 @@ func (b *Batches) retrySeparately(ctx context.Context) error {
 	})
 }
 
-// Renew empties the replica's Retrieved_Gtid_Set, which grows by one interval for each batch of
-// transactions. Only a restart of replication can empty that set. Renew waits until the server has
+// ResetRetrievedSet empties the replica's Retrieved_Gtid_Set, which grows by one interval for each batch of
+// transactions. Only a restart of replication can empty that set. ResetRetrievedSet waits until the server has
 // executed the given GTID set, and then restarts replication.
-func (b *Batches) Renew(ctx context.Context, executed string) error {
+func (b *Batches) ResetRetrievedSet(ctx context.Context, executed string) error {
 	stream := b.Ledger().Stream()
 	for late := true; late && b.Ledger().Stream() == stream; {
 		var err error
@@ -190,7 +190,7 @@ func (b *Batches) Settle(ctx context.Context) error {
 // of them have committed.
 func (b *Batches) Drain(ctx context.Context) (drained bool, err error) {
 	ledger := b.Ledger()
-	defer ledger.Hurry()()
+	defer ledger.AddWaiter()()
 	for left := ledger.Pending(); left > 0; left = ledger.Pending() {
 		stalled := time.After(stalledAfter)
 		for changed := ledger.Changed(); ledger.Pending() >= left; changed = ledger.Changed() {

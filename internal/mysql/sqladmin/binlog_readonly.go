@@ -17,7 +17,7 @@ type binlogPosition struct {
 }
 
 // recordReadOnlyPosition records where the binary log ends at the moment when the server has become
-// read-only. The Logged method starts its search there, because the earlier part may be long.
+// read-only. The FindHarmless method starts its search there, because the earlier part may be long.
 func (b *Binlog) recordReadOnlyPosition(ctx context.Context) error {
 	row, err := table.FirstRecord(ctx, b.db, "SHOW BINARY LOG STATUS")
 	if err != nil {
@@ -33,11 +33,11 @@ func (b *Binlog) recordReadOnlyPosition(ctx context.Context) error {
 	return nil
 }
 
-// Logged searches the binary log for the given transactions, and returns the GTIDs of those that it
+// FindHarmless searches the binary log for the given transactions, and returns the GTIDs of those that it
 // finds to be harmless. A transaction is harmless if it has no row events, and the callback returns
 // true for all of its statements. Only transactions that were logged after the server became
 // read-only are searched.
-func (b *Binlog) Logged(ctx context.Context, want *gtid.Set, harmless func(statement string) bool) (*gtid.Set, error) {
+func (b *Binlog) FindHarmless(ctx context.Context, want *gtid.Set, harmless func(statement string) bool) (*gtid.Set, error) {
 	b.mu.Lock()
 	from := b.readOnlyAt
 	b.mu.Unlock()

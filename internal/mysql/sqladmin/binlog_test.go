@@ -12,8 +12,8 @@ import (
 func harmlessFlush(q string) bool { return strings.HasPrefix(q, "FLUSH") }
 
 // On a read-only server, statements that are written to the binary log, such as FLUSH STATUS, do
-// not wait for a semi-sync acknowledgement. Binlog.Logged finds these statements. On a writable
-// server, commits always wait, even if a ReleaseCommits call arrives late.
+// not wait for a semi-sync acknowledgement. Binlog.FindHarmless finds these statements. On a writable
+// server, commits always wait, even if a DisableSemiSync call arrives late.
 func TestSemiSyncIsDisabledOnlyWhileReadOnly(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
@@ -24,7 +24,7 @@ func TestSemiSyncIsDisabledOnlyWhileReadOnly(t *testing.T) {
 		}
 		return set
 	}
-	if err := s.Binlog.ReleaseCommits(sqltest.Context(t)); err != nil {
+	if err := s.Binlog.DisableSemiSync(sqltest.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	sqltest.Exec(t, s, "USE mysql")
@@ -35,28 +35,28 @@ func TestSemiSyncIsDisabledOnlyWhileReadOnly(t *testing.T) {
 	if set.Count() != 2 {
 		t.Fatalf("the server holds %v", set)
 	}
-	found, err := s.Binlog.Logged(sqltest.Context(t), set, harmlessFlush)
+	found, err := s.Binlog.FindHarmless(sqltest.Context(t), set, harmlessFlush)
 	if err != nil || !found.Equal(set) {
 		t.Errorf("found %v, %v, want %v", found, err, set)
 	}
-	if found, err = s.Binlog.Logged(sqltest.Context(t), set, func(string) bool { return false }); err != nil || !found.Empty() {
+	if found, err = s.Binlog.FindHarmless(sqltest.Context(t), set, func(string) bool { return false }); err != nil || !found.Empty() {
 		t.Errorf("found %v, %v, want nothing", found, err)
 	}
-	if err := s.Binlog.HoldCommits(sqltest.Context(t)); err != nil {
+	if err := s.Binlog.EnableSemiSync(sqltest.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	sqltest.SetWritable(t, s, false)
-	if err := s.Binlog.ReleaseCommits(sqltest.Context(t)); err != nil { // simulates a ReleaseCommits that reaches the server late
+	if err := s.Binlog.DisableSemiSync(sqltest.Context(t)); err != nil { // simulates a DisableSemiSync that reaches the server late
 		t.Fatal(err)
 	}
-	if err := s.Binlog.CommitsHeld(sqltest.Context(t)); err != nil {
+	if err := s.Binlog.CheckSemiSync(sqltest.Context(t)); err != nil {
 		t.Error(err)
 	}
 	sqltest.ExecInBackground(t, s, "CREATE DATABASE d")
 	testenv.Eventually(t, "the commit waits", func() bool { return waiting(t, s) == 1 })
 }
 
-// ExecuteEmpty writes empty transactions to the master's binary log. Logged finds them, but never
+// ExecuteEmpty writes empty transactions to the master's binary log. FindHarmless finds them, but never
 // returns a transaction with row events.
 func TestEmptyTransactionsAreWrittenToBinlog(t *testing.T) {
 	t.Parallel()
@@ -84,16 +84,16 @@ func TestEmptyTransactionsAreWrittenToBinlog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	found, err := s.Binlog.Logged(sqltest.Context(t), all, func(q string) bool { return strings.HasPrefix(q, "CREATE") })
+	found, err := s.Binlog.FindHarmless(sqltest.Context(t), all, func(q string) bool { return strings.HasPrefix(q, "CREATE") })
 	if err != nil || all.Count() != 5 || found.Count() != 4 {
 		t.Errorf("want all of %v except the row transaction: %v, %v", all, found, err)
 	}
-	// Binlog.Logged examines only what was logged since the server became read-only, because the
+	// Binlog.FindHarmless examines only what was logged since the server became read-only, because the
 	// earlier part of the binary log may be long.
 	if err := s.Binlog.SetReadOnly(sqltest.Context(t), true); err != nil {
 		t.Fatal(err)
 	}
-	if found, err = s.Binlog.Logged(sqltest.Context(t), all, func(string) bool { return true }); err != nil || !found.Empty() {
+	if found, err = s.Binlog.FindHarmless(sqltest.Context(t), all, func(string) bool { return true }); err != nil || !found.Empty() {
 		t.Errorf("found %v, %v", found, err)
 	}
 }

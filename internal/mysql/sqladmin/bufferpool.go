@@ -65,8 +65,8 @@ func (b BufferPool) loading(ctx context.Context) (bool, error) {
 	return strings.HasPrefix(status, "Loading ") || strings.HasPrefix(status, "Loaded "), err
 }
 
-// Turnover returns a counter that changes whenever a page enters the buffer pool.
-func (b BufferPool) Turnover(ctx context.Context) (uint64, error) {
+// PagesLoaded returns a counter that changes whenever a page enters the buffer pool.
+func (b BufferPool) PagesLoaded(ctx context.Context) (uint64, error) {
 	counters, err := (&Sessions{b.Client}).Counters(ctx, "Innodb_pages_read", "Innodb_pages_created")
 	return uint64(counters["Innodb_pages_read"] + counters["Innodb_pages_created"]), err
 }

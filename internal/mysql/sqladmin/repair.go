@@ -14,18 +14,18 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// pendingName is the file with the pending statements of a repair; see Promise. It is in the data
+// pendingName is the file with the pending statements of a repair; see SaveCleanup. It is in the data
 // directory, because it applies only to that data.
 const pendingName = "phxsql_repair.json"
 
 func (c Config) pending() string { return filepath.Join(c.DataDir, pendingName) }
 
-// Promise is a function with which a repair durably stores cleanup statements, such as those that
+// SaveCleanup is a function with which a repair durably stores cleanup statements, such as those that
 // recreate the triggers that it drops temporarily. If the repair fails, the statements are executed
 // immediately. If the server or the agent exits during the repair, they are executed after the
 // server's next start; see Repairs.Finish. A successful repair must clear the statements, by
 // passing an empty list.
-type Promise func(statements []string) error
+type SaveCleanup func(statements []string) error
 
 // Repairs changes data on this server only, bypassing the binary log.
 type Repairs struct {
@@ -39,7 +39,7 @@ type Repairs struct {
 // repaired without a GTID. The server must be a replica, and the caller must ensure that
 // replication is idle. During the call, super_read_only is cleared while read_only stays set; see
 // Admin.WriteLocally. Whether or not f succeeds, none of its statements is still running when Rows returns.
-func (r *Repairs) Rows(ctx context.Context, f func(*sql.Conn, Promise) error) (err error) {
+func (r *Repairs) Rows(ctx context.Context, f func(*sql.Conn, SaveCleanup) error) (err error) {
 	if !r.life.Work.TryLock() {
 		return fmt.Errorf("repair rows: %w", ErrBusy)
 	}
@@ -96,7 +96,7 @@ func (r *Repairs) savePending(statements []string) error {
 }
 
 // clearPending makes a repair's changes durable, and then deletes the statements that the repair
-// had stored with Promise.
+// had stored with SaveCleanup.
 func (r *Repairs) clearPending() error {
 	if _, err := os.Stat(r.cfg.pending()); errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -113,7 +113,7 @@ func (r *Repairs) clearPending() error {
 	return nil
 }
 
-// executePending executes the statements that an unfinished repair has stored with Promise, if any.
+// executePending executes the statements that an unfinished repair has stored with SaveCleanup, if any.
 func (r *Repairs) executePending(ctx context.Context, conn *sql.Conn) error {
 	statements, _, err := datadir.Load[[]string](r.cfg.pending())
 	if err != nil {

@@ -28,7 +28,7 @@ func TestInterruptedRepairExecutesPendingStatements(t *testing.T) {
 		t.Fatal(err)
 	}
 	repair := func(query string, promise []string, outcome error) error {
-		return replica.Repairs.Rows(sqltest.Context(t), func(conn *sql.Conn, p Promise) error {
+		return replica.Repairs.Rows(sqltest.Context(t), func(conn *sql.Conn, p SaveCleanup) error {
 			if err := p(promise); err != nil {
 				return err
 			}
@@ -72,7 +72,7 @@ func TestInterruptedRepairExecutesPendingStatements(t *testing.T) {
 	if _, err := os.Stat(replica.cfg.pending()); err == nil {
 		t.Error("the pending statements were not removed")
 	}
-	if err := source.Repairs.Rows(sqltest.Context(t), func(*sql.Conn, Promise) error { return nil }); !errors.Is(err, ErrBusy) {
+	if err := source.Repairs.Rows(sqltest.Context(t), func(*sql.Conn, SaveCleanup) error { return nil }); !errors.Is(err, ErrBusy) {
 		t.Errorf("a repair on a master: %v", err)
 	}
 }
@@ -97,7 +97,7 @@ func checkCanceledWrites(t *testing.T, r *Repairs) {
 	t.Helper()
 	for name, write := range map[string]func(context.Context) error{
 		"local write": func(ctx context.Context) error { return r.local.write(ctx, func(*sql.Conn) error { return nil }) },
-		"repair":      func(ctx context.Context) error { return r.Rows(ctx, func(*sql.Conn, Promise) error { return nil }) },
+		"repair":      func(ctx context.Context) error { return r.Rows(ctx, func(*sql.Conn, SaveCleanup) error { return nil }) },
 	} {
 		for calls, canceled := int64(1), true; canceled; calls++ {
 			parent, cancel := context.WithCancel(t.Context())

@@ -18,7 +18,7 @@ const (
 	// retryCount is the number of reconnection attempts, one per second. The number is large enough
 	// for any outage.
 	retryCount = 1_000_000_000
-	// waitStep limits each SQL statement that WaitForExecuted uses to wait. If the caller cancels,
+	// waitStep limits each SQL statement that WaitForExecutedKillingClients uses to wait. If the caller cancels,
 	// the waiting session on the server therefore ends within this time.
 	waitStep = 2 * time.Second
 )
@@ -42,7 +42,7 @@ type Replica struct {
 	spatial   *SpatialIndexes
 	variables *ApplierVariables
 	batched   *Batches
-	source    Source // as last passed to Start or Login; guarded by variables.mu
+	source    Source // as last passed to Start or SetCredentials; guarded by variables.mu
 }
 
 // Start configures GTID-based replication from the source, and starts the receiver and the applier.
@@ -108,11 +108,11 @@ func (c *Client) startThreads(ctx context.Context, channel string, src Source) e
 	return c.Exec(ctx, "start replication", "START REPLICA USER = ? PASSWORD = ? FOR CHANNEL ?", src.User, src.Password, channel)
 }
 
-// Login changes the user name and password that the replica uses for its source. It restarts the
+// SetCredentials changes the user name and password that the replica uses for its source. It restarts the
 // receiver, while the applier keeps running. Once stopped, the receiver is started again even if
 // ctx is canceled. Nothing is restarted if the server is not a replica, or if its receiver is not
 // running.
-func (r *Replica) Login(ctx context.Context, src Source) error {
+func (r *Replica) SetCredentials(ctx context.Context, src Source) error {
 	r.variables.mu.Lock()
 	defer r.variables.mu.Unlock()
 	r.source = src
@@ -268,10 +268,10 @@ func (c *Client) workerError(ctx context.Context, channel, coordinator string) (
 	return message
 }
 
-// WaitForExecuted waits until the server has executed every transaction of the set. If ctx ends
-// first, it returns ctx's error. Client locks can block replication indefinitely. WaitForExecuted
+// WaitForExecutedKillingClients waits until the server has executed every transaction of the set. If ctx ends
+// first, it returns ctx's error. Client locks can block replication indefinitely. WaitForExecutedKillingClients
 // therefore kills all client sessions whenever LockTolerance passes without any progress.
-func (r *Replica) WaitForExecuted(ctx context.Context, set string) error {
+func (r *Replica) WaitForExecutedKillingClients(ctx context.Context, set string) error {
 	before := "none" // differs from every GTID set
 	for {
 		now, err := r.GTIDExecuted(ctx)
@@ -293,7 +293,7 @@ func (r *Replica) WaitForExecuted(ctx context.Context, set string) error {
 }
 
 // AwaitExecuted waits until the server has executed every transaction of the set. If ctx ends
-// first, it returns ctx's error. Unlike WaitForExecuted, it kills no sessions.
+// first, it returns ctx's error. Unlike WaitForExecutedKillingClients, it kills no sessions.
 func (r *Replica) AwaitExecuted(ctx context.Context, set string) error {
 	for {
 		if late, err := r.waitFor(ctx, set); err != nil || !late {
@@ -305,7 +305,7 @@ func (r *Replica) AwaitExecuted(ctx context.Context, set string) error {
 // waitFor waits up to waitStep for the server to execute the GTID set. Meanwhile, transactions are
 // sent to the applier at once, instead of being delayed to collect them into a batch.
 func (r *Replica) waitFor(ctx context.Context, set string) (late bool, err error) {
-	defer r.batches.Hurry()()
+	defer r.batches.AddWaiter()()
 	return r.waitOnce(ctx, set, waitStep)
 }
 

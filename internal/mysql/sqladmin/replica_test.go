@@ -45,10 +45,10 @@ func TestReplicationStartsAndStops(t *testing.T) {
 		t.Fatal(err)
 	}
 	at := forward(t, source) // the returned Source has the new password
-	if err := replica.Replica.Login(sqltest.Context(t), at); err != nil {
+	if err := replica.Replica.SetCredentials(sqltest.Context(t), at); err != nil {
 		t.Fatal(err)
 	}
-	if err := source.Agents.ForgetOld(sqltest.Context(t)); err != nil {
+	if err := source.Agents.DiscardOldPasswords(sqltest.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	sqltest.Exec(t, source, "CREATE TABLE d.u (a INT PRIMARY KEY)")
@@ -57,7 +57,7 @@ func TestReplicationStartsAndStops(t *testing.T) {
 	if err := replica.Replica.Stop(sqltest.Context(t), true); err != nil {
 		t.Fatal(err)
 	}
-	if err := replica.Replica.Login(sqltest.Context(t), at); err != nil {
+	if err := replica.Replica.SetCredentials(sqltest.Context(t), at); err != nil {
 		t.Errorf("a server that is not a replica: %v", err)
 	}
 	if st, err := replica.Replica.Status(sqltest.Context(t)); err != nil || st.Configured {
@@ -162,7 +162,7 @@ func TestStoppedReplicaReportsItsError(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	if err := replica.Replica.WaitForExecuted(ctx, sqltest.Executed(t, source)); err == nil {
+	if err := replica.Replica.WaitForExecutedKillingClients(ctx, sqltest.Executed(t, source)); err == nil {
 		t.Error("a broken replica has executed everything")
 	}
 }

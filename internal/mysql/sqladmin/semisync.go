@@ -17,23 +17,23 @@ import (
 // the server is writable again.
 const semiSyncOff = "SET GLOBAL rpl_semi_sync_source_enabled = IF(@@GLOBAL.super_read_only AND @@GLOBAL.read_only, 0, 1)"
 
-// ReleaseCommits stops commits from waiting for acknowledgements. The server must be read-only, and
+// DisableSemiSync stops commits from waiting for acknowledgements. The server must be read-only, and
 // must have no transactions whose outcome is unknown.
-func (b *Binlog) ReleaseCommits(ctx context.Context) error {
+func (b *Binlog) DisableSemiSync(ctx context.Context) error {
 	return b.Exec(ctx, "switch semi-synchronous replication off", semiSyncOff)
 }
 
-// HoldCommits makes every later commit wait for its acknowledgement.
-func (b *Binlog) HoldCommits(ctx context.Context) error {
+// EnableSemiSync makes every later commit wait for its acknowledgement.
+func (b *Binlog) EnableSemiSync(ctx context.Context) error {
 	if err := b.Exec(ctx, "switch semi-synchronous replication on", "SET GLOBAL rpl_semi_sync_source_enabled = ON"); err != nil {
 		return err
 	}
-	return b.CommitsHeld(ctx)
+	return b.CheckSemiSync(ctx)
 }
 
-// CommitsHeld checks that semi-sync is enabled. It returns an error if commits do not wait for
+// CheckSemiSync checks that semi-sync is enabled. It returns an error if commits do not wait for
 // acknowledgements.
-func (b *Binlog) CommitsHeld(ctx context.Context) error {
+func (b *Binlog) CheckSemiSync(ctx context.Context) error {
 	var on bool
 	if err := b.QueryRow(ctx, "read rpl_semi_sync_source_enabled", "SELECT @@GLOBAL.rpl_semi_sync_source_enabled", &on); err != nil {
 		return err

@@ -22,7 +22,7 @@ type clientAccounts interface {
 
 type agentAccounts interface {
 	Rotate(ctx context.Context, secret string) error
-	ForgetOld(context.Context) error
+	DiscardOldPasswords(context.Context) error
 }
 
 const secretA = "00112233445566778899aabbccddeeff"
@@ -56,7 +56,7 @@ func pair(t *testing.T) (source, replica *Server) {
 
 func caughtUp(t *testing.T, source, replica *Server) {
 	t.Helper()
-	if err := replica.Replica.WaitForExecuted(sqltest.Context(t), sqltest.Executed(t, source)); err != nil {
+	if err := replica.Replica.WaitForExecutedKillingClients(sqltest.Context(t), sqltest.Executed(t, source)); err != nil {
 		t.Fatal(err)
 	}
 }

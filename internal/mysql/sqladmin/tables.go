@@ -14,9 +14,9 @@ type Tables struct{ *Client }
 // ErrCascades is returned if a change to one row may cascade to other rows of the same table.
 var ErrCascades = errors.New("the table has a self-referencing foreign key")
 
-// Generated returns the AUTO_INCREMENT column of a table, or "" if it has none. It returns
+// AutoIncrementColumn returns the AUTO_INCREMENT column of a table, or "" if it has none. It returns
 // ErrCascades if the table has a self-referencing foreign key.
-func (t *Tables) Generated(ctx context.Context, schema, name string) (string, error) {
+func (t *Tables) AutoIncrementColumn(ctx context.Context, schema, name string) (string, error) {
 	var cascades bool
 	if err := t.db.QueryRowContext(ctx,
 		"SELECT EXISTS(SELECT 1 FROM information_schema.referential_constraints WHERE constraint_schema = ? AND table_name = ?"+

@@ -40,10 +40,10 @@ func TestKeylessTablesAreFoundWithoutOpeningThem(t *testing.T) {
 	if got, err := s.Tables.Keyless(t.Context(), 3); err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
-	if _, err := s.Tables.Generated(t.Context(), "e", "tree"); !errors.Is(err, ErrCascades) {
+	if _, err := s.Tables.AutoIncrementColumn(t.Context(), "e", "tree"); !errors.Is(err, ErrCascades) {
 		t.Errorf("self-referencing foreign key: %v", err)
 	}
-	if column, err := s.Tables.Generated(t.Context(), "d-é", "tree"); err != nil || column != "a" {
+	if column, err := s.Tables.AutoIncrementColumn(t.Context(), "d-é", "tree"); err != nil || column != "a" {
 		t.Errorf("foreign key to a table of the same name in another schema: %q, %v", column, err)
 	}
 	if list, err := s.Replica.Appliers(t.Context()); err != nil || len(list) > 0 {

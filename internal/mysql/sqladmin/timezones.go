@@ -21,29 +21,29 @@ const zoneBatch = 2000
 // TimeZones manages the time zone tables in the mysql schema.
 type TimeZones struct {
 	*Client
-	// filler is the ID of the connection through which Fill loads the time zone tables, or 0. It
-	// stays set after Fill fails, because that connection's commit may still be waiting in the
+	// filler is the ID of the connection through which Load loads the time zone tables, or 0. It
+	// stays set after Load fails, because that connection's commit may still be waiting in the
 	// server.
 	filler atomic.Uint32
 }
 
-// Fills reports whether the given connection ID is the one through which Fill loads the time zone
+// IsLoader reports whether the given connection ID is the one through which Load loads the time zone
 // tables.
-func (z *TimeZones) Fills(connection uint32) bool {
+func (z *TimeZones) IsLoader(connection uint32) bool {
 	return connection != 0 && z.filler.Load() == connection
 }
 
-// Known reports whether the time zone tables are populated.
-func (z *TimeZones) Known(ctx context.Context) (bool, error) {
+// Loaded reports whether the time zone tables are populated.
+func (z *TimeZones) Loaded(ctx context.Context) (bool, error) {
 	var n int
 	err := z.QueryRow(ctx, "look for time zones", "SELECT COUNT(*) FROM mysql.time_zone_name", &n)
 	return n > 0, err
 }
 
-// Fill replaces the contents of the time zone tables. The rows are written to the binary log as one
+// Load replaces the contents of the time zone tables. The rows are written to the binary log as one
 // transaction. The server must therefore be the writable master, and the agent must be connected to
 // it as its semi-sync replica.
-func (z *TimeZones) Fill(ctx context.Context, db zoneinfo.Database) error {
+func (z *TimeZones) Load(ctx context.Context, db zoneinfo.Database) error {
 	if readOnly, err := z.AnyReadOnly(ctx); err != nil || readOnly {
 		return fmt.Errorf("load the time zone tables: %w", cmp.Or(err, ErrReadOnly))
 	}

@@ -16,19 +16,19 @@ func TestTimeZoneTablesArePopulated(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Zones.Fill(sqltest.Context(t), db); err == nil {
+	if err := s.Zones.Load(sqltest.Context(t), db); err == nil {
 		t.Error("a read-only server is written to")
 	}
 	sqltest.SetWritable(t, s, true)
-	if some, err := s.Zones.Known(sqltest.Context(t)); some || err != nil {
+	if some, err := s.Zones.Loaded(sqltest.Context(t)); some || err != nil {
 		t.Errorf("a new server has time zones: %v", err)
 	}
-	for range 2 { // the second Fill replaces the rows of the first
-		if err := s.Zones.Fill(sqltest.Context(t), db); err != nil {
+	for range 2 { // the second Load replaces the rows of the first
+		if err := s.Zones.Load(sqltest.Context(t), db); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if some, err := s.Zones.Known(sqltest.Context(t)); !some || err != nil {
+	if some, err := s.Zones.Loaded(sqltest.Context(t)); !some || err != nil {
 		t.Errorf("%v, %v", some, err)
 	}
 	for from, want := range map[string]string{

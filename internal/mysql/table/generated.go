@@ -76,14 +76,14 @@ func (g Group) with(ctx context.Context, s Session, f func() error) error {
 // Reopen must be called outside a transaction. Calling it on the zero Group restores the server's
 // default.
 func (g Group) Reopen(ctx context.Context, s Session, d Definition, closeTable string) error {
-	if !d.Divides() {
+	if !d.UsesDivision() {
 		return nil
 	}
 	return g.with(ctx, s, func() error { return Exec(ctx, s, closeTable, "DO EXISTS (SELECT 1 FROM "+d.Name.Quoted()+")") })
 }
 
-// Divides reports whether a stored generated column may depend on div_precision_increment.
-func (d Definition) Divides() bool {
+// UsesDivision reports whether a stored generated column may depend on div_precision_increment.
+func (d Definition) UsesDivision() bool {
 	return d.HasStoredGenerated() && slices.ContainsFunc(d.Columns, func(c Column) bool { return c.Generated && strings.Contains(c.Expression, " / ") })
 }
 
@@ -173,7 +173,7 @@ func (p *Planner) search(ctx context.Context, s Session, row Row) error {
 		return err
 	}
 	for i, v := range variables {
-		if i == divPrecision && !p.table.Divides() {
+		if i == divPrecision && !p.table.UsesDivision() {
 			continue
 		}
 		for e := best; e[i]+1 < len(v.values) && len(fewest[0]) > 0; {

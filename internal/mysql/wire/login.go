@@ -18,7 +18,7 @@ type Login struct {
 	// TLS is set if the packet is an SSLRequest, which ends before the user name.
 	TLS      bool
 	User     string
-	Answer   []byte // the plugin's authentication response to the greeting's nonce
+	AuthResponse   []byte // the plugin's authentication response to the greeting's nonce
 	Database string
 	Plugin   string
 	// Attributes holds the unparsed rest of the packet, starting with the connection attributes.
@@ -43,9 +43,9 @@ func ParseLogin(p []byte) (Login, bool) {
 	}
 	l.User = string(c.CString())
 	if l.Capabilities&CapLenencAuth != 0 {
-		l.Answer = bytes.Clone(c.LenencBytes())
+		l.AuthResponse = bytes.Clone(c.LenencBytes())
 	} else {
-		l.Answer = bytes.Clone(c.Bytes(int(c.U8())))
+		l.AuthResponse = bytes.Clone(c.Bytes(int(c.U8())))
 	}
 	if l.Capabilities&CapConnectWithDB != 0 {
 		l.Database = string(c.CString())
@@ -68,9 +68,9 @@ func (l *Login) Append(b []byte) []byte {
 	}
 	b = append(append(b, l.User...), 0)
 	if l.Capabilities&CapLenencAuth != 0 {
-		b = AppendString(b, l.Answer)
+		b = AppendString(b, l.AuthResponse)
 	} else {
-		b = append(append(b, byte(len(l.Answer))), l.Answer...)
+		b = append(append(b, byte(len(l.AuthResponse))), l.AuthResponse...)
 	}
 	if l.Capabilities&CapConnectWithDB != 0 {
 		b = append(append(b, l.Database...), 0)
@@ -88,7 +88,7 @@ func ParseChangeUser(p []byte, capabilities uint32) Login {
 	c := Cursor{Rest: p}
 	c.U8()
 	l := Login{Capabilities: capabilities, User: string(c.CString())}
-	l.Answer = bytes.Clone(c.Bytes(int(c.U8())))
+	l.AuthResponse = bytes.Clone(c.Bytes(int(c.U8())))
 	l.Database = string(c.CString())
 	l.Collation = c.U16()
 	l.Charset = byte(l.Collation)

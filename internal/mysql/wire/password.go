@@ -13,14 +13,14 @@ import (
 // its protocol.
 //
 // The server sends a nonce, and the client responds with Scramble. If the server has cached the
-// account's digest, it replies FastOK. Otherwise it replies AskFull, and the client sends the
+// account's digest, it replies FastAuthSuccess. Otherwise it replies PerformFullAuth, and the client sends the
 // password itself: NUL-terminated over TLS or a Unix socket, and otherwise encrypted with the
-// server's RSA key, which the client requests with AskKey.
+// server's RSA key, which the client requests with RequestPublicKey.
 const (
 	CachingSHA2 = "caching_sha2_password"
-	FastOK      = 3
-	AskFull     = 4
-	AskKey      = 2
+	FastAuthSuccess      = 3
+	PerformFullAuth     = 4
+	RequestPublicKey      = 2
 	NonceSize   = 20
 )
 

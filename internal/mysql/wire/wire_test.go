@@ -22,9 +22,9 @@ func TestGreetingRoundTrip(t *testing.T) {
 func TestLoginRoundTrip(t *testing.T) {
 	const caps = CapProtocol41 | CapPluginAuth | CapSecureConnection
 	for _, want := range []Login{
-		{Capabilities: caps, Charset: 45, User: "app", Plugin: CachingSHA2, Answer: []byte{1, 0, 2}},
+		{Capabilities: caps, Charset: 45, User: "app", Plugin: CachingSHA2, AuthResponse: []byte{1, 0, 2}},
 		{Capabilities: caps | CapLenencAuth | CapConnectWithDB | CapConnectAttrs, User: "app", Database: "shop", Plugin: "x",
-			Answer: bytes.Repeat([]byte{9}, 300), Attributes: []byte("\x04\x01a\x01b")},
+			AuthResponse: bytes.Repeat([]byte{9}, 300), Attributes: []byte("\x04\x01a\x01b")},
 		{Capabilities: caps | CapSSL, PacketLimit: 1 << 24, TLS: true},
 	} {
 		got, ok := ParseLogin(want.Append(nil))
@@ -93,7 +93,7 @@ func TestErrorRoundTrip(t *testing.T) {
 func FuzzPayloads(f *testing.F) {
 	g := Greeting{Version: "9.7.4", Capabilities: CapPluginAuth, Nonce: NewNonce(), Plugin: CachingSHA2}
 	f.Add(g.Append(nil))
-	l := Login{Capabilities: CapProtocol41 | CapPluginAuth | CapLenencAuth, User: "app", Plugin: CachingSHA2, Answer: []byte("x")}
+	l := Login{Capabilities: CapProtocol41 | CapPluginAuth | CapLenencAuth, User: "app", Plugin: CachingSHA2, AuthResponse: []byte("x")}
 	f.Add(l.Append(nil))
 	f.Add(AppendError(nil, 1, Error{Code: 1, State: "HY000"})[HeaderSize:])
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -18,8 +18,8 @@ func TestGeneratedCAIsNotTrustedAfterItsDeletion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &Ports{opt: Options{Made: t.TempDir(), Now: time.Now}}
-	path := filepath.Join(p.opt.Made, "ca.pem")
+	p := &Ports{opt: Options{GeneratedDir: t.TempDir(), Now: time.Now}}
+	path := filepath.Join(p.opt.GeneratedDir, "ca.pem")
 	if err := os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600); err != nil {
 		t.Fatal(err)
 	}

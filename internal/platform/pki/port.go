@@ -62,10 +62,10 @@ type Options struct {
 	// Cert, Key and ClientCA are optional user-supplied PEM files. They are reloaded when they
 	// change.
 	Cert, Key, ClientCA string
-	// Made is the directory with the certificates that mysqld generated itself under an earlier
+	// GeneratedDir is the directory with the certificates that mysqld generated itself under an earlier
 	// PhxSQL release (server-cert.pem, server-key.pem, ca.pem). Unless Cert is set, the client
 	// ports keep using those certificates as long as the files exist.
-	Made string
+	GeneratedDir string
 	// Lowest and Highest are the allowed TLS versions. Zero means 1.2 for Lowest, and no limit for
 	// Highest.
 	Lowest, Highest uint16
@@ -387,9 +387,9 @@ type bundle struct {
 func (p *Ports) reload() error {
 	p.lastReload = p.opt.Now()
 	cert, key, ca := p.opt.Cert, p.opt.Key, p.opt.ClientCA
-	made := cert == "" && p.opt.Made != ""
+	made := cert == "" && p.opt.GeneratedDir != ""
 	if made {
-		cert, key = filepath.Join(p.opt.Made, "server-cert.pem"), filepath.Join(p.opt.Made, "server-key.pem")
+		cert, key = filepath.Join(p.opt.GeneratedDir, "server-cert.pem"), filepath.Join(p.opt.GeneratedDir, "server-key.pem")
 	}
 	var errs []error
 	if cert != "" {
@@ -401,7 +401,7 @@ func (p *Ports) reload() error {
 		}
 	}
 	if ca == "" && made {
-		ca = filepath.Join(p.opt.Made, "ca.pem")
+		ca = filepath.Join(p.opt.GeneratedDir, "ca.pem")
 	}
 	if ca != "" {
 		switch err := p.clients.read(ca); {

@@ -15,7 +15,7 @@ const (
 	kernelSlack = 50 * time.Microsecond // the kernel's default
 )
 
-// Relax re-executes this program, located at the given path, with a timer slack of agentSlack. It
+// RaiseTimerSlack re-executes this program, located at the given path, with a timer slack of agentSlack. It
 // does nothing if the slack is already that large.
 //
 // The purpose is to save CPU time. While a goroutine runs, the runtime's sysmon thread checks every
@@ -26,7 +26,7 @@ const (
 //
 // Re-executing is the only way to change sysmon's slack: sysmon starts before any program code
 // runs, and a thread can change only its own slack.
-func Relax(program string) error {
+func RaiseTimerSlack(program string) error {
 	slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
 	if err != nil {
 		return fmt.Errorf("read timer slack: %w", err)
@@ -42,10 +42,10 @@ func Relax(program string) error {
 	return fmt.Errorf("re-execute %s: %w", program, Exec(program, os.Args, os.Environ()))
 }
 
-// Tighten restores the default timer slack for the calling thread and the processes that it starts.
+// ResetTimerSlack restores the default timer slack for the calling thread and the processes that it starts.
 // The caller must have locked the OS thread.
-func Tighten() {
-	_ = setSlack(kernelSlack) // ignore an error: if the slack cannot be set, Relax cannot have raised it either
+func ResetTimerSlack() {
+	_ = setSlack(kernelSlack) // ignore an error: if the slack cannot be set, RaiseTimerSlack cannot have raised it either
 }
 
 func setSlack(d time.Duration) error {

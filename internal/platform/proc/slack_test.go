@@ -16,13 +16,13 @@ func TestMain(m *testing.M) {
 	if os.Getenv("RELAX") == "" {
 		os.Exit(m.Run())
 	}
-	if err := Relax(os.Args[0]); err != nil {
+	if err := RaiseTimerSlack(os.Args[0]); err != nil {
 		fmt.Println(err)
 		os.Exit(1)
 	}
 	runtime.LockOSThread()
 	all := slackOf()
-	Tighten()
+	ResetTimerSlack()
 	out, err := exec.Command("cat", "/proc/self/timerslack_ns").Output()
 	fmt.Println(os.Getpid(), all, strings.TrimSpace(string(out)), os.Args[1:], err)
 }
@@ -35,8 +35,8 @@ func slackOf() int {
 	return n
 }
 
-// A process keeps its PID and arguments when it calls Relax. Child processes that are started after
-// Tighten have the default timer slack.
+// A process keeps its PID and arguments when it calls RaiseTimerSlack. Child processes that are started after
+// ResetTimerSlack have the default timer slack.
 func TestTimerSlackIsRaisedForAgentButNotChildren(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "a b", "c")
 	cmd.Env = append(os.Environ(), "RELAX=1")

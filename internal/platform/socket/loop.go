@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Loop is an event loop that reads many connections in one goroutine. See Watched.Lend.
+// Loop is an event loop that reads many connections in one goroutine. See Watched.ServeReads.
 //
 // A goroutine per connection would be slower for two reasons. Its stack has often been evicted from
 // the CPU cache by the time it runs, and it makes one unsuccessful read before each wait. The loop
@@ -22,7 +22,7 @@ import (
 // read, without another read to check for EOF.
 //
 // If a read callback has to block, another goroutine takes over as the loop's worker; see
-// Watched.Leave.
+// Watched.HandOff.
 type Loop struct {
 	mu       sync.Mutex
 	ep       int        // the epoll file descriptor; -1 when the loop is closed
@@ -43,7 +43,7 @@ const (
 	loopBatch = 64
 	// loopYield is the number of events after which the worker yields the processor.
 	loopYield = 32
-	// loopStall is the watchdog interval. A worker that blocks for that long without calling Leave
+	// loopStall is the watchdog interval. A worker that blocks for that long without calling HandOff
 	// is replaced.
 	loopStall = 10 * time.Millisecond
 )

@@ -50,8 +50,8 @@ type Conn struct {
 	in, out transfer
 }
 
-// Below returns the wrapped connection, or nil if a Loop watches the socket.
-func (c *Conn) Below() net.Conn {
+// Unwrap returns the wrapped connection, or nil if a Loop watches the socket.
+func (c *Conn) Unwrap() net.Conn {
 	s, _ := c.underlying.(Stream)
 	return s
 }

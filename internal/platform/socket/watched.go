@@ -26,10 +26,10 @@ type Watched struct {
 	in, out       direction
 
 	mu       sync.Mutex
-	onRead   func(all bool) bool // the read callback; set only while Lend runs
+	onRead   func(all bool) bool // the read callback; set only while ServeReads runs
 	busy     bool                // onRead is running
 	again    bool                // an event arrived while onRead was running
-	wakeLend notify.Wakeup       // wakes the goroutine in Lend
+	wakeLend notify.Wakeup       // wakes the goroutine in ServeReads
 	worker   atomic.Uint64       // generation of the loop worker that is running onRead; 0 if onRead runs on another goroutine
 }
 
@@ -97,11 +97,11 @@ func Pair(a, b net.Conn) {
 	}
 }
 
-// Leave hands the event loop to another goroutine, so that the caller can block. Code that has read
-// from c, directly or in a loop callback, must call Leave before it blocks.
-func Leave(c net.Conn) {
+// HandOff hands the event loop to another goroutine, so that the caller can block. Code that has read
+// from c, directly or in a loop callback, must call HandOff before it blocks.
+func HandOff(c net.Conn) {
 	if w := watched(c); w != nil {
-		w.Leave()
+		w.HandOff()
 	}
 }
 
@@ -110,22 +110,22 @@ func watched(c net.Conn) *Watched {
 	return w
 }
 
-// Leave hands the event loop to a new worker goroutine, if the current worker is running this
+// HandOff hands the event loop to a new worker goroutine, if the current worker is running this
 // connection's callback.
-func (w *Watched) Leave() {
+func (w *Watched) HandOff() {
 	if worker := w.worker.Swap(0); worker != 0 {
 		w.loop.leave(worker)
 	}
 }
 
-// Lend lets the event loop read the connection: the loop calls onRead whenever data may have
-// arrived. Lend returns nil when onRead returns false, and an error when the read deadline passes
+// ServeReads lets the event loop read the connection: the loop calls onRead whenever data may have
+// arrived. ServeReads returns nil when onRead returns false, and an error when the read deadline passes
 // or the connection is closed.
 //
 // onRead must drain the socket, because events are edge-triggered. If its argument is true, an EOF
 // may follow the data, so onRead must read until a read would block. If the argument is false,
 // onRead may stop after a read that does not fill its buffer.
-func (w *Watched) Lend(onRead func(all bool) bool) error {
+func (w *Watched) ServeReads(onRead func(all bool) bool) error {
 	w.mu.Lock()
 	w.onRead, w.busy, w.again = onRead, true, false
 	w.mu.Unlock()
@@ -276,9 +276,9 @@ func (w *Watched) poll(d *direction, try func(fd uintptr) bool) error {
 // is normally disabled, because it would wake the loop whenever the peer (for example mysqld) reads
 // from the socket.
 func (w *Watched) awaitWritable() {
-	w.Leave()
+	w.HandOff()
 	if m := w.paired.Load(); m != nil {
-		m.Leave()
+		m.HandOff()
 	}
 	w.loop.setEvents(w, readEvents|unix.EPOLLOUT)
 }
@@ -336,7 +336,7 @@ func (l *Loop) remove(w *Watched) {
 	}
 }
 
-// wake wakes a blocked Read or Lend.
+// wake wakes a blocked Read or ServeReads.
 func (w *Watched) wake() {
 	w.in.ready.Send()
 	w.wakeLend.Send()
@@ -350,7 +350,7 @@ func (w *Watched) SetDeadline(t time.Time) error {
 	return w.SetWriteDeadline(t)
 }
 
-// SetReadDeadline implements net.Conn. The deadline also applies to Lend.
+// SetReadDeadline implements net.Conn. The deadline also applies to ServeReads.
 func (w *Watched) SetReadDeadline(t time.Time) error {
 	w.in.set(t, w.wake)
 	return w.state()

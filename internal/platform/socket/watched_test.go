@@ -31,13 +31,13 @@ func watchedPair(t *testing.T, network, addr string) (a, b net.Conn) {
 	return a, b
 }
 
-// lend calls Lend on c, and keeps reading until the callback returns false. The first returned
-// channel receives the data, with "" for EOF. The second receives the result of Lend.
+// lend calls ServeReads on c, and keeps reading until the callback returns false. The first returned
+// channel receives the data, with "" for EOF. The second receives the result of ServeReads.
 func lend(c net.Conn, take func(b []byte) bool) (got chan string, over chan error) {
 	got, over = make(chan string, 1000), make(chan error, 1)
 	w := watched(c)
 	go func() {
-		over <- w.Lend(func(all bool) bool {
+		over <- w.ServeReads(func(all bool) bool {
 			for {
 				buf, n, err := make([]byte, 100), 0, error(nil)
 				if cerr := w.Control(func(fd uintptr) { n, err = Read(fd, buf) }); cerr != nil || errors.Is(err, unix.EAGAIN) {
@@ -77,7 +77,7 @@ func send(t *testing.T, c net.Conn, text string) {
 
 func always([]byte) bool { return true }
 
-// When a peer sends data and closes at once, the callback of Lend must get both the data and the
+// When a peer sends data and closes at once, the callback of ServeReads must get both the data and the
 // EOF. The test repeats this, because the EOF can arrive before or after the event loop polls.
 func TestEventLoopReportsEOFToReadCallback(t *testing.T) {
 	for network, addr := range map[string]string{"tcp": "127.0.0.1:0", "unix": filepath.Join(t.TempDir(), "s")} {
@@ -98,7 +98,7 @@ func TestEventLoopReportsEOFToReadCallback(t *testing.T) {
 	}
 }
 
-// Lend ends when the callback returns false, at the deadline, or on Close. In the first two cases
+// ServeReads ends when the callback returns false, at the deadline, or on Close. In the first two cases
 // the connection remains usable.
 func TestLendEndsOnCallbackResultDeadlineOrClose(t *testing.T) {
 	a, b := watchedPair(t, "tcp", "127.0.0.1:0")
@@ -123,7 +123,7 @@ func TestLendEndsOnCallbackResultDeadlineOrClose(t *testing.T) {
 }
 
 // The loop keeps serving other connections while one callback blocks. The test covers three cases:
-// the callback blocks after calling Leave, blocks inside a write, or blocks without calling Leave.
+// the callback blocks after calling HandOff, blocks inside a write, or blocks without calling HandOff.
 func TestBlockedCallbackDoesNotStallLoop(t *testing.T) {
 	l, err := NewLoop()
 	if err != nil {
@@ -139,7 +139,7 @@ func TestBlockedCallbackDoesNotStallLoop(t *testing.T) {
 	peer, other := open()
 	got, _ := lend(other, always)
 	for name, wait := range map[string]func(from, to net.Conn, until chan struct{}){
-		"leaves":   func(from, _ net.Conn, until chan struct{}) { Leave(from); <-until },
+		"leaves":   func(from, _ net.Conn, until chan struct{}) { HandOff(from); <-until },
 		"is found": func(_, _ net.Conn, until chan struct{}) { <-until },
 		"writes": func(_, to net.Conn, _ chan struct{}) {
 			_, _ = to.Write(make([]byte, 64<<20)) // blocks until the destination connection is closed

@@ -62,9 +62,9 @@ type Log interface {
 
 // Tables describes the local server's tables.
 type Tables interface {
-	// Generated returns the AUTO_INCREMENT column of a table, or "" if it has none. It fails if
+	// AutoIncrementColumn returns the AUTO_INCREMENT column of a table, or "" if it has none. It fails if
 	// changing one row may change other rows of the same table.
-	Generated(ctx context.Context, schema, table string) (string, error)
+	AutoIncrementColumn(ctx context.Context, schema, table string) (string, error)
 }
 
 // Finder implements proxy.Outcomes. It is safe for concurrent use.
@@ -200,7 +200,7 @@ func (f *Finder) countRows(ctx context.Context, g gtid.GTID, d *Done) {
 		return
 	}
 	d.Schema, d.Table = table.Schema, table.Table
-	if d.Column, err = f.tables.Generated(ctx, table.Schema, table.Table); err != nil {
+	if d.Column, err = f.tables.AutoIncrementColumn(ctx, table.Schema, table.Table); err != nil {
 		return
 	}
 	if d.Inserted > 0 {

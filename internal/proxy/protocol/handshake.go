@@ -42,8 +42,8 @@ type Config struct {
 	// NativeHash returns that account's mysql_native_password hash. For other accounts it returns
 	// nil.
 	NativeHash func(user string) []byte
-	// EndsTLS is set if the proxy terminates client TLS, and RequireTLS if clients must use TLS.
-	EndsTLS, RequireTLS bool
+	// TerminatesTLS is set if the proxy terminates client TLS, and RequireTLS if clients must use TLS.
+	TerminatesTLS, RequireTLS bool
 	// OverTCP is set if the local server is not reached through its Unix socket.
 	OverTCP bool
 	// PassCompression leaves compression to the server. The proxy then cannot parse a compressed
@@ -130,11 +130,11 @@ func (h *Handshake) serverPacket(payload []byte, step *Step) []byte {
 			a.plugin, a.nonce, a.full = string(plugin), bytes.Clone(wire.TrimNUL(nonce)), false
 		}
 	case wire.MarkMore:
-		a.full = a.plugin == wire.CachingSHA2 && bytes.Equal(payload[1:], []byte{wire.AskFull})
+		a.full = a.plugin == wire.CachingSHA2 && bytes.Equal(payload[1:], []byte{wire.PerformFullAuth})
 		if a.full && h.supplyPassword(step) {
-			payload[1] = wire.FastOK
+			payload[1] = wire.FastAuthSuccess
 		}
-		a.fast = bytes.Equal(payload[1:], []byte{wire.FastOK})
+		a.fast = bytes.Equal(payload[1:], []byte{wire.FastAuthSuccess})
 	}
 	return payload
 }
@@ -180,13 +180,13 @@ func (h *Handshake) login(packet []byte) (Step, error) {
 	switch {
 	case l.TLS && h.Secure:
 		return Step{}, fmt.Errorf("read login: second SSL request: %w", ErrProtocol)
-	case l.TLS && h.EndsTLS:
+	case l.TLS && h.TerminatesTLS:
 		return Step{StartTLS: true}, nil
 	case !l.TLS && !h.Secure && h.RequireTLS:
 		return h.refuse(codeInsecure, "HY000", "connections without TLS are not allowed (proxy.require_tls); connect with --ssl-mode=REQUIRED")
 	}
 	h.Login, h.Phase, h.Caps = l, PhaseAuth, l.Capabilities&h.Greeting.Capabilities
-	h.auth.plugin, h.auth.response = l.Plugin, l.Answer
+	h.auth.plugin, h.auth.response = l.Plugin, l.AuthResponse
 	step := h.forward(packet)
 	if !ok || l.TLS {
 		h.Phase = PhaseOpaque
@@ -235,7 +235,7 @@ func (h *Handshake) TLSStarted(toServer bool) {
 // ChangeUser begins the authentication for a COM_CHANGE_USER.
 func (h *Handshake) ChangeUser(payload []byte) {
 	h.Login, h.Phase, h.seq, h.clientWaiting = wire.ParseChangeUser(payload, h.Caps), PhaseAuth, 0, true
-	h.auth = authentication{change: true, nonce: h.auth.nonce, plugin: h.Login.Plugin, response: h.Login.Answer}
+	h.auth = authentication{change: true, nonce: h.auth.nonce, plugin: h.Login.Plugin, response: h.Login.AuthResponse}
 }
 
 // Connecting reports whether the first login is incomplete.
@@ -271,7 +271,7 @@ func (h *Handshake) Moved(g wire.Greeting, serverTLS bool, ok []byte) (step Step
 	}
 	if a := &h.auth; a.plugin == wire.CachingSHA2 && !a.fast && !a.full && len(a.response) > 1 {
 		h.seq++
-		step.ToClient = wire.AppendPacket(nil, h.seq, []byte{wire.MarkMore, wire.FastOK})
+		step.ToClient = wire.AppendPacket(nil, h.seq, []byte{wire.MarkMore, wire.FastAuthSuccess})
 	}
 	return Step{ToClient: wire.AppendPacket(step.ToClient, h.seq+1, h.loggedIn(ok)), LoggedIn: true}
 }

@@ -36,8 +36,8 @@ func TestProxyDecryptsPasswordDuringFullAuthentication(t *testing.T) {
 	nonce := testNonce[1:] + "x"
 	h.FromServer(wire.AppendPacket(nil, 2, []byte("\xfe"+wire.CachingSHA2+"\x00"+nonce+"\x00")))
 	h.FromClient(wire.AppendPacket(nil, 3, make([]byte, 32)))
-	h.FromServer(wire.AppendPacket(nil, 4, []byte{wire.MarkMore, wire.AskFull}))
-	step, _ := h.FromClient(wire.AppendPacket(nil, 5, []byte{wire.AskKey}))
+	h.FromServer(wire.AppendPacket(nil, 4, []byte{wire.MarkMore, wire.PerformFullAuth}))
+	step, _ := h.FromClient(wire.AppendPacket(nil, 5, []byte{wire.RequestPublicKey}))
 	if step.ToServer != nil || !bytes.Contains(step.ToClient, []byte("BEGIN PUBLIC KEY")) || step.ToClient[3] != 6 {
 		t.Fatalf("key request: %+v", step)
 	}

@@ -27,7 +27,7 @@ func (h *Handshake) bridgeServer(payload []byte, step *Step) (hidden bool) {
 	case payload[0] != wire.MarkMore || a.bridged == "":
 		return false
 	}
-	if payload[1] == wire.AskFull {
+	if payload[1] == wire.PerformFullAuth {
 		sent, err := h.sendPassword(h.seq+1, []byte(a.bridged))
 		if err != nil {
 			return false // forward the server's packet; the client does not expect that packet, so the login fails

@@ -24,7 +24,7 @@ type authentication struct {
 	response []byte // the client's scramble of the nonce
 	password []byte // the cleartext password, if the proxy has seen it
 	full     bool   // the client has been asked for the password
-	fast     bool   // the client has received FastOK, and expects only the final OK packet
+	fast     bool   // the client has received FastAuthSuccess, and expects only the final OK packet
 	shift    byte   // how far the client's sequence numbers are ahead of the server's
 
 	nativeHash []byte // see Config.NativeHash
@@ -89,7 +89,7 @@ func (h *Handshake) authenticate(packet []byte) (Step, error) {
 	case h.Key == nil:
 	case h.Secure:
 		return h.sendPassword(h.seq, bytes.Clone(wire.TrimNUL(payload)))
-	case bytes.Equal(payload, []byte{wire.AskKey}):
+	case bytes.Equal(payload, []byte{wire.RequestPublicKey}):
 		a.shift += 2
 		return h.sendKey()
 	case len(payload) >= minCiphertext:

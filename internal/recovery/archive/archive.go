@@ -56,8 +56,8 @@ func Register(ctx context.Context, store Store, cluster string) error {
 	return Timeline{Cluster: cluster, Number: 1}.Register(ctx, store)
 }
 
-// Current records how far the log has been archived.
-type Current struct {
+// Progress records how far the log has been archived.
+type Progress struct {
 	// Through and At are a sample of the master's progress: at the time At, the last chosen
 	// instance was Through. An archive that reaches Through therefore contains every commit up to
 	// At, even if the cluster was idle then.
@@ -72,7 +72,7 @@ type Current struct {
 }
 
 // PutCurrent records how far the log has been archived.
-func (a *Archive) PutCurrent(ctx context.Context, c Current) error {
+func (a *Archive) PutCurrent(ctx context.Context, c Progress) error {
 	b, err := json.Marshal(c)
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", currentName, err)
@@ -80,17 +80,17 @@ func (a *Archive) PutCurrent(ctx context.Context, c Current) error {
 	return a.store.Put(ctx, currentName, append(b, '\n'))
 }
 
-func (a *Archive) current(ctx context.Context) (Current, error) {
+func (a *Archive) current(ctx context.Context) (Progress, error) {
 	b, err := a.store.Get(ctx, currentName)
 	if err != nil {
-		return Current{}, err
+		return Progress{}, err
 	}
-	var c Current
+	var c Progress
 	if err := json.Unmarshal(b, &c); err != nil {
-		return Current{}, fmt.Errorf("read %s: %w", currentName, damaged(err))
+		return Progress{}, fmt.Errorf("read %s: %w", currentName, damaged(err))
 	}
 	if max(c.Through, c.End) >= math.MaxInt64 {
-		return Current{}, fmt.Errorf("read %s: instance out of range: %w", currentName, ErrDamaged)
+		return Progress{}, fmt.Errorf("read %s: instance out of range: %w", currentName, ErrDamaged)
 	}
 	return c, nil
 }

@@ -15,10 +15,10 @@ func (a *Archive) Check(ctx context.Context, keys Keys, progress func(done, tota
 		return nil, err
 	}
 	c := checker{progress: progress, total: v.LogBytes, failed: map[string]error{}}
-	for _, backup := range v.Copies {
+	for _, backup := range v.FullBackups {
 		c.total += backup.Bytes
 	}
-	for _, backup := range v.Copies {
+	for _, backup := range v.FullBackups {
 		if err := c.record(backup.Bytes, a.checkCopy(ctx, backup, keys)); err != nil {
 			return nil, err
 		}
@@ -72,7 +72,7 @@ func (c *checker) record(size int64, err error) error {
 	return nil
 }
 
-func (a *Archive) checkCopy(ctx context.Context, c Copy, keys Keys) error {
+func (a *Archive) checkCopy(ctx context.Context, c FullBackup, keys Keys) error {
 	m, err := a.Manifest(ctx, c, keys)
 	if err != nil {
 		return err

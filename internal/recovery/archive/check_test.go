@@ -20,11 +20,11 @@ func TestCheckReportsDamagedObjects(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c := Copy{Through: 2, Next: 2, Newest: startTime, Bytes: 9}
-	if _, err := a.PutCopy(ctx, c, Manifest{}, to, func(w io.Writer) error { _, err := io.WriteString(w, "some data"); return err }); err != nil {
+	c := FullBackup{Through: 2, Next: 2, Newest: startTime, Bytes: 9}
+	if _, err := a.PutFullBackup(ctx, c, Manifest{}, to, func(w io.Writer) error { _, err := io.WriteString(w, "some data"); return err }); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.PutCurrent(ctx, Current{End: 3}); err != nil {
+	if err := a.PutCurrent(ctx, Progress{End: 3}); err != nil {
 		t.Fatal(err)
 	}
 	last := [2]int64{}

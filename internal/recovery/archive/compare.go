@@ -35,7 +35,7 @@ type Comparison struct {
 
 // Compare determines whether the archive holds the same history as a member's log. It needs no
 // decryption key, because it uses only unencrypted data. First it checks the fingerprint of the
-// archived log (Current.Anchor). For log objects that the fingerprint does not cover, it checks the
+// archived log (Progress.Anchor). For log objects that the fingerprint does not cover, it checks the
 // commit times in the objects' names.
 func (a *Archive) Compare(ctx context.Context, log journal.Log) (Comparison, error) {
 	current, err := a.current(ctx)
@@ -67,13 +67,13 @@ func (a *Archive) Compare(ctx context.Context, log journal.Log) (Comparison, err
 // Anchor returns the anchor of the last archived instance, or the zero Anchor if the archive does
 // not record it.
 func (a *Archive) Anchor(ctx context.Context) (Anchor, error) {
-	current, err := a.Current(ctx)
+	current, err := a.Progress(ctx)
 	return current.Anchor, err
 }
 
-// Current returns the record of how far the log has been archived. It returns the zero value if
+// Progress returns the record of how far the log has been archived. It returns the zero value if
 // that record is missing or damaged.
-func (a *Archive) Current(ctx context.Context) (Current, error) {
+func (a *Archive) Progress(ctx context.Context) (Progress, error) {
 	current, err := a.current(ctx)
 	if IsLost(err) {
 		err = nil

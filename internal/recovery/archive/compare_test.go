@@ -57,7 +57,7 @@ func branches(t *rapid.T) (common int, a, b memberLog, skew time.Duration) {
 // upload archives a log, starting at the given instance. If the last argument is false, upload
 // omits the anchors, as earlier releases did.
 func upload(t *rapid.T, a *Archive, log memberLog, next paxos.Instance, anchors bool) {
-	var current Current
+	var current Progress
 	for ; next <= log.Chosen(); next = current.End + 1 {
 		current.End = min(log.Chosen(), next+paxos.Instance(rapid.IntRange(0, 3).Draw(t, "more")))
 		var link Anchor
@@ -105,7 +105,7 @@ func TestRestoreRejectsMixedHistories(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		common, first, second, _ := branches(t)
 		read := func(a *Archive, backup Anchor) error {
-			l := inventory(t, a).Log(t.Context(), journal.Base{Next: 1}, Moment{}, Keys{})
+			l := inventory(t, a).Log(t.Context(), journal.Base{Next: 1}, RecoveryTarget{}, Keys{})
 			l.SetBackupAnchor(backup)
 			_, err := l.Advance(t.Context())
 			return err

@@ -17,9 +17,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Copy describes a full backup of a server's data. All fields except Completed are encoded in the
+// FullBackup describes a full backup of a server's data. All fields except Completed are encoded in the
 // object name.
-type Copy struct {
+type FullBackup struct {
 	// Through is an instance at or after the last transaction in the backup. Next is the first
 	// instance to replay after the backup is restored.
 	Through, Next paxos.Instance
@@ -32,20 +32,20 @@ type Copy struct {
 	Completed time.Time
 }
 
-func (c Copy) name() string {
+func (c FullBackup) name() string {
 	return fmt.Sprintf("%020d-%020d-%s-%d-%s", c.Through, c.Next, stamp(c.Newest), c.Bytes, c.ID)
 }
 
-func parseCopy(o Object) (Copy, bool) {
+func parseCopy(o Object) (FullBackup, bool) {
 	f := strings.Split(o.Name, "-")
 	if len(f) != 5 {
-		return Copy{}, false
+		return FullBackup{}, false
 	}
 	through, err1 := parseInstance(f[0])
 	next, err2 := parseInstance(f[1])
 	newest, err3 := time.Parse(stampLayout, f[2])
 	size, err4 := strconv.ParseInt(f[3], 10, 64)
-	c := Copy{Through: through, Next: next, Newest: newest, Bytes: size, ID: f[4], Completed: o.Time}
+	c := FullBackup{Through: through, Next: next, Newest: newest, Bytes: size, ID: f[4], Completed: o.Time}
 	return c, errors.Join(err1, err2, err3, err4) == nil && next > 0 && next <= through+1 && size >= 0 && c.name() == o.Name
 }
 
@@ -64,7 +64,7 @@ type Manifest struct {
 	// Repaired tells which row repairs (see Repair) the backup's data includes: those that were
 	// started at or before this log instance.
 	Repaired paxos.Instance `json:"repaired,omitempty"`
-	// Anchor is the fingerprint of the log at Copy.Through. It identifies the history that the
+	// Anchor is the fingerprint of the log at FullBackup.Through. It identifies the history that the
 	// backup belongs to. Earlier releases omit it.
 	Anchor Anchor `json:"anchor,omitzero"`
 }
@@ -79,11 +79,11 @@ func partName(copyName string, n int) string {
 	return fmt.Sprintf("%s/%s.%08d", dataFolder, copyName, n)
 }
 
-// PutCopy writes a full backup. It seals (compresses and encrypts) the stream that the callback
+// PutFullBackup writes a full backup. It seals (compresses and encrypts) the stream that the callback
 // writes, and uploads the sealed stream. It then uploads the manifest, which makes the backup
-// valid. PutCopy itself sets c.ID, to a random value, and m.Parts. On failure, it tries to delete
+// valid. PutFullBackup itself sets c.ID, to a random value, and m.Parts. On failure, it tries to delete
 // the uploaded objects.
-func (a *Archive) PutCopy(ctx context.Context, c Copy, m Manifest, to Recipients, data func(io.Writer) error) (_ Copy, err error) {
+func (a *Archive) PutFullBackup(ctx context.Context, c FullBackup, m Manifest, to Recipients, data func(io.Writer) error) (_ FullBackup, err error) {
 	c.ID = rand.Text()[:8]
 	p := &partWriter{ctx: ctx, store: a.store, name: c.name(), lastUpload: time.Now()}
 	defer func() {
@@ -186,7 +186,7 @@ func (p *partWriter) flush() error {
 }
 
 // Manifest reads the manifest of a full backup.
-func (a *Archive) Manifest(ctx context.Context, c Copy, keys Keys) (Manifest, error) {
+func (a *Archive) Manifest(ctx context.Context, c FullBackup, keys Keys) (Manifest, error) {
 	var m Manifest
 	name := c.path()
 	b, err := a.store.Get(ctx, name)
@@ -211,7 +211,7 @@ func (a *Archive) Manifest(ctx context.Context, c Copy, keys Keys) (Manifest, er
 
 // Data returns a reader of a full backup's data. The caller must read to io.EOF before it trusts
 // the data, because the data is verified only at the end.
-func (a *Archive) Data(ctx context.Context, c Copy, m Manifest, keys Keys) (io.ReadCloser, error) {
+func (a *Archive) Data(ctx context.Context, c FullBackup, m Manifest, keys Keys) (io.ReadCloser, error) {
 	keys, err := keys.forObject(dataFolder + "/" + c.name())
 	if err != nil {
 		return nil, err
@@ -226,7 +226,7 @@ func (a *Archive) Data(ctx context.Context, c Copy, m Manifest, keys Keys) (io.R
 // dataReader reads the unsealed data of a full backup.
 type dataReader struct {
 	io.ReadCloser
-	backup Copy
+	backup FullBackup
 	parts  *partReader
 }
 

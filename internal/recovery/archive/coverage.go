@@ -32,10 +32,10 @@ func (v *Inventory) contiguousFrom(spans []Span, next paxos.Instance) contiguous
 	if r.gap == nil && r.last < v.end() {
 		r.gap = &GapError{r.last + 1, v.end()}
 	}
-	if r.last >= v.Current.Through {
-		r.to = later(r.to, v.Current.At)
+	if r.last >= v.Progress.Through {
+		r.to = later(r.to, v.Progress.At)
 	}
-	for _, c := range v.Copies {
+	for _, c := range v.FullBackups {
 		if c.Through <= r.last {
 			r.to = later(r.to, c.Newest)
 		}
@@ -51,9 +51,9 @@ func later(a, b time.Time) time.Time {
 }
 
 // Coverage describes the points in time that one full backup and the log can restore. These points
-// range from Copy.Newest to Coverage.To.
+// range from FullBackup.Newest to Coverage.To.
 type Coverage struct {
-	Copy
+	FullBackup
 	// To is zero if the backup is unusable.
 	To time.Time
 	// Limit explains why points after To cannot be restored. It is nil if To is the end of the
@@ -64,19 +64,19 @@ type Coverage struct {
 // Coverage returns the coverage of each full backup, oldest first.
 func (v *Inventory) Coverage() []Coverage {
 	spans := v.Spans()
-	all := make([]Coverage, len(v.Copies))
-	for n, c := range v.Copies {
+	all := make([]Coverage, len(v.FullBackups))
+	for n, c := range v.FullBackups {
 		all[n] = v.cover(c, spans)
 	}
 	return all
 }
 
-func (v *Inventory) cover(c Copy, spans []Span) Coverage {
+func (v *Inventory) cover(c FullBackup, spans []Span) Coverage {
 	if err := v.copyDefect(c); err != nil {
-		return Coverage{Copy: c, Limit: c.failed(err)}
+		return Coverage{FullBackup: c, Limit: c.failed(err)}
 	}
 	log := v.contiguousFrom(spans, c.Next)
-	cover := Coverage{Copy: c, To: log.to}
+	cover := Coverage{FullBackup: c, To: log.to}
 	if log.gap != nil {
 		cover.Limit = log.gap
 	}
@@ -99,7 +99,7 @@ func (v *Inventory) cover(c Copy, spans []Span) Coverage {
 
 // check returns an error that explains why the backup cannot restore the point in time m, or nil if
 // it can. The caller must ensure that m is not earlier than the backup.
-func (c Coverage) check(m Moment) error {
+func (c Coverage) check(m RecoveryTarget) error {
 	switch {
 	case c.To.IsZero(), m.latest():
 		return c.Limit
@@ -111,15 +111,15 @@ func (c Coverage) check(m Moment) error {
 	return endsBefore(c.To, m)
 }
 
-func endsBefore(end time.Time, m Moment) error {
-	return hint.Add(fmt.Errorf("the archive ends at %s, before %v", Moment{At: end}, m), "--latest restores everything that it contains")
+func endsBefore(end time.Time, m RecoveryTarget) error {
+	return hint.Add(fmt.Errorf("the archive ends at %s, before %v", RecoveryTarget{At: end}, m), "--latest restores everything that it contains")
 }
 
 // Candidates returns the full backups that can restore a point in time, newest first. If there are
 // none, it returns an error that explains why. It cannot check a point that is given as a GTID
-// (Moment.Before), because locating the GTID requires reading the manifests and the log.
-func (v *Inventory) Candidates(m Moment) ([]Coverage, error) {
-	if len(v.Copies) == 0 {
+// (RecoveryTarget.Before), because locating the GTID requires reading the manifests and the log.
+func (v *Inventory) Candidates(m RecoveryTarget) ([]Coverage, error) {
+	if len(v.FullBackups) == 0 {
 		return nil, ErrNoBackup
 	}
 	var usable []Coverage
@@ -140,14 +140,14 @@ func (v *Inventory) Candidates(m Moment) ([]Coverage, error) {
 }
 
 // TooEarly returns the error for a point in time that precedes every usable full backup.
-func TooEarly(m Moment) error {
+func TooEarly(m RecoveryTarget) error {
 	return hint.Add(fmt.Errorf("the archive has no usable full backup from before this point in time (%v)", m), listHint)
 }
 
-// Latest checks that the latest point in the archive can be restored. If it cannot, Latest returns
+// CheckLatest checks that the latest point in the archive can be restored. If it cannot, CheckLatest returns
 // the reason.
-func (v *Inventory) Latest() error {
-	_, err := v.Candidates(Moment{})
+func (v *Inventory) CheckLatest() error {
+	_, err := v.Candidates(RecoveryTarget{})
 	return err
 }
 

@@ -17,8 +17,8 @@ import (
 // It is built from object names and sizes, and needs no decryption key. Damage inside an object is
 // known only after a reader has found it; see MarkDamaged.
 type Inventory struct {
-	Copies  []Copy // full backups that have a manifest, oldest first
-	Current Current
+	FullBackups  []FullBackup // full backups that have a manifest, oldest first
+	Progress Progress
 	Trial   Trial
 	// CopyBytes and LogBytes are the stored sizes.
 	CopyBytes, LogBytes int64
@@ -49,7 +49,7 @@ func (a *Archive) Inventory(ctx context.Context) (*Inventory, error) {
 // folders in the opposite order, so it finds everything that a listed manifest depends on.
 func (a *Archive) list(ctx context.Context) (*Inventory, error) {
 	v := &Inventory{archive: a, parts: map[string][]Object{}, damaged: map[string]error{}, longTerm: map[string]bool{}}
-	if v.Current, v.currentErr = a.current(ctx); v.currentErr != nil && !IsLost(v.currentErr) {
+	if v.Progress, v.currentErr = a.current(ctx); v.currentErr != nil && !IsLost(v.currentErr) {
 		return nil, v.currentErr
 	}
 	var err error
@@ -89,11 +89,11 @@ func (v *Inventory) addCopy(o Object) {
 		if o.Size <= int64(len(sealedNone)) {
 			v.damaged[c.path()] = ErrDamaged
 		}
-		v.Copies = append(v.Copies, c)
+		v.FullBackups = append(v.FullBackups, c)
 		// If several backups end at the same instance, as happens in an idle cluster, sort them by
 		// completion time. Their names do not sort chronologically.
-		for n := len(v.Copies) - 1; n > 0 && v.Copies[n-1].Through == c.Through && v.Copies[n-1].Completed.After(c.Completed); n-- {
-			v.Copies[n], v.Copies[n-1] = v.Copies[n-1], c
+		for n := len(v.FullBackups) - 1; n > 0 && v.FullBackups[n-1].Through == c.Through && v.FullBackups[n-1].Completed.After(c.Completed); n-- {
+			v.FullBackups[n], v.FullBackups[n-1] = v.FullBackups[n-1], c
 		}
 	} else if r, ok := parseCompletionMarker(o.Name); ok {
 		v.completions = append(v.completions, r)
@@ -143,19 +143,19 @@ func (v *Inventory) spanDefect(s Span) error {
 
 // end returns the last instance that is known to have been archived.
 func (v *Inventory) end() paxos.Instance {
-	end := max(v.Current.Through, v.Current.End)
+	end := max(v.Progress.Through, v.Progress.End)
 	if n := len(v.spans); n > 0 {
 		end = max(end, v.spans[n-1].Last)
 	}
-	if n := len(v.Copies); n > 0 {
-		end = max(end, v.Copies[n-1].Through)
+	if n := len(v.FullBackups); n > 0 {
+		end = max(end, v.FullBackups[n-1].Through)
 	}
 	return end
 }
 
 // completionOf returns the marker that records the completion of a full backup. It returns false if
 // the backup was made by an earlier release, which wrote no such markers.
-func (v *Inventory) completionOf(c Copy) (completionMarker, bool) {
+func (v *Inventory) completionOf(c FullBackup) (completionMarker, bool) {
 	for _, r := range v.completions {
 		if r.backup.ID == c.ID {
 			return r, true
@@ -165,7 +165,7 @@ func (v *Inventory) completionOf(c Copy) (completionMarker, bool) {
 }
 
 // copyDefect returns what is wrong with the objects of a full backup, or nil.
-func (v *Inventory) copyDefect(c Copy) error {
+func (v *Inventory) copyDefect(c FullBackup) error {
 	if err := v.damaged[c.path()]; err != nil {
 		return err
 	}
@@ -202,7 +202,7 @@ func (v *Inventory) gaps(spans []Span, next paxos.Instance) []*GapError {
 // The archived log must have no gap from that instance onward.
 func (v *Inventory) FirstNeeded() paxos.Instance {
 	needed := v.end() + 1
-	for _, c := range v.Copies {
+	for _, c := range v.FullBackups {
 		if !v.longTerm[c.ID] {
 			needed = min(needed, c.Next)
 		}
@@ -213,7 +213,7 @@ func (v *Inventory) FirstNeeded() paxos.Instance {
 // Defects returns an error for each object that is known to be missing or damaged.
 func (v *Inventory) Defects() []error {
 	var defects []error
-	for _, c := range v.Copies {
+	for _, c := range v.FullBackups {
 		if err := v.copyDefect(c); err != nil {
 			defects = append(defects, c.failed(err))
 		} else if v.longTerm[c.ID] {
@@ -235,7 +235,7 @@ func (v *Inventory) Defects() []error {
 	for _, gap := range v.gaps(v.spans, v.FirstNeeded()) {
 		defects = append(defects, gap)
 	}
-	if len(v.Copies) > 0 && v.currentErr != nil {
+	if len(v.FullBackups) > 0 && v.currentErr != nil {
 		defects = append(defects, fmt.Errorf("the end of the log cannot be confirmed: %w", v.currentErr))
 	}
 	return defects
@@ -245,11 +245,11 @@ func (v *Inventory) Defects() []error {
 // completion marker exists. Earlier releases leave the marker behind when they delete
 // an expired backup. A backup therefore counts as expired rather than lost if its data is gone too,
 // and the oldest remaining backup is at least as new.
-func (v *Inventory) lostManifest(backup Copy) bool {
-	if slices.ContainsFunc(v.Copies, func(c Copy) bool { return c.ID == backup.ID }) {
+func (v *Inventory) lostManifest(backup FullBackup) bool {
+	if slices.ContainsFunc(v.FullBackups, func(c FullBackup) bool { return c.ID == backup.ID }) {
 		return false
 	}
-	return len(v.parts[backup.name()]) > 0 || len(v.Copies) == 0 || v.Copies[0].Through < backup.Through
+	return len(v.parts[backup.name()]) > 0 || len(v.FullBackups) == 0 || v.FullBackups[0].Through < backup.Through
 }
 
 // IsLost reports whether an error means that an object is missing or damaged, as opposed to a

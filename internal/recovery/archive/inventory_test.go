@@ -30,14 +30,14 @@ func putLog(t tester, a *Archive, first, last paxos.Instance) Span {
 		entries = append(entries, paxos.Entry{Instance: i, Kind: paxos.Noop})
 	}
 	s, err := a.PutLog(t.Context(), entries, minute(last), Recipients{})
-	if err = errors.Join(err, a.PutCurrent(t.Context(), Current{End: last})); err != nil {
+	if err = errors.Join(err, a.PutCurrent(t.Context(), Progress{End: last})); err != nil {
 		t.Fatal(err)
 	}
 	return s
 }
 
-func putCopy(t tester, a *Archive, next, through paxos.Instance) Copy {
-	c, err := a.PutCopy(t.Context(), Copy{Next: next, Through: through, Newest: minute(through)}, Manifest{Repaired: next}, Recipients{},
+func putCopy(t tester, a *Archive, next, through paxos.Instance) FullBackup {
+	c, err := a.PutFullBackup(t.Context(), FullBackup{Next: next, Through: through, Newest: minute(through)}, Manifest{Repaired: next}, Recipients{},
 		func(w io.Writer) error { _, err := io.WriteString(w, "rows"); return err })
 	if err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func checkAndSave(t tester, a *Archive) {
 type damagedArchive struct {
 	*Archive
 	spans   []Span
-	copies  []Copy
+	copies  []FullBackup
 	lost    map[string]bool
 	corrupt bool
 }
@@ -99,7 +99,7 @@ func drawDamagedArchive(t *rapid.T) damagedArchive {
 }
 
 func (h damagedArchive) restorable(i paxos.Instance) bool {
-	return slices.ContainsFunc(h.copies, func(c Copy) bool {
+	return slices.ContainsFunc(h.copies, func(c FullBackup) bool {
 		return c.Through <= i && !h.lost[c.path()] && !h.lost[partName(c.name(), 1)] &&
 			!slices.ContainsFunc(h.spans, func(s Span) bool { return s.Last >= c.Next && s.First <= i && h.lost[s.path()] })
 	})
@@ -116,13 +116,13 @@ func TestInventoryListsRestorableRangesOfDamagedArchive(t *testing.T) {
 		v := inventory(t, h.Archive)
 		for i := range paxos.Instance(damagedArchiveEnd + 1) {
 			at := minute(i)
-			_, err := v.Candidates(Moment{At: at})
+			_, err := v.Candidates(RecoveryTarget{At: at})
 			listed := slices.ContainsFunc(v.Ranges(), func(r Range) bool { return !at.Before(r.From) && !at.After(r.To) })
 			if want := h.restorable(i); listed != want || (err == nil) != want {
 				t.Fatalf("instance %d: restorable %v, listed %v, restore says %v", i, want, listed, err)
 			}
 		}
-		if err := v.Latest(); (err == nil) != h.restorable(damagedArchiveEnd) {
+		if err := v.CheckLatest(); (err == nil) != h.restorable(damagedArchiveEnd) {
 			t.Fatalf("the latest point: %v", err)
 		}
 		// Losing both the manifest and the data of the oldest backup looks like normal expiry.
@@ -143,7 +143,7 @@ func TestPruningKeepsUsableBackupsInDamagedArchive(t *testing.T) {
 		}
 		v := inventory(t, h.Archive)
 		for i := horizon; i <= damagedArchiveEnd; i++ {
-			if _, err := v.Candidates(Moment{At: minute(i)}); (err == nil) != h.restorable(i) {
+			if _, err := v.Candidates(RecoveryTarget{At: minute(i)}); (err == nil) != h.restorable(i) {
 				t.Fatalf("instance %d: %v", i, err)
 			}
 		}
@@ -162,11 +162,11 @@ func TestRestoringPastRowRepairRequiresNewerBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	v := inventory(t, a)
-	if _, ok := errors.AsType[*InexactError](v.Latest()); !ok {
-		t.Errorf("after a repair: %v", v.Latest())
+	if _, ok := errors.AsType[*InexactError](v.CheckLatest()); !ok {
+		t.Errorf("after a repair: %v", v.CheckLatest())
 	}
-	if v.IgnoreRepairs(); v.Latest() != nil {
-		t.Error(v.Latest())
+	if v.IgnoreRepairs(); v.CheckLatest() != nil {
+		t.Error(v.CheckLatest())
 	}
 	putCopy(t, a, 10, 12)
 	if got, want := inventory(t, a).Ranges(), []Range{{minute(2), minute(5)}, {minute(12), minute(20)}}; !slices.Equal(got, want) {
@@ -182,7 +182,7 @@ func TestReplacedObjectIsNoLongerMarkedAsDamaged(t *testing.T) {
 		putCopy(t, a, 1, 2)
 		intact := mem.objects[name]
 		mem.objects[name] = bytes.ToUpper(intact)
-		if checkAndSave(t, a); inventory(t, a).Latest() == nil {
+		if checkAndSave(t, a); inventory(t, a).CheckLatest() == nil {
 			t.Fatal("the damage was not recorded")
 		}
 		if mem.now = startTime; rewritten {

@@ -65,7 +65,7 @@ func (m *KeyCache) Clear() {
 
 // removeBefore drops all keys except the keys of the given full backup and of the log objects after
 // it.
-func (m *KeyCache) removeBefore(c Copy) {
+func (m *KeyCache) removeBefore(c FullBackup) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name := range m.keys {
@@ -83,7 +83,7 @@ func (m *KeyCache) removeBefore(c Copy) {
 func (a *Archive) SetKeyCache(m *KeyCache) { a.keyCache = m }
 
 // HasCopy reports whether the key of a full backup's data is cached.
-func (m *KeyCache) HasCopy(c Copy) bool {
+func (m *KeyCache) HasCopy(c FullBackup) bool {
 	_, known := m.find(dataFolder + "/" + c.name())
 	return known
 }

@@ -36,7 +36,7 @@ func TestWriterDecryptsUploadedObjectsWithCachedKeys(t *testing.T) {
 		return s
 	}
 	old, s := put(1, 4), put(5, 9)
-	c, err := a.PutCopy(ctx, Copy{Through: 9, Next: 5, Newest: time.Unix(1, 0)}, Manifest{}, to, func(w io.Writer) error {
+	c, err := a.PutFullBackup(ctx, FullBackup{Through: 9, Next: 5, Newest: time.Unix(1, 0)}, Manifest{}, to, func(w io.Writer) error {
 		_, err := w.Write([]byte("rows"))
 		return err
 	})
@@ -95,7 +95,7 @@ func TestResultOfTrialRestoreIsStored(t *testing.T) {
 	if got, err := a.Trial(ctx); err != nil || got != (Trial{}) {
 		t.Errorf("before the first one: %+v, %v", got, err)
 	}
-	want := Trial{At: time.Unix(9, 0).UTC(), LastSuccess: time.Unix(5, 0).UTC(), Copy: "ABC", Wrong: "damaged", Failures: 2}
+	want := Trial{At: time.Unix(9, 0).UTC(), LastSuccess: time.Unix(5, 0).UTC(), Copy: "ABC", Failure: "damaged", Failures: 2}
 	if err := a.PutTrial(ctx, want); err != nil {
 		t.Fatal(err)
 	}

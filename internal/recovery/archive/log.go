@@ -26,7 +26,7 @@ type Log struct {
 	archive *Archive
 	keys    Keys
 	base    journal.Base
-	moment  Moment
+	moment  RecoveryTarget
 	to      time.Time      // every commit up to this time is included
 	end     paxos.Instance // last instance before the first gap
 	gap     *GapError      // the gap after end; nil if end is the end of the archive
@@ -51,7 +51,7 @@ type cachedSpan struct {
 }
 
 // Log returns a reader of the archived log, from the position in base up to a point in time.
-func (v *Inventory) Log(ctx context.Context, base journal.Base, m Moment, keys Keys) *Log {
+func (v *Inventory) Log(ctx context.Context, base journal.Base, m RecoveryTarget, keys Keys) *Log {
 	r := v.contiguousFrom(v.Spans(), base.Next)
 	return &Log{
 		archive: v.archive, keys: keys, base: base, moment: m, to: r.to, end: r.last, gap: r.gap, spans: r.spans,

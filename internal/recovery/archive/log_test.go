@@ -101,7 +101,7 @@ func drawScript(t *rapid.T) *script {
 
 // upTo is the naive model of a restore: it returns the committed transactions up to, but not
 // including, the first transaction past the point in time m.
-func (s *script) upTo(m Moment) (set *gtid.Set, found bool) {
+func (s *script) upTo(m RecoveryTarget) (set *gtid.Set, found bool) {
 	set = &gtid.Set{}
 	for _, c := range s.committed {
 		if m.excludes(c.gtid, c.time) {
@@ -138,7 +138,7 @@ func (s *script) write(t *rapid.T, a *Archive, to Recipients) {
 
 // executed reads an archived log to its end through a journal, as the replication source of a
 // follower does, and returns the resulting GTID set.
-func executed(ctx context.Context, a *Archive, base journal.Base, m Moment, keys Keys) (*gtid.Set, error) {
+func executed(ctx context.Context, a *Archive, base journal.Base, m RecoveryTarget, keys Keys) (*gtid.Set, error) {
 	v, err := a.Inventory(ctx)
 	if err != nil {
 		return nil, err
@@ -162,11 +162,11 @@ func TestArchiveRestoresExactPointInTime(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s, a := drawScript(t), Of(newMemStore(), "CLUSTER")
 		s.write(t, a, to)
-		current := Current{Through: s.next() - 1, At: s.clock.Add(time.Hour)}
+		current := Progress{Through: s.next() - 1, At: s.clock.Add(time.Hour)}
 		if err := a.PutCurrent(t.Context(), current); err != nil {
 			t.Fatal(err)
 		}
-		var m Moment
+		var m RecoveryTarget
 		switch rapid.IntRange(0, 2).Draw(t, "moment") {
 		case 1:
 			m.At = startTime.Add(time.Duration(rapid.IntRange(0, 30_000).Draw(t, "at")) * time.Millisecond)
@@ -208,13 +208,13 @@ func TestRestoreRefusesGapsAndCorruption(t *testing.T) {
 			mem.objects[name] = mem.objects[name][:rapid.IntRange(0, len(mem.objects[name])-1).Draw(t, "cut")]
 		}
 		for _, c := range s.committed {
-			want, _ := s.upTo(Moment{Before: c.gtid})
-			got, err := executed(t.Context(), a, journal.Base{Next: 1}, Moment{Before: c.gtid}, Keys{})
+			want, _ := s.upTo(RecoveryTarget{Before: c.gtid})
+			got, err := executed(t.Context(), a, journal.Base{Next: 1}, RecoveryTarget{Before: c.gtid}, Keys{})
 			if c.at >= hit.First && err == nil || c.at < hit.First && (err != nil || !got.Equal(want)) {
 				t.Fatalf("before %v at %d with %d hit: got %v, %v", c.gtid, c.at, hit.First, got, err)
 			}
 		}
-		_, err = executed(t.Context(), a, journal.Base{Next: 1}, Moment{}, Keys{})
+		_, err = executed(t.Context(), a, journal.Base{Next: 1}, RecoveryTarget{}, Keys{})
 		var gap *GapError
 		if last := hit.Last == s.next()-1; !(gone && last) && err == nil || gone && !last && !errors.As(err, &gap) {
 			t.Fatalf("to the end: %v", err)
@@ -230,12 +230,12 @@ func TestRestoringPastEndOfArchiveRequiresIdleCluster(t *testing.T) {
 	if _, err := a.PutLog(ctx, s.entries, time.Time{}, Recipients{}); err != nil {
 		t.Fatal(err)
 	}
-	at := Moment{At: startTime.Add(time.Minute)}
+	at := RecoveryTarget{At: startTime.Add(time.Minute)}
 	if _, err := executed(ctx, a, journal.Base{Next: 1}, at, Keys{}); err == nil {
 		t.Error("restored a point in time that the archive does not cover")
 	}
 	for through, wantOK := range map[paxos.Instance]bool{1: true, 2: false} {
-		if err := a.PutCurrent(ctx, Current{Through: through, At: startTime.Add(time.Hour)}); err != nil {
+		if err := a.PutCurrent(ctx, Progress{Through: through, At: startTime.Add(time.Hour)}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := executed(ctx, a, journal.Base{Next: 1}, at, Keys{}); (err == nil) != wantOK {
@@ -254,7 +254,7 @@ func TestReadSurvivesConcurrentMerge(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	l := inventory(t, a).Log(ctx, journal.Base{Next: 1}, Moment{}, Keys{})
+	l := inventory(t, a).Log(ctx, journal.Base{Next: 1}, RecoveryTarget{}, Keys{})
 	spans, err := a.Spans(ctx, 1)
 	if err != nil {
 		t.Fatal(err)
@@ -331,7 +331,7 @@ func TestObjectFormatMatchesGoldenFiles(t *testing.T) {
 	if got := span.name(); got != "00000000000000004713-00000000000000004711-20261218T104207.123456Z" {
 		t.Error(got)
 	}
-	c := Copy{Through: 9, Next: 7, Newest: at, Bytes: 1 << 30, ID: "ABCDEFGH"}
+	c := FullBackup{Through: 9, Next: 7, Newest: at, Bytes: 1 << 30, ID: "ABCDEFGH"}
 	if got := partName(c.name(), 3); got != "data/00000000000000000009-00000000000000000007-20261218T104207.123456Z-1073741824-ABCDEFGH.00000003" {
 		t.Error(got)
 	}

@@ -52,7 +52,7 @@ func (r Retention) longTerm(all []Coverage) map[string]bool {
 func longTermPath(id string) string { return copiesFolder + "/" + longTermPrefix + id }
 
 // LongTerm returns the usable full backups that are kept without the later log, oldest first. Each
-// of these backups can restore only its own point in time, Copy.Newest.
+// of these backups can restore only its own point in time, FullBackup.Newest.
 func (v *Inventory) LongTerm() []Coverage {
 	return slices.DeleteFunc(v.Coverage(), func(c Coverage) bool { return !v.longTerm[c.ID] || c.To.IsZero() })
 }

@@ -27,9 +27,9 @@ func TestPruningKeepsDailyWeeklyAndMonthlyBackups(t *testing.T) {
 			_, err := a.PutLog(ctx, []paxos.Entry{{Instance: last - 1 + paxos.Instance(i), Kind: paxos.Noop}}, at, Recipients{})
 			check(err)
 		}
-		_, err := a.PutCopy(ctx, Copy{Next: last, Through: last, Newest: now}, Manifest{}, Recipients{}, func(io.Writer) error { return nil })
+		_, err := a.PutFullBackup(ctx, FullBackup{Next: last, Through: last, Newest: now}, Manifest{}, Recipients{}, func(io.Writer) error { return nil })
 		check(err)
-		check(a.PutCurrent(ctx, Current{Through: last, At: now, End: last}))
+		check(a.PutCurrent(ctx, Progress{Through: last, At: now, End: last}))
 		r = Retention{Horizon: now.AddDate(0, 0, -1), Daily: 4, Weekly: 2, Monthly: 3}
 		check(a.Sweep(ctx, r, now))
 	}
@@ -37,7 +37,7 @@ func TestPruningKeepsDailyWeeklyAndMonthlyBackups(t *testing.T) {
 	var dates []string
 	for _, c := range v.LongTerm() {
 		dates = append(dates, c.Newest.Format("Jan 2"))
-		m := Moment{At: c.Newest}
+		m := RecoveryTarget{At: c.Newest}
 		_, err := v.Candidates(m)
 		check(err)
 		_, err = v.Log(ctx, journal.Base{Next: c.Next}, m, Keys{}).Advance(ctx)
@@ -46,15 +46,15 @@ func TestPruningKeepsDailyWeeklyAndMonthlyBackups(t *testing.T) {
 	if want := []string{"Jan 1", "Feb 1", "Mar 1", "Mar 15", "Mar 22", "Mar 24", "Mar 25"}; !slices.Equal(dates, want) {
 		t.Errorf("kept %q, want %q", dates, want)
 	}
-	if len(v.Defects()) > 0 || v.Latest() != nil || len(v.Ranges()) != 1 || len(v.Spans()) != len(dates)+3 {
-		t.Errorf("defects %v, latest %v, ranges %v, %d log objects", v.Defects(), v.Latest(), v.Ranges(), len(v.Spans()))
+	if len(v.Defects()) > 0 || v.CheckLatest() != nil || len(v.Ranges()) != 1 || len(v.Spans()) != len(dates)+3 {
+		t.Errorf("defects %v, latest %v, ranges %v, %d log objects", v.Defects(), v.CheckLatest(), v.Ranges(), len(v.Spans()))
 	}
 	check(a.DeleteLog(ctx, v.Spans()[0]))
 	if defects := inventory(t, a).Defects(); len(defects) != 1 {
 		t.Errorf("without the log of a long-term backup, the defects are %v", defects)
 	}
 	check(a.Sweep(ctx, Retention{Horizon: r.Horizon}, r.Horizon))
-	if v = inventory(t, a); len(v.Copies) != 2 || len(v.longTerm) > 0 || len(v.Spans()) != 3 || len(v.Defects()) > 0 {
-		t.Errorf("without periods: backups %v, markers %v, defects %v", v.Copies, v.longTerm, v.Defects())
+	if v = inventory(t, a); len(v.FullBackups) != 2 || len(v.longTerm) > 0 || len(v.Spans()) != 3 || len(v.Defects()) > 0 {
+		t.Errorf("without periods: backups %v, markers %v, defects %v", v.FullBackups, v.longTerm, v.Defects())
 	}
 }

@@ -24,7 +24,7 @@ const (
 // completionMarker records the completion of a full backup. It lets an Inventory detect a
 // lost manifest or lost data without decrypting anything.
 type completionMarker struct {
-	backup   Copy
+	backup   FullBackup
 	stored   int64          // total size of its parts
 	repaired paxos.Instance // see Manifest.Repaired
 }
@@ -86,7 +86,7 @@ type InexactError struct{ Repair }
 func (e *InexactError) Error() string {
 	return fmt.Sprintf("a consistency check repaired rows outside the log, or a member could not apply the log, "+
 		"so from %v until the next full backup a restore may differ from the master or fail",
-		Moment{At: e.Exact})
+		RecoveryTarget{At: e.Exact})
 }
 
 // ErrorHint returns advice for the operator on what to do next.
@@ -105,9 +105,9 @@ func (e *ObjectError) Error() string { return e.what + ": " + e.err.Error() }
 // Unwrap returns the cause.
 func (e *ObjectError) Unwrap() error { return e.err }
 
-func (c Copy) path() string { return copiesFolder + "/" + c.name() }
+func (c FullBackup) path() string { return copiesFolder + "/" + c.name() }
 
-func (c Copy) failed(err error) error {
+func (c FullBackup) failed(err error) error {
 	return &ObjectError{fmt.Sprintf("full backup %s of %s", c.ID, c.Newest.UTC().Format("2006-01-02 15:04:05 UTC")), c.path(), err}
 }
 

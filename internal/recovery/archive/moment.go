@@ -14,9 +14,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Moment is a point in time to restore: a position between two transactions of the log. The zero
-// Moment is the end of the log.
-type Moment struct {
+// RecoveryTarget is a point in time to restore: a position between two transactions of the log. The zero
+// RecoveryTarget is the end of the log.
+type RecoveryTarget struct {
 	// At, if not zero, ends the log before the first transaction that was committed after this
 	// time.
 	At time.Time
@@ -24,7 +24,7 @@ type Moment struct {
 	Before gtid.GTID
 }
 
-func (m Moment) String() string {
+func (m RecoveryTarget) String() string {
 	switch {
 	case m.Before != (gtid.GTID{}):
 		return "before " + m.Before.String()
@@ -35,10 +35,10 @@ func (m Moment) String() string {
 }
 
 // latest reports whether m is the end of the log.
-func (m Moment) latest() bool { return m == Moment{} }
+func (m RecoveryTarget) latest() bool { return m == RecoveryTarget{} }
 
 // excludes reports whether the log must end before a committed transaction.
-func (m Moment) excludes(g gtid.GTID, committed time.Time) bool {
+func (m RecoveryTarget) excludes(g gtid.GTID, committed time.Time) bool {
 	return m.Before != (gtid.GTID{}) && g == m.Before || !m.At.IsZero() && committed.After(m.At)
 }
 
@@ -47,7 +47,7 @@ var errPastMoment = errors.New("past the recovery target")
 
 // cutter locates a point in time in the log.
 type cutter struct {
-	moment Moment
+	moment RecoveryTarget
 	txns   *journal.Transactions
 	newest time.Time // the latest commit time that was seen
 }

@@ -46,9 +46,9 @@ func (a *Archive) deleteAll(ctx context.Context, paths []string) error {
 
 // expiry classifies the full backups of an archive according to the retention policy.
 type expiry struct {
-	old      []Copy // backups to delete
-	longTerm []Copy // backups kept with only the log entries needed to make them consistent
-	recent   []Copy // backups kept with all later log entries; the first of them is the newest usable backup before Retention.Horizon
+	old      []FullBackup // backups to delete
+	longTerm []FullBackup // backups kept with only the log entries needed to make them consistent
+	recent   []FullBackup // backups kept with all later log entries; the first of them is the newest usable backup before Retention.Horizon
 }
 
 func (v *Inventory) expiry(r Retention) (e expiry) {
@@ -56,13 +56,13 @@ func (v *Inventory) expiry(r Retention) (e expiry) {
 	selected := r.longTerm(all)
 	for n, c := range all {
 		if !c.Newest.After(r.Horizon) && !c.To.IsZero() {
-			e.recent = v.Copies[n:]
+			e.recent = v.FullBackups[n:]
 		}
 	}
 	if e.recent == nil {
 		return e
 	}
-	for _, c := range v.Copies[:len(all)-len(e.recent)] {
+	for _, c := range v.FullBackups[:len(all)-len(e.recent)] {
 		if selected[c.ID] {
 			e.longTerm = append(e.longTerm, c)
 		} else {
@@ -108,12 +108,12 @@ func (v *Inventory) expiredLog(e expiry) []string {
 	}
 	var paths []string
 	for _, s := range v.spans {
-		if s.Last < needed && !slices.ContainsFunc(e.longTerm, func(c Copy) bool { return s.Last >= c.Next && s.First <= c.Through }) {
+		if s.Last < needed && !slices.ContainsFunc(e.longTerm, func(c FullBackup) bool { return s.Last >= c.Next && s.First <= c.Through }) {
 			paths = append(paths, s.path())
 		}
 	}
 	for _, r := range v.repairs {
-		if r.Instance < needed && !slices.ContainsFunc(e.longTerm, func(c Copy) bool { return r.Instance >= c.Next }) {
+		if r.Instance < needed && !slices.ContainsFunc(e.longTerm, func(c FullBackup) bool { return r.Instance >= c.Next }) {
 			paths = append(paths, r.path())
 		}
 	}
@@ -123,7 +123,7 @@ func (v *Inventory) expiredLog(e expiry) []string {
 // abandoned returns the parts that have no manifest and are no longer being uploaded.
 func (v *Inventory) abandoned(now time.Time) []string {
 	complete := map[string]bool{}
-	for _, c := range v.Copies {
+	for _, c := range v.FullBackups {
 		complete[c.name()] = true
 	}
 	var paths []string

@@ -13,7 +13,7 @@ import (
 
 // restorable is the naive model: it reports whether some full backup and the log after it can
 // restore a point in time.
-func restorable(copies []Copy, spans []Span, at time.Time, through paxos.Instance) bool {
+func restorable(copies []FullBackup, spans []Span, at time.Time, through paxos.Instance) bool {
 	for _, c := range copies {
 		list, _ := Chain(spans, c.Next)
 		last := c.Next - 1
@@ -49,8 +49,8 @@ func TestRetentionPeriodStaysRestorableAfterPruning(t *testing.T) {
 		}
 		for range rapid.IntRange(0, 5).Draw(t, "copies") {
 			through := paxos.Instance(rapid.IntRange(1, last).Draw(t, "through"))
-			c := Copy{Through: through, Next: through + 1 - paxos.Instance(rapid.IntRange(0, int(min(through-1, 15))).Draw(t, "began")), Newest: at(through)}
-			if _, err := a.PutCopy(ctx, c, Manifest{}, Recipients{}, func(w io.Writer) error { _, err := w.Write([]byte("x")); return err }); err != nil {
+			c := FullBackup{Through: through, Next: through + 1 - paxos.Instance(rapid.IntRange(0, int(min(through-1, 15))).Draw(t, "began")), Newest: at(through)}
+			if _, err := a.PutFullBackup(ctx, c, Manifest{}, Recipients{}, func(w io.Writer) error { _, err := w.Write([]byte("x")); return err }); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -81,9 +81,9 @@ func TestRetentionPeriodStaysRestorableAfterPruning(t *testing.T) {
 	})
 }
 
-func listing(t *rapid.T, a *Archive) ([]Copy, []Span) {
+func listing(t *rapid.T, a *Archive) ([]FullBackup, []Span) {
 	v := inventory(t, a)
-	return v.Copies, v.Spans()
+	return v.FullBackups, v.Spans()
 }
 
 // Sweep eventually deletes the parts of an interrupted backup, but not those of an upload in

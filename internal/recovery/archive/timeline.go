@@ -105,7 +105,7 @@ var ErrAmbiguous = errors.New("the history is ambiguous")
 // ChooseTimeline selects, from the given timelines, the timeline that was current at a point in
 // time. It returns ErrAmbiguous if an earlier timeline was still being written after the selected
 // timeline began.
-func ChooseTimeline(ctx context.Context, store Store, all []Timeline, m Moment) (Timeline, error) {
+func ChooseTimeline(ctx context.Context, store Store, all []Timeline, m RecoveryTarget) (Timeline, error) {
 	n := len(all) - 1
 	for n > 0 && !m.At.IsZero() && m.At.Before(all[n].Began) {
 		n--

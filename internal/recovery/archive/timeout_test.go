@@ -65,8 +65,8 @@ func (f limitedStore) Put(ctx context.Context, name string, data []byte) error {
 func TestPartialBackupIsDeletedWhenStoreIsFull(t *testing.T) {
 	f := limitedStore{newMemStore(), 2}
 	a := Of(f, "C")
-	c := Copy{Through: 1, Next: 1, Newest: time.Unix(1, 0)}
-	_, err := a.PutCopy(t.Context(), c, Manifest{}, Recipients{}, func(w io.Writer) error {
+	c := FullBackup{Through: 1, Next: 1, Newest: time.Unix(1, 0)}
+	_, err := a.PutFullBackup(t.Context(), c, Manifest{}, Recipients{}, func(w io.Writer) error {
 		noise := make([]byte, partSize)
 		for seed := uint64(1); ; {
 			for i := range noise {

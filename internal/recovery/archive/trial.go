@@ -17,9 +17,9 @@ type Trial struct {
 	Copy        string    `json:"copy"` // the ID of the full backup that was restored
 	// Partial is set if the comparison ended before it covered all rows.
 	Partial bool `json:"partial,omitempty"`
-	// Wrong describes why the trial restore failed, and is empty on success. Failures counts the
+	// Failure describes why the trial restore failed, and is empty on success. Failures counts the
 	// failed trial restores since the last success.
-	Wrong    string `json:"wrong,omitempty"`
+	Failure    string `json:"wrong,omitempty"`
 	Failures int    `json:"failures,omitempty"`
 }
 

@@ -29,7 +29,7 @@ const (
 	// batchDelay is how long log entries are batched into one object. A commit reaches the target
 	// after this delay plus the store's latency.
 	batchDelay = time.Second
-	// idleUpdateInterval is how often archive.Current is rewritten while nothing is committed.
+	// idleUpdateInterval is how often archive.Progress is rewritten while nothing is committed.
 	idleUpdateInterval = 5 * time.Second
 	// minBackoff and maxBackoff bound the delay between retries after a failure.
 	minBackoff = time.Second
@@ -295,8 +295,8 @@ func (b *Backup) Problems() []api.Problem {
 	return ps
 }
 
-// Now requests a full backup. It returns false if this node is not the backup sender.
-func (b *Backup) Now() bool {
+// RequestFullBackup requests a full backup. It returns false if this node is not the backup sender.
+func (b *Backup) RequestFullBackup() bool {
 	if b.Status() == nil {
 		return false
 	}

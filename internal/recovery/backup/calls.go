@@ -52,7 +52,7 @@ func List(ctx context.Context, store archive.Store, self string) ([]api.BackupCl
 			return nil, fmt.Errorf("read the backups of cluster %s: %w", name, err)
 		}
 		e := api.BackupCluster{Cluster: t.Cluster, Self: t.Cluster == self, Ranges: []api.BackupRange{},
-			FullBackups: len(c.Copies), CopyBytes: c.CopyBytes, LogBytes: c.LogBytes}
+			FullBackups: len(c.FullBackups), CopyBytes: c.CopyBytes, LogBytes: c.LogBytes}
 		if t.Number > 1 || n+1 < len(all) && all[n+1].Cluster == t.Cluster {
 			e.Timeline = timelineStatus(t)
 		}
@@ -65,7 +65,7 @@ func List(ctx context.Context, store archive.Store, self string) ([]api.BackupCl
 		for _, defect := range c.Defects() {
 			e.Defects = append(e.Defects, defect.Error())
 		}
-		e.Trial, e.Unrestorable = trialStatus(c.Trial), errorText(c.Latest())
+		e.Trial, e.Unrestorable = trialStatus(c.Trial), errorText(c.CheckLatest())
 		list = append(list, e)
 	}
 	return list, nil

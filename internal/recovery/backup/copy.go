@@ -82,7 +82,7 @@ func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir str
 		return err
 	}
 	cloned()
-	c := archive.Copy{Through: o.Log.Chosen(), Next: base.Next, Bytes: total}
+	c := archive.FullBackup{Through: o.Log.Chosen(), Next: base.Next, Bytes: total}
 	archived, err := s.awaitThrough(ctx, c.Through)
 	if err != nil {
 		return err
@@ -97,7 +97,7 @@ func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir str
 	if err := s.resealLog(ctx, base.Next); err != nil { // upload the log objects of other processes again, because they may be encrypted for an earlier public key
 		return err
 	}
-	_, err = s.archive.PutCopy(ctx, c, m, s.to, func(w io.Writer) error { return s.send(ctx, w, dir, total) })
+	_, err = s.archive.PutFullBackup(ctx, c, m, s.to, func(w io.Writer) error { return s.send(ctx, w, dir, total) })
 	return err
 }
 

@@ -11,11 +11,11 @@ import (
 type Candidate struct {
 	ID     paxos.NodeID
 	Master bool
-	// Chosen reports whether the setting backup.member names this member.
-	Chosen bool
-	// Sends reports whether the member is already the backup sender. Copying reports whether it is
+	// Preferred reports whether the setting backup.member names this member.
+	Preferred bool
+	// IsSender reports whether the member is already the backup sender. Copying reports whether it is
 	// taking a full backup.
-	Sends, Copying bool
+	IsSender, Copying bool
 }
 
 // Elect returns the member that should send the backups, or 0 if there is no candidate. The order
@@ -39,9 +39,9 @@ func Elect(all []Candidate) paxos.NodeID {
 			return 0
 		case c.Master:
 			return 4
-		case c.Chosen:
+		case c.Preferred:
 			return 1
-		case c.Sends:
+		case c.IsSender:
 			return 2
 		}
 		return 3

@@ -226,12 +226,12 @@ func TestPreferredMemberIsElectedToUploadBackups(t *testing.T) {
 		{"nobody", nil, 0},
 		{"a single node", []Candidate{{ID: 1, Master: true}}, 1},
 		{"followers go first", []Candidate{{ID: 1, Master: true}, {ID: 3}, {ID: 2}}, 2},
-		{"who has it keeps it", []Candidate{{ID: 1, Master: true}, {ID: 3, Sends: true}, {ID: 2}}, 3},
-		{"two have it", []Candidate{{ID: 1}, {ID: 3, Sends: true}, {ID: 2, Sends: true}}, 2},
-		{"who became the master gives it away", []Candidate{{ID: 1, Master: true, Sends: true}, {ID: 3}}, 3},
-		{"the chosen member takes over", []Candidate{{ID: 1, Master: true}, {ID: 2, Sends: true}, {ID: 3, Chosen: true}}, 3},
-		{"unless it is the master", []Candidate{{ID: 1, Master: true, Chosen: true, Sends: true}, {ID: 2}}, 2},
-		{"but ends its copy", []Candidate{{ID: 1, Master: true, Sends: true, Copying: true}, {ID: 3, Sends: true}}, 1},
+		{"who has it keeps it", []Candidate{{ID: 1, Master: true}, {ID: 3, IsSender: true}, {ID: 2}}, 3},
+		{"two have it", []Candidate{{ID: 1}, {ID: 3, IsSender: true}, {ID: 2, IsSender: true}}, 2},
+		{"who became the master gives it away", []Candidate{{ID: 1, Master: true, IsSender: true}, {ID: 3}}, 3},
+		{"the chosen member takes over", []Candidate{{ID: 1, Master: true}, {ID: 2, IsSender: true}, {ID: 3, Preferred: true}}, 3},
+		{"unless it is the master", []Candidate{{ID: 1, Master: true, Preferred: true, IsSender: true}, {ID: 2}}, 2},
+		{"but ends its copy", []Candidate{{ID: 1, Master: true, IsSender: true, Copying: true}, {ID: 3, IsSender: true}}, 1},
 	} {
 		if got := Elect(c.all); got != c.want {
 			t.Errorf("%s: got %d, want %d", c.what, got, c.want)

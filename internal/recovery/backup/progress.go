@@ -14,11 +14,11 @@ const maxProgressSamples = 1000
 // such as "at 12:00:05, the master's last chosen instance was 900". Once instance 900 is archived,
 // the archive has every commit up to 12:00:05. Keeping only the latest sample would not work,
 // because under write load the archive never catches up with it.
-type progressSamples struct{ list []archive.Current }
+type progressSamples struct{ list []archive.Progress }
 
-func (m *progressSamples) add(c archive.Current) {
+func (m *progressSamples) add(c archive.Progress) {
 	if n := len(m.list); n > 0 && (m.list[n-1].Through >= c.Through || n == maxProgressSamples) {
-		m.list[n-1] = archive.Current{Through: max(m.list[n-1].Through, c.Through), At: c.At}
+		m.list[n-1] = archive.Progress{Through: max(m.list[n-1].Through, c.Through), At: c.At}
 		return
 	}
 	m.list = append(m.list, c)
@@ -27,7 +27,7 @@ func (m *progressSamples) add(c archive.Current) {
 // reached tells which point in time the archive has reached, given the last archived log instance.
 // It returns the newest queued sample whose instance has been archived, and removes that sample and
 // all earlier samples from the queue.
-func (m *progressSamples) reached(through paxos.Instance) (last archive.Current, ok bool) {
+func (m *progressSamples) reached(through paxos.Instance) (last archive.Progress, ok bool) {
 	for len(m.list) > 0 && m.list[0].Through <= through {
 		last, ok = m.list[0], true
 		m.list = m.list[1:]

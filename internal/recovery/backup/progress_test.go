@@ -13,7 +13,7 @@ func TestLaggingArchiveReportsLatestRestorableTime(t *testing.T) {
 	var m progressSamples
 	at := func(s int) time.Time { return time.Unix(int64(s), 0) }
 	for s := 1; s <= 10*maxProgressSamples; s++ {
-		m.add(archive.Current{Through: paxos.Instance(100 * s), At: at(s)})
+		m.add(archive.Progress{Through: paxos.Instance(100 * s), At: at(s)})
 		got, ok := m.reached(paxos.Instance(max(0, 100*s-250))) // the archive lags three seconds behind the master
 		if want := s - 3; ok != (want > 0) || ok && (!got.At.Equal(at(want)) || got.Through != paxos.Instance(100*want)) {
 			t.Fatalf("after %d seconds: got %+v, %v", s, got, ok)
@@ -21,7 +21,7 @@ func TestLaggingArchiveReportsLatestRestorableTime(t *testing.T) {
 	}
 	// Simulate a long outage of the target: samples accumulate, but the queue must stay bounded.
 	for s := range 3 * maxProgressSamples {
-		m.add(archive.Current{Through: paxos.Instance(1e9 + s), At: at(1e6 + s)})
+		m.add(archive.Progress{Through: paxos.Instance(1e9 + s), At: at(1e6 + s)})
 	}
 	if len(m.list) > maxProgressSamples {
 		t.Errorf("there are %d samples", len(m.list))
@@ -31,8 +31,8 @@ func TestLaggingArchiveReportsLatestRestorableTime(t *testing.T) {
 	}
 	// An idle cluster reports the same instance repeatedly. The archive must then report the latest
 	// of these times.
-	m.add(archive.Current{Through: 3e9, At: at(2e6)})
-	m.add(archive.Current{Through: 3e9, At: at(2e6 + 9)})
+	m.add(archive.Progress{Through: 3e9, At: at(2e6)})
+	m.add(archive.Progress{Through: 3e9, At: at(2e6 + 9)})
 	if got, ok := m.reached(3e9); !ok || !got.At.Equal(at(2e6+9)) || len(m.list) != 0 {
 		t.Errorf("got %+v, %v", got, ok)
 	}

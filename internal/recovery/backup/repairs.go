@@ -102,7 +102,7 @@ func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, 
 			reachedEnd[pass] = reachedEnd[pass] || p.Table == table && p.Through == nil
 			whole = whole || reachedEnd[pass] && p.Table == table && p.After == nil
 		}
-		if repairing[pass] = repairing[pass] || round.Repair || round.Check; altered || whole && !repairing[pass] {
+		if repairing[pass] = repairing[pass] || round.Repair || round.Confirm; altered || whole && !repairing[pass] {
 			break
 		}
 	}

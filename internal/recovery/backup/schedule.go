@@ -26,8 +26,8 @@ func (s *session) makeCopies(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if s.setTrial(t); t.Wrong != "" {
-		s.b.recordResult("restore", errors.New(t.Wrong))
+	if s.setTrial(t); t.Failure != "" {
+		s.b.recordResult("restore", errors.New(t.Failure))
 	}
 	for {
 		asked, request := s.b.takeRequests()
@@ -49,15 +49,15 @@ func (s *session) makeCopies(ctx context.Context) error {
 }
 
 // copyIfDue makes a full backup if a new backup is needed, and returns the newest full backup.
-func (s *session) copyIfDue(ctx context.Context, asked requestSet) (archive.Copy, error) {
+func (s *session) copyIfDue(ctx context.Context, asked requestSet) (archive.FullBackup, error) {
 	v, err := s.sweep(ctx) // delete expired objects first, so that a full target regains free space
 	if err != nil {
-		return archive.Copy{}, err
+		return archive.FullBackup{}, err
 	}
 	newest := newestCopy(v)
 	_, forTrial := s.planTrial(newest, asked.trial)
 	replace := s.replacement.due() || asked.trial && s.replacement.pending()
-	if !asked.copy && !forTrial && !replace && (len(v.Copies) == 0 || s.untilDue(newest) > 0) {
+	if !asked.copy && !forTrial && !replace && (len(v.FullBackups) == 0 || s.untilDue(newest) > 0) {
 		return newest, nil
 	}
 	if err := s.makeCopy(ctx, v); err != nil {
@@ -89,7 +89,7 @@ func (s *session) sweep(ctx context.Context) (*archive.Inventory, error) {
 // backup was completed, this node's and the store's, and untilDue uses the later time. Otherwise a
 // store with a slow clock could date a backup before backup.time, and that backup would be
 // repeated.
-func (s *session) untilDue(newest archive.Copy) time.Duration {
+func (s *session) untilDue(newest archive.FullBackup) time.Duration {
 	last := newest.Completed
 	if s.copied.After(last) {
 		last = s.copied
@@ -98,7 +98,7 @@ func (s *session) untilDue(newest archive.Copy) time.Duration {
 }
 
 // idleFor returns the time until the next full backup or the next retry of a trial restore.
-func (s *session) idleFor(newest archive.Copy) time.Duration {
+func (s *session) idleFor(newest archive.FullBackup) time.Duration {
 	left := s.untilDue(newest)
 	if again := time.Until(s.nextTrialAt); again > 0 {
 		left = min(left, again)

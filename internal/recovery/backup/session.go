@@ -71,7 +71,7 @@ func (s *session) followLog(ctx context.Context) error {
 		return err
 	}
 	s.b.o.Logger.Info("log archiving started", telemetry.KeyInstance, uint64(w.next))
-	stored, err := s.archive.Current(ctx) // keep the stored restorable time until the master reports a newer one; there may be no master now
+	stored, err := s.archive.Progress(ctx) // keep the stored restorable time until the master reports a newer one; there may be no master now
 	if err != nil {
 		return err
 	}
@@ -113,9 +113,9 @@ func (s *session) awaitLog(ctx context.Context, next paxos.Instance) bool {
 // advance records how far the log has been uploaded, first in the archive and then in the backup
 // status. The last argument points to the record that was last written to the archive, and advance
 // keeps it up to date.
-func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Current) error {
+func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Progress) error {
 	if chosen, at, ok := s.b.o.Chosen(); ok {
-		s.chosen.add(archive.Current{Through: chosen, At: at})
+		s.chosen.add(archive.Progress{Through: chosen, At: at})
 	}
 	now, ok := s.chosen.reached(w.next - 1)
 	if !ok {
@@ -144,7 +144,7 @@ func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Cur
 
 // putCurrent stores the archive's end position, together with the fingerprint of the log at that
 // position. It fails if a cluster with a different history has written to the archive.
-func (s *session) putCurrent(ctx context.Context, c archive.Current) (err error) {
+func (s *session) putCurrent(ctx context.Context, c archive.Progress) (err error) {
 	if err := s.verifyTimeline(ctx); err != nil {
 		return err
 	}

@@ -54,10 +54,10 @@ func (s *session) refreshInventory(ctx context.Context) (*archive.Inventory, err
 		s.restorable.Store(false)
 		return nil, err
 	}
-	reason := v.Latest()
+	reason := v.CheckLatest()
 	s.restorable.Store(reason == nil)
 	s.publish(v, reason)
-	s.hadBackup = s.hadBackup || len(v.Copies) > 0 || !v.Trial.At.IsZero()
+	s.hadBackup = s.hadBackup || len(v.FullBackups) > 0 || !v.Trial.At.IsZero()
 	if errors.Is(reason, archive.ErrNoBackup) && !s.hadBackup {
 		reason = nil // waiting for the first full backup is not a problem
 	}
@@ -78,7 +78,7 @@ func (s *session) publish(v *archive.Inventory, unrestorable error) {
 	defects := len(v.Defects())
 	s.b.updateStatus(func(st *api.Backup) {
 		st.Unexamined = false
-		st.FullBackups, st.LastFullBackup, st.Defects, st.Unrestorable = len(v.Copies), newestCopy(v).Completed, defects, errorText(unrestorable)
+		st.FullBackups, st.LastFullBackup, st.Defects, st.Unrestorable = len(v.FullBackups), newestCopy(v).Completed, defects, errorText(unrestorable)
 		if unrestorable != nil || end.After(st.At) {
 			st.At = end
 		}
@@ -86,11 +86,11 @@ func (s *session) publish(v *archive.Inventory, unrestorable error) {
 }
 
 // newestCopy returns the newest full backup, or the zero value.
-func newestCopy(v *archive.Inventory) archive.Copy {
-	if len(v.Copies) == 0 {
-		return archive.Copy{}
+func newestCopy(v *archive.Inventory) archive.FullBackup {
+	if len(v.FullBackups) == 0 {
+		return archive.FullBackup{}
 	}
-	return v.Copies[len(v.Copies)-1]
+	return v.FullBackups[len(v.FullBackups)-1]
 }
 
 func errorText(err error) string {

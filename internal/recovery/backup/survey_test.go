@@ -63,7 +63,7 @@ func TestBackupRequestSurvivesSettingsChange(t *testing.T) {
 			t.Fatal(reasons(b))
 		}
 		daily.Store(4)
-		b.Now()
+		b.RequestFullBackup()
 		if time.Sleep(time.Minute); reasons(b) == "" {
 			t.Error("the requested backup is not attempted")
 		}
@@ -75,7 +75,7 @@ func backedUp(t *testing.T, dataDir string) string {
 	target := t.TempDir()
 	_, stop := runSender(t, dataDir, target, &fakeLog{first: 1, end: 7, size: 10}, false)
 	stop()
-	_, err := archive.Of(open(t, target), "C").PutCopy(t.Context(), archive.Copy{Next: 1, Through: 7, Newest: time.Now()},
+	_, err := archive.Of(open(t, target), "C").PutFullBackup(t.Context(), archive.FullBackup{Next: 1, Through: 7, Newest: time.Now()},
 		archive.Manifest{}, archive.Recipients{}, func(io.Writer) error { return nil })
 	if err != nil {
 		t.Fatal(err)

@@ -143,7 +143,7 @@ func (s *session) checkTimelines(ctx context.Context) error {
 	if err != nil || len(all) == 0 {
 		return err
 	}
-	latest, err := archive.ChooseTimeline(ctx, s.store, all, archive.Moment{})
+	latest, err := archive.ChooseTimeline(ctx, s.store, all, archive.RecoveryTarget{})
 	if err != nil && !errors.Is(err, archive.ErrAmbiguous) {
 		return err
 	}

@@ -17,7 +17,7 @@ func TestRevertedClusterBeginsNewTimeline(t *testing.T) {
 			dir := t.TempDir()
 			target := backedUp(t, dir)
 			store, before := open(t, target), time.Now()
-			choose := func(m archive.Moment) string {
+			choose := func(m archive.RecoveryTarget) string {
 				all, err := archive.Timelines(t.Context(), store, "C")
 				if err != nil || len(all) != 2 {
 					t.Fatalf("%s: timelines %v, %v", name, all, err)
@@ -40,7 +40,7 @@ func TestRevertedClusterBeginsNewTimeline(t *testing.T) {
 					t.Errorf("%s: timeline %s: %v", name, timeline, err)
 				}
 			}
-			if latest, earlier := choose(archive.Moment{}), choose(archive.Moment{At: before}); latest != "C.2" || earlier != "C.1" {
+			if latest, earlier := choose(archive.RecoveryTarget{}), choose(archive.RecoveryTarget{At: before}); latest != "C.2" || earlier != "C.1" {
 				t.Errorf("%s: the latest point is in %s, an earlier one in %s", name, latest, earlier)
 			}
 			b, stop := runSender(t, dir, target, &fakeLog{first: 1, end: 8, size: 10}, false)
@@ -48,7 +48,7 @@ func TestRevertedClusterBeginsNewTimeline(t *testing.T) {
 			if (name == "different") != strings.Contains(reasons(b), "must specify --cluster C.1") {
 				t.Errorf("%s: the problems are %q", name, reasons(b))
 			}
-			if got := choose(archive.Moment{}); name == "different" && !strings.Contains(got, "still written") {
+			if got := choose(archive.RecoveryTarget{}); name == "different" && !strings.Contains(got, "still written") {
 				t.Errorf("both timelines are written, and the latest point is in %s", got)
 			}
 		})
@@ -60,11 +60,11 @@ func TestArchivedPositionIsUnchangedWithoutMaster(t *testing.T) {
 		dir := t.TempDir()
 		target := backedUp(t, dir)
 		stored := archive.Of(open(t, target), "C")
-		before, _ := stored.Current(t.Context())
+		before, _ := stored.Progress(t.Context())
 		b := newSender(dir, target, &fakeLog{first: 1, end: 7, size: 10}, false)
 		b.o.Chosen = func() (paxos.Instance, time.Time, bool) { return 0, time.Time{}, false }
 		run(t, b)()
-		if after, err := stored.Current(t.Context()); err != nil || before.At.IsZero() || after != before {
+		if after, err := stored.Progress(t.Context()); err != nil || before.At.IsZero() || after != before {
 			t.Errorf("%+v became %+v, %v", before, after, err)
 		}
 	})
@@ -82,7 +82,7 @@ func TestConflictInArchiveStartsNewTimeline(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if err := archive.Of(open(t, target), "C").PutCurrent(t.Context(), archive.Current{End: 7, Anchor: other}); err != nil {
+		if err := archive.Of(open(t, target), "C").PutCurrent(t.Context(), archive.Progress{End: 7, Anchor: other}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)

@@ -56,9 +56,9 @@ type Trials struct {
 	// Record runs a consistency check and returns the row checksums that this member has computed.
 	// After the timeout, it returns the checksums computed so far.
 	Record func(ctx context.Context, timeout time.Duration) (*consistency.Recording, error)
-	// Follows reports whether this node is a follower that is not about to become the master. Only
+	// IsFollower reports whether this node is a follower that is not about to become the master. Only
 	// such a node may run a trial restore, because a trial restore causes load.
-	Follows func() bool
+	IsFollower func() bool
 	// Publish publishes an event, such as the result of a trial restore, to all members.
 	Publish func(events.Event)
 }
@@ -71,15 +71,15 @@ var (
 
 // planTrial reports whether a trial restore is due, and whether a new full backup must be taken
 // first. The third argument says whether this process can decrypt the newest backup.
-func planTrial(last archive.Trial, newest archive.Copy, decryptable bool, every time.Duration, now time.Time) (try, newBackup bool) {
+func planTrial(last archive.Trial, newest archive.FullBackup, decryptable bool, every time.Duration, now time.Time) (try, newBackup bool) {
 	since := now.Sub(last.At)
 	switch {
-	case last.Wrong != "" && last.Copy == newest.ID:
+	case last.Failure != "" && last.Copy == newest.ID:
 		// The backup failed its trial restore. After the first failure, take and verify a new
 		// backup immediately. After further failures, do so once per verification interval.
 		try = last.Failures == 1 || since >= every
 		return try, try
-	case last.Wrong != "", since >= every:
+	case last.Failure != "", since >= every:
 		try = true
 	case last.Copy != newest.ID: // the newest backup is unverified; verify it after half the interval, rather than shortly before the next backup replaces it
 		try = since >= every/2
@@ -89,8 +89,8 @@ func planTrial(last archive.Trial, newest archive.Copy, decryptable bool, every 
 
 // planTrial reports whether this node should run a trial restore now, and whether it must take a
 // new full backup first. The parameter asked is true if a trial restore has been requested.
-func (s *session) planTrial(newest archive.Copy, asked bool) (try, newBackup bool) {
-	if s.b.o.Trials.Record == nil || !s.b.o.Trials.Follows() || newest.ID == "" {
+func (s *session) planTrial(newest archive.FullBackup, asked bool) (try, newBackup bool) {
+	if s.b.o.Trials.Record == nil || !s.b.o.Trials.IsFollower() || newest.ID == "" {
 		return false, false
 	}
 	decryptable := s.b.keyCache.HasCopy(newest)
@@ -100,7 +100,7 @@ func (s *session) planTrial(newest archive.Copy, asked bool) (try, newBackup boo
 		return true, !decryptable
 	case every == 0 || s.replacement.pending() || time.Now().Before(s.nextTrialAt):
 		return false, false
-	case s.config.Time != "" && s.trial.Wrong == "":
+	case s.config.Time != "" && s.trial.Failure == "":
 		// The setting backup.time fixes the time of day for full backups. Run a trial restore only
 		// right after a full backup, so that the trial also runs near that time.
 		return decryptable && s.trial.Copy != newest.ID && time.Since(s.trial.At) >= every/2, false
@@ -125,7 +125,7 @@ func (r trialResult) interrupted() bool {
 }
 
 // runTrial runs a trial restore of the newest full backup and publishes the result.
-func (s *session) runTrial(ctx context.Context, newest archive.Copy) trialResult {
+func (s *session) runTrial(ctx context.Context, newest archive.FullBackup) trialResult {
 	o, began := &s.b.o, time.Now()
 	o.Logger.Info("trial restore started", telemetry.KeyBytes, newest.Bytes)
 	s.b.updateStatus(func(st *api.Backup) { st.TrialRunning = true })
@@ -157,14 +157,14 @@ func (s *session) runTrial(ctx context.Context, newest archive.Copy) trialResult
 }
 
 // saveTrial records a completed trial in the status and in the archive.
-func (s *session) saveTrial(ctx context.Context, backup archive.Copy, r trialResult) error {
+func (s *session) saveTrial(ctx context.Context, backup archive.FullBackup, r trialResult) error {
 	defect := r.defect
 	s.b.recordResult("restore", defect)
 	t := archive.Trial{At: time.Now(), LastSuccess: s.trial.LastSuccess, Copy: backup.ID, Partial: r.partial}
 	if defect == nil {
 		t.LastSuccess = t.At
 	} else {
-		t.Wrong, t.Failures = redactedReason(defect), s.trial.Failures+1
+		t.Failure, t.Failures = redactedReason(defect), s.trial.Failures+1
 	}
 	if err := errors.Join(s.archive.MarkDamaged(ctx, defect), s.archive.PutTrial(ctx, t)); err != nil {
 		return err
@@ -201,7 +201,7 @@ func trialStatus(t archive.Trial) *api.BackupTrial {
 	if t.At.IsZero() {
 		return nil
 	}
-	return &api.BackupTrial{At: t.At, LastSuccess: t.LastSuccess, Partial: t.Partial, Defect: rowdata.Message(t.Wrong)}
+	return &api.BackupTrial{At: t.At, LastSuccess: t.LastSuccess, Partial: t.Partial, Defect: rowdata.Message(t.Failure)}
 }
 
 // redactedReason describes a failure without user data, because the archive stores the text
@@ -220,7 +220,7 @@ func redactedReason(err error) string {
 
 // recordAndRestore records the cluster's row checksums, restores a full backup, and compares the
 // restored rows with those checksums.
-func (s *session) recordAndRestore(ctx context.Context, backup archive.Copy) trialResult {
+func (s *session) recordAndRestore(ctx context.Context, backup archive.FullBackup) trialResult {
 	o := &s.b.o
 	ctx, end := context.WithTimeout(ctx, trialTimeout)
 	defer end()
@@ -246,12 +246,12 @@ func (s *session) recordAndRestore(ctx context.Context, backup archive.Copy) tri
 	return s.restoreAgainst(ctx, backup, want)
 }
 
-func (s *session) restoreAgainst(ctx context.Context, backup archive.Copy, want *consistency.Recording) trialResult {
+func (s *session) restoreAgainst(ctx context.Context, backup archive.FullBackup, want *consistency.Recording) trialResult {
 	o := &s.b.o
 	pace, done := o.Pace()
 	defer done()
 	store := &trialStore{Store: s.store, pace: pace}
-	rows, err := restore.Try(ctx, restore.Options{
+	rows, err := restore.RunTrial(ctx, restore.Options{
 		Store: store, Cluster: s.timeline.ID(), Backup: backup.ID, Keys: s.b.keyCache.Keys(),
 		Config: restore.TrialConfig(*o.Trials.Config(), s.b.trialDir()), Group: o.Trials.Group, Install: o.Trials.Install,
 		Logger: o.Logger,
@@ -276,7 +276,7 @@ func (s *session) guardTrial(ctx context.Context, cancel func(error)) {
 	for retry.Sleep(ctx, pollInterval) == nil {
 		err := s.b.checkFreeSpace(0)
 		switch {
-		case !s.b.o.Trials.Follows():
+		case !s.b.o.Trials.IsFollower():
 			err = errNoFollower
 		case s.b.requests.get().copy, s.replacement.due():
 			err = errCopyRequested

@@ -14,7 +14,7 @@ import (
 func TestTrialRestoreIsScheduledWhenDue(t *testing.T) {
 	now := time.Date(2026, 12, 18, 12, 0, 0, 0, time.UTC)
 	ago := func(hours int) time.Time { return now.Add(-time.Duration(hours) * time.Hour) }
-	newest := archive.Copy{ID: "B"}
+	newest := archive.FullBackup{ID: "B"}
 	for _, c := range []struct {
 		name           string
 		last           archive.Trial
@@ -27,10 +27,10 @@ func TestTrialRestoreIsScheduledWhenDue(t *testing.T) {
 		{"the copy was tried a day ago", archive.Trial{At: ago(24), Copy: "B"}, true, true, false},
 		{"a new copy, soon after a trial", archive.Trial{At: ago(1), Copy: "A"}, true, false, false},
 		{"a new copy, some time after a trial", archive.Trial{At: ago(23), Copy: "A"}, true, true, false},
-		{"the copy is damaged", archive.Trial{At: ago(0), Copy: "B", Wrong: "x", Failures: 1}, true, true, true},
-		{"the next one was, too", archive.Trial{At: ago(1), Copy: "B", Wrong: "x", Failures: 2}, true, false, false},
-		{"the next one was, too, a day ago", archive.Trial{At: ago(24), Copy: "B", Wrong: "x", Failures: 2}, true, true, true},
-		{"a new copy after a damaged one", archive.Trial{At: ago(0), Copy: "A", Wrong: "x", Failures: 1}, true, true, false},
+		{"the copy is damaged", archive.Trial{At: ago(0), Copy: "B", Failure: "x", Failures: 1}, true, true, true},
+		{"the next one was, too", archive.Trial{At: ago(1), Copy: "B", Failure: "x", Failures: 2}, true, false, false},
+		{"the next one was, too, a day ago", archive.Trial{At: ago(24), Copy: "B", Failure: "x", Failures: 2}, true, true, true},
+		{"a new copy after a damaged one", archive.Trial{At: ago(0), Copy: "A", Failure: "x", Failures: 1}, true, true, false},
 	} {
 		try, newBackup := planTrial(c.last, newest, c.decryptable, 24*time.Hour, now)
 		if try != c.try || newBackup != c.newBackup {

@@ -14,7 +14,7 @@ const maxRestarts = 3
 // Verify requests a trial restore, and returns the time of the request. That time identifies the
 // result in api.Backup.Verification. The time is zero if this node is not the backup sender.
 func (b *Backup) Verify() (time.Time, error) {
-	if t := b.o.Trials; t.Follows != nil && !t.Follows() {
+	if t := b.o.Trials; t.IsFollower != nil && !t.IsFollower() {
 		return time.Time{}, api.Refused("no_follower", "only a follower runs trial restores, and none is available",
 			"see the members in 'phxsql status', or run 'phxsql restore' on another machine")
 	}

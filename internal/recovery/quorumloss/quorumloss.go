@@ -2,7 +2,7 @@
 // single-member cluster. It reports what the member has and what may be lost, and then updates the
 // member's log. The node must be stopped.
 //
-// Invariant: no value that the member has accepted is discarded. See replica.Refound.
+// Invariant: no value that the member has accepted is discarded. See replica.ForceMembership.
 package quorumloss
 
 import (
@@ -190,9 +190,9 @@ func (r *Report) others() []paxos.Member {
 	return list
 }
 
-// Refuse returns an error if the member must not continue as a single-member cluster. A nil result
+// CheckRecoverable returns an error if the member must not continue as a single-member cluster. A nil result
 // means only that no obstacle is visible from this machine.
-func (r *Report) Refuse() error {
+func (r *Report) CheckRecoverable() error {
 	m, ok := r.Members.Find(r.Self)
 	switch {
 	case !ok:
@@ -229,7 +229,7 @@ func (r *Report) validateLost(lost []paxos.NodeID) error {
 // ID. The other members belong to the old cluster and are rejected from then on. The argument lists
 // the permanently lost members. The call fails if the remaining members form a majority.
 func (s *Survivor) ForceNewCluster(lost []paxos.NodeID) (string, error) {
-	if err := s.Refuse(); err != nil {
+	if err := s.CheckRecoverable(); err != nil {
 		return "", err
 	}
 	if err := s.validateLost(lost); err != nil {
@@ -254,9 +254,9 @@ func (r *Report) OtherIDs() []paxos.NodeID {
 	return ids
 }
 
-// Replace gives the log a new membership, without any check; see replica.Refound.
+// Replace gives the log a new membership, without any check; see replica.ForceMembership.
 func (s *Survivor) Replace(ms paxos.Members) error {
-	if err := replica.Refound(s.log, datadir.LogGroup, ms); err != nil {
+	if err := replica.ForceMembership(s.log, datadir.LogGroup, ms); err != nil {
 		return err
 	}
 	s.Members = ms

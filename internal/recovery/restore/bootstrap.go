@@ -45,7 +45,7 @@ func bootstrap(o bootstrapOptions) (cluster string, err error) {
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
 	group := wal.Group(o.Group)
-	if st, err := replica.Marks(l, group); err != nil || st.Chosen > 0 {
+	if st, err := replica.RecoverMetadata(l, group); err != nil || st.Chosen > 0 {
 		return "", fmt.Errorf("create cluster: %w", cmp.Or(err, errNotBlank))
 	}
 	ms := paxos.Members{

@@ -43,7 +43,7 @@ func TestBootstrappedLogStartsAfterRestoredData(t *testing.T) {
 		if err != nil || base.Next != max(next, 2) || !base.Executed.Equal(set) || base.Epoch != (journal.Epoch{}) {
 			t.Errorf("the journal begins with %+v, %v", base, err)
 		}
-		if st, err := replica.Marks(l, 1); err != nil || st.Chosen != base.Next-1 {
+		if st, err := replica.RecoverMetadata(l, 1); err != nil || st.Chosen != base.Next-1 {
 			t.Errorf("chosen is %d, %v", st.Chosen, err)
 		}
 		ms, err := paxos.DecodeMembers(base.Members)

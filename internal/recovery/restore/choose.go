@@ -18,7 +18,7 @@ import (
 
 // chooseCluster returns the timeline to restore from. The name is a cluster ID or a timeline ID,
 // and may be empty if the store has only one cluster.
-func chooseCluster(ctx context.Context, store archive.Store, name string, m archive.Moment) (archive.Timeline, error) {
+func chooseCluster(ctx context.Context, store archive.Store, name string, m archive.RecoveryTarget) (archive.Timeline, error) {
 	all, err := archive.Timelines(ctx, store, "")
 	var names []string
 	for _, t := range all {
@@ -57,7 +57,7 @@ type baseBackup struct {
 func (r *restorer) read(ctx context.Context, c archive.Coverage) (baseBackup, error) {
 	b := baseBackup{Coverage: c}
 	var err error
-	if b.manifest, err = r.archive.Manifest(ctx, c.Copy, r.o.Keys); err != nil {
+	if b.manifest, err = r.archive.Manifest(ctx, c.FullBackup, r.o.Keys); err != nil {
 		return b, err
 	}
 	if b.base, err = rebuild.DecodeBase(b.manifest.Base); err != nil {
@@ -82,7 +82,7 @@ func (r *restorer) open(ctx context.Context) (err error) {
 	if defects := r.inventory.Defects(); len(defects) > 0 {
 		r.o.Logger.Warn("the archive has missing or damaged objects", telemetry.KeyCount, len(defects), telemetry.KeyError, defects[len(defects)-1])
 	}
-	if wrong := r.inventory.Trial.Wrong; wrong != "" {
+	if wrong := r.inventory.Trial.Failure; wrong != "" {
 		r.o.Logger.Warn("the last trial restore failed", telemetry.KeyReason, wrong)
 	}
 	r.inventory.IgnoreDamageMarkers()
@@ -90,12 +90,12 @@ func (r *restorer) open(ctx context.Context) (err error) {
 		r.inventory.IgnoreRepairs()
 	}
 	if r.o.AtBackup {
-		n := slices.IndexFunc(r.inventory.Copies, func(c archive.Copy) bool { return c.ID == r.o.Backup })
+		n := slices.IndexFunc(r.inventory.FullBackups, func(c archive.FullBackup) bool { return c.ID == r.o.Backup })
 		if n < 0 {
 			return hint.Add(fmt.Errorf("timeline %s has no full backup %q", r.timeline.ID(), r.o.Backup),
 				"'phxsql backup list' shows the IDs; --cluster selects another timeline")
 		}
-		r.o.Moment = archive.Moment{At: r.inventory.Copies[n].Newest}
+		r.o.Moment = archive.RecoveryTarget{At: r.inventory.FullBackups[n].Newest}
 	}
 	return nil
 }

@@ -80,9 +80,9 @@ func (h *optionHistory) observe(i paxos.Instance, s *journal.Settings, newEpoch 
 		h.epoch = i
 	}
 	if running, ok := settings.Recorded(journal.Point{Instance: i, Epoch: h.epoch, Settings: s}); ok {
-		options = running.Over(options)
+		options = running.Override(options)
 	} else if !newEpoch && len(h.periods) > 0 { // earlier releases do not record the master's running options; its startup options stay unchanged until the next epoch
-		options = mysqld.StartupOf(h.periods[len(h.periods)-1].options).Over(options)
+		options = mysqld.StartupOf(h.periods[len(h.periods)-1].options).Override(options)
 	}
 	if len(h.periods) == 0 || !maps.Equal(options, h.periods[len(h.periods)-1].options) {
 		h.periods = append(h.periods, optionPeriod{i, options})

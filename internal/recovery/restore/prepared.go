@@ -36,7 +36,7 @@ func findPrepared(log journal.Log, j *journal.Journal, base journal.Base) (prepa
 		return prepared{}, nil
 	}
 	p := prepared{log: log, start: base, sizes: map[gtid.GTID]uint64{}}
-	if nearer, ok := j.Cut(first-1, 0); ok {
+	if nearer, ok := j.TrimPoint(first-1, 0); ok {
 		p.start = nearer
 	}
 	var xa queryevent.XAReader

@@ -102,7 +102,7 @@ func (r *restorer) startServer(ctx context.Context, p *replay, i paxos.Instance)
 	if err := p.options.start(ctx, p.server, r.server.Options, i); err != nil {
 		return err
 	}
-	return errors.Join(p.server.Binlog.ReleaseCommits(ctx), p.server.Replica.Start(ctx, p.address))
+	return errors.Join(p.server.Binlog.DisableSemiSync(ctx), p.server.Replica.Start(ctx, p.address))
 }
 
 func (r *restorer) restartServer(ctx context.Context, p *replay, i paxos.Instance) error {
@@ -116,8 +116,8 @@ func (r *restorer) restartServer(ctx context.Context, p *replay, i paxos.Instanc
 	return r.startServer(ctx, p, i)
 }
 
-// Differ implements relay.ServerOptions.
-func (p *replay) Differ(ctx context.Context, at journal.Point) (bool, error) {
+// NeedsRestart implements relay.ServerOptions.
+func (p *replay) NeedsRestart(ctx context.Context, at journal.Point) (bool, error) {
 	if err := p.journal.WaitThrough(ctx, at.Instance); err != nil {
 		return false, err
 	}

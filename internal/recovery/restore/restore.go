@@ -28,7 +28,7 @@ import (
 type Options struct {
 	Store   archive.Store
 	Cluster string // a cluster ID or a timeline ID; may be empty if the store has one cluster
-	Moment  archive.Moment
+	Moment  archive.RecoveryTarget
 	Keys    archive.Keys
 	// AllowInexact permits a restore whose data lacks the row repairs that a consistency check has
 	// made (see archive.Repair), or that contains unreadable tables.
@@ -69,7 +69,7 @@ type Result struct {
 	// Executed is the GTID set of the restored data.
 	Executed *gtid.Set
 	// Events is the number of scheduled events in the restored data; they are all paused. Prepared
-	// is the number of XA transactions that await a commit or rollback. The function Aside leaves
+	// is the number of XA transactions that await a commit or rollback. The function IntoTemporaryServer leaves
 	// both fields zero.
 	Events, Prepared int
 }
@@ -90,9 +90,9 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	return r.run(ctx, r.createCluster)
 }
 
-// Aside restores into a temporary server that accepts no clients, and calls the given function with
+// IntoTemporaryServer restores into a temporary server that accepts no clients, and calls the given function with
 // that server. The caller removes the directory afterward.
-func Aside(ctx context.Context, o Options, use func(context.Context, *mysqld.Server) error) (Result, error) {
+func IntoTemporaryServer(ctx context.Context, o Options, use func(context.Context, *mysqld.Server) error) (Result, error) {
 	r := &restorer{o: o, temporary: true}
 	return r.run(ctx, func(ctx context.Context, p *replay, _ *Result) error { return use(ctx, p.server) })
 }
@@ -207,7 +207,7 @@ func (r *restorer) claim(dir string) error {
 
 // unpack downloads the full backup and extracts it into the server's data directory.
 func (r *restorer) unpack(ctx context.Context, from baseBackup) error {
-	data, err := r.archive.Data(ctx, from.Copy, from.manifest, r.o.Keys)
+	data, err := r.archive.Data(ctx, from.FullBackup, from.manifest, r.o.Keys)
 	if err != nil {
 		return err
 	}

@@ -52,9 +52,9 @@ func sampleArchive(t *testing.T) archive.Store {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := archive.Copy{Through: through, Next: through - 2, Newest: noon.Add(time.Duration(through) * time.Minute)}
+		c := archive.FullBackup{Through: through, Next: through - 2, Newest: noon.Add(time.Duration(through) * time.Minute)}
 		m := archive.Manifest{Base: base, Executed: set.String()}
-		if _, err := a.PutCopy(ctx, c, m, archive.Recipients{}, func(w io.Writer) error { _, err := w.Write([]byte("x")); return err }); err != nil {
+		if _, err := a.PutFullBackup(ctx, c, m, archive.Recipients{}, func(w io.Writer) error { _, err := w.Write([]byte("x")); return err }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -66,25 +66,25 @@ func sampleArchive(t *testing.T) archive.Store {
 // a gap.
 func TestNewestBackupBeforeTargetIsChosen(t *testing.T) {
 	store := sampleArchive(t)
-	before := func(text string) archive.Moment {
+	before := func(text string) archive.RecoveryTarget {
 		set, err := gtid.ParseSet(server + ":" + text)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for g := range set.All() {
-			return archive.Moment{Before: g}
+			return archive.RecoveryTarget{Before: g}
 		}
 		panic("no transaction")
 	}
 	for _, c := range []struct {
-		moment archive.Moment
+		moment archive.RecoveryTarget
 		want   paxos.Instance // 0 means that the restore is refused
 	}{
-		{archive.Moment{}, 0}, // instances 26 to 30 are missing
-		{archive.Moment{At: noon.Add(21 * time.Minute)}, 20},
-		{archive.Moment{At: noon.Add(20 * time.Minute)}, 20},
-		{archive.Moment{At: noon.Add(19 * time.Minute)}, 10},
-		{archive.Moment{At: noon.Add(9 * time.Minute)}, 0},
+		{archive.RecoveryTarget{}, 0}, // instances 26 to 30 are missing
+		{archive.RecoveryTarget{At: noon.Add(21 * time.Minute)}, 20},
+		{archive.RecoveryTarget{At: noon.Add(20 * time.Minute)}, 20},
+		{archive.RecoveryTarget{At: noon.Add(19 * time.Minute)}, 10},
+		{archive.RecoveryTarget{At: noon.Add(9 * time.Minute)}, 0},
 		{before("21"), 20}, {before("20"), 10}, {before("11"), 10}, {before("10"), 0},
 	} {
 		got, err := openRestorer(t, store, c.moment).choose(t.Context(), func(baseBackup) error { return nil })
@@ -94,7 +94,7 @@ func TestNewestBackupBeforeTargetIsChosen(t *testing.T) {
 	}
 }
 
-func openRestorer(t *testing.T, store archive.Store, m archive.Moment) *restorer {
+func openRestorer(t *testing.T, store archive.Store, m archive.RecoveryTarget) *restorer {
 	t.Helper()
 	r := &restorer{o: Options{Store: store, Moment: m, Logger: slog.New(slog.DiscardHandler)}}
 	if err := r.open(t.Context()); err != nil {
@@ -105,7 +105,7 @@ func openRestorer(t *testing.T, store archive.Store, m archive.Moment) *restorer
 
 // A restore falls back to an older backup only if the newer backup itself is defective.
 func TestRestoreFallsBackOnlyIfNewerBackupIsDefective(t *testing.T) {
-	r := openRestorer(t, sampleArchive(t), archive.Moment{At: noon.Add(21 * time.Minute)})
+	r := openRestorer(t, sampleArchive(t), archive.RecoveryTarget{At: noon.Add(21 * time.Minute)})
 	for failure, fallsBack := range map[error]bool{archive.ErrDamaged: true, archive.ErrNotFound: true, archive.ErrWrongKey: true, os.ErrPermission: false} {
 		got, err := r.choose(t.Context(), func(b baseBackup) error { return map[paxos.Instance]error{20: failure}[b.Through] })
 		if (err == nil && got.Through == 10) != fallsBack {
@@ -119,16 +119,16 @@ func TestRestoreFallsBackOnlyIfNewerBackupIsDefective(t *testing.T) {
 
 func TestChooseClusterRejectsUnknownOrAmbiguousName(t *testing.T) {
 	store, ctx := sampleArchive(t), t.Context()
-	if _, err := chooseCluster(ctx, store, "OTHER", archive.Moment{}); err == nil {
+	if _, err := chooseCluster(ctx, store, "OTHER", archive.RecoveryTarget{}); err == nil {
 		t.Error("a nonexistent cluster was found")
 	}
 	if err := archive.Register(ctx, store, "BLOG"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := chooseCluster(ctx, store, "", archive.Moment{}); err == nil || !strings.Contains(err.Error(), "BLOG, SHOP") {
+	if _, err := chooseCluster(ctx, store, "", archive.RecoveryTarget{}); err == nil || !strings.Contains(err.Error(), "BLOG, SHOP") {
 		t.Errorf("one of two was chosen: %v", err)
 	}
-	if a, err := chooseCluster(ctx, store, "SHOP", archive.Moment{}); err != nil || a.Cluster != "SHOP" {
+	if a, err := chooseCluster(ctx, store, "SHOP", archive.RecoveryTarget{}); err != nil || a.Cluster != "SHOP" {
 		t.Error(err)
 	}
 }
@@ -192,7 +192,7 @@ func TestRestoreAdoptsInitializationOptionsOfBackup(t *testing.T) {
 	cfg := config.Default()
 	cfg.Node.ID, cfg.Node.DataDir = 1, t.TempDir()
 	r := &restorer{temporary: true, o: Options{Config: cfg, Logger: slog.New(slog.DiscardHandler), Install: install.Install{Server: "mysqld"}}}
-	r.inventory = openRestorer(t, sampleArchive(t), archive.Moment{}).inventory
+	r.inventory = openRestorer(t, sampleArchive(t), archive.RecoveryTarget{}).inventory
 	recorded := &journal.Settings{Values: map[string]journal.Setting{
 		string(settings.CommonKey): {Value: `{"lower_case_table_names":"1","innodb_page_size":"8192"}`},
 	}}

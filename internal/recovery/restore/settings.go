@@ -60,7 +60,7 @@ func (r *restorer) firstCommon(ctx context.Context, base journal.Base) string {
 	}
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
-	log := r.inventory.Log(reading, base, archive.Moment{}, r.o.Keys)
+	log := r.inventory.Log(reading, base, archive.RecoveryTarget{}, r.o.Keys)
 	waiting, ended := context.WithCancel(ctx)
 	go func() {
 		defer ended()

@@ -40,7 +40,7 @@ func run(t *testing.T, conn *sql.Conn, queries ...string) {
 
 func sum(t *testing.T, conn *sql.Conn, name table.Name) consistency.Sum {
 	t.Helper()
-	got, err := consistency.SumUp(t.Context(), conn, consistency.Chunk{Table: consistency.Table(name), Checksum: table.LatestChecksum})
+	got, err := consistency.ChunkChecksum(t.Context(), conn, consistency.Chunk{Table: consistency.Table(name), Checksum: table.LatestChecksum})
 	if err != nil || got.Unknown != "" || got.Missing {
 		t.Fatalf("%v: %+v, %v", name, got, err)
 	}

@@ -28,9 +28,9 @@ type ChangesOptions struct {
 	Cascades func(ctx context.Context) (map[string][]string, error)
 	// SpoolDir is the directory for the temporary file of an undo.
 	SpoolDir string
-	// Serves reports whether this node is the master. Chosen returns the latest log instance that
+	// IsMaster reports whether this node is the master. Chosen returns the latest log instance that
 	// is known to be chosen.
-	Serves func() bool
+	IsMaster func() bool
 	Chosen func() paxos.Instance
 }
 

@@ -41,7 +41,7 @@ func (r *Changes) Undo(ctx context.Context, req api.UndoRequest) (api.UndoResult
 }
 
 func (r *Changes) onUndo(ctx context.Context, _ paxos.NodeID, req api.UndoRequest) (api.UndoResult, error) {
-	if !r.o.Serves() {
+	if !r.o.IsMaster() {
 		return api.UndoResult{}, peers.NotMaster()
 	}
 	res, err := r.runAsMaster(ctx, req)
@@ -65,7 +65,7 @@ func (r *Changes) runAsMaster(ctx context.Context, req api.UndoRequest) (api.Und
 	defer cancel(nil)
 	go func() {
 		for retry.Sleep(ctx, rolePoll) == nil {
-			if !r.o.Serves() {
+			if !r.o.IsMaster() {
 				cancel(errDemoted)
 			}
 		}

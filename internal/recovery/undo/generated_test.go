@@ -20,7 +20,7 @@ func (f *fixture) images(name string) []string { return tablegen.Images(f, f.con
 func testGenerated(f *fixture, g *tablegen.Table) {
 	g.Load(f, f.conn, "test")
 	d, _ := table.Describe(f.Context(), f.conn, table.Name{Schema: "test", Name: g.Name})
-	if d.Divides() {
+	if d.UsesDivision() {
 		f.Log("reloaded with the default div_precision_increment; a scenario covers the refusal of others")
 		f.exec("DELETE FROM "+g.Quoted("test"), "SET time_zone = DEFAULT")
 		f.exec(g.Inserts("test")...)
@@ -31,7 +31,7 @@ func testGenerated(f *fixture, g *tablegen.Table) {
 	has := func(name string) bool {
 		return slices.ContainsFunc(d.Columns, func(c table.Column) bool { return c.Name == name })
 	}
-	if len(d.PrimaryKey()) == 0 && (has("place") || has("derived") && !d.Divides()) {
+	if len(d.PrimaryKey()) == 0 && (has("place") || has("derived") && !d.UsesDivision()) {
 		f.Log("only DELETE is reverted: MySQL may be unable to locate these rows; scenarios cover the refusal")
 		return
 	}

@@ -74,7 +74,7 @@ func (s *Server) showReplicas(x Session, old bool) error {
 	}
 	var rows [][]string
 	for _, r := range s.Readers() {
-		if !r.Ends {
+		if !r.NonBlocking {
 			rows = append(rows, []string{strconv.FormatUint(uint64(r.ServerID), 10), "", "0", strconv.FormatUint(uint64(s.o.ServerID), 10), r.Name})
 		}
 	}
@@ -84,7 +84,7 @@ func (s *Server) showReplicas(x Session, old bool) error {
 // showGrants answers SHOW GRANTS. The cluster grants narrower privileges in place of RELOAD and
 // REPLICATION SLAVE. The result shows the original names, because tools check for them.
 func showGrants(x Session, text string) error {
-	return x.Amend(text, rewrite.ShownGrant, rewrite.ShownGrantWarning)
+	return x.Amend(text, rewrite.DisplayGrant, rewrite.ShownGrantWarning)
 }
 
 type column struct {

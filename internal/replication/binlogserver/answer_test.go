@@ -15,7 +15,7 @@ func answerOf(t *testing.T, s *Server, caps uint32, command string) (rows []stri
 	t.Helper()
 	executed, _ := s.o.Executed(t.Context())
 	x := &session{grants: reads, caps: caps, executed: executed.String()}
-	if !s.Takes(command[0], []byte(command)[1:]) {
+	if !s.Handles(command[0], []byte(command)[1:]) {
 		t.Fatalf("%q is not answered", command)
 	}
 	if err := s.Answer(t.Context(), x, command[0], []byte(command)[1:]); err != nil {
@@ -109,7 +109,7 @@ func TestBinlogStatementsAreAnsweredFromClusterLog(t *testing.T) {
 		"\x03SET @@GLOBAL.gtid_purged = ''", "\x03CREATE PROCEDURE p() BEGIN DO 1; SELECT @@server_id; END", "\x03" + `DO 'a\', @@server_id, \'b'`,
 		"\x03" + `DO 'a\', @@server_id -- '`,
 	} {
-		if s.Takes(other[0], []byte(other)[1:]) {
+		if s.Handles(other[0], []byte(other)[1:]) {
 			t.Errorf("%q is taken", other)
 		}
 	}
@@ -153,7 +153,7 @@ func TestQueryForPerconaSnapshotReturnsNoRows(t *testing.T) {
 		}
 	}
 	for _, text := range []string{"SHOW STATUS LIKE 'Binlog_snapshot_gtid_executed'", "SHOW STATUS LIKE", "SHOW TABLE STATUS LIKE 'binlog_snapshot_%'"} {
-		if s.Takes(wire.ComQuery, []byte(text)) {
+		if s.Handles(wire.ComQuery, []byte(text)) {
 			t.Errorf("%s does not reach the server", text)
 		}
 	}

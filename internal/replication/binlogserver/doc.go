@@ -8,6 +8,6 @@
 // which gets converted events; see FormerSource.
 //
 // The package does not listen on a port. A proxy session passes it the commands for which
-// Server.Takes returns true. The reader's privileges and variables come from that session's
+// Server.Handles returns true. The reader's privileges and variables come from that session's
 // connection to mysqld.
 package binlogserver

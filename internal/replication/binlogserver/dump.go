@@ -136,7 +136,7 @@ func (s *Server) dump(ctx context.Context, x Session, r request) error {
 		return err
 	}
 	f := from.Files()
-	client.Ends = r.nonBlocking()
+	client.NonBlocking = r.nonBlocking()
 	d := &dump{ctx: ctx, s: s, r: r, reader: client, out: newEventWriter(x, 1), file: f, from: from, applied: &gtid.Set{}}
 	if client.replica {
 		d.out.replicaID, d.out.sourceID = r.serverID, s.o.ServerID

@@ -20,8 +20,8 @@ type executedPosition struct {
 // findExecutedPosition returns the binlog position that corresponds to the executed GTID set of the
 // session's mysqld.
 func (s *Server) findExecutedPosition(ctx context.Context, x Session) (executedPosition, error) {
-	if s.o.SettleGTIDs != nil {
-		if err := s.o.SettleGTIDs(ctx); err != nil {
+	if s.o.AwaitCompleteGTIDSet != nil {
+		if err := s.o.AwaitCompleteGTIDSet(ctx); err != nil {
 			return executedPosition{}, err
 		}
 	}

@@ -26,8 +26,8 @@ type Reader struct {
 	Since    time.Time
 	// Through is the log instance up to which everything has been sent to the reader.
 	Through paxos.Instance
-	// Ends is set for a non-blocking dump, which stops at the end of the log.
-	Ends bool
+	// NonBlocking is set for a non-blocking dump, which stops at the end of the log.
+	NonBlocking bool
 }
 
 // progress is the position up to which a reader has been sent the log. It is safe for concurrent

@@ -125,7 +125,7 @@ func startNode(t *testing.T, to proxy.Route, o proxy.Options) string {
 		t.Fatal(err)
 	}
 	o.TLS, o.NeedsTLS = tls, func(context.Context, string) bool { return false }
-	o.ProofFor, o.ProofsOf = func(string) []byte { return []byte("secret") }, func(uint64) [][]byte { return [][]byte{[]byte("secret")} }
+	o.SigningKeyFor, o.VerificationKeysOf = func(string) []byte { return []byte("secret") }, func(uint64) [][]byte { return [][]byte{[]byte("secret")} }
 	o.HoldLimit, o.LoginLimit, o.Logger = testTimeout, testTimeout, slog.New(slog.DiscardHandler)
 	p, err := proxy.New(o)
 	if err != nil {

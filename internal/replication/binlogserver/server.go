@@ -66,9 +66,9 @@ type Options struct {
 	// Supersede, if set, records that a standby cluster is taking over from this cluster; see
 	// SupersedeStatement.
 	Supersede func(ctx context.Context) error
-	// SettleGTIDs, if set, waits until the server's GTID set has no gaps from batched apply. It is
+	// AwaitCompleteGTIDSet, if set, waits until the server's GTID set has no gaps from batched apply. It is
 	// called before the server's binary log position is derived from that set.
-	SettleGTIDs func(ctx context.Context) error
+	AwaitCompleteGTIDSet func(ctx context.Context) error
 	// CatchUpTimeout is how long a reader that is ahead of this member waits for the log to catch up.
 	// Zero selects the default.
 	CatchUpTimeout time.Duration
@@ -117,8 +117,8 @@ func fatal(format string, args ...any) *wire.Error {
 	return refusal(codeFatal, stateGeneral, format, args...)
 }
 
-// Takes reports whether this package handles a command, given its command byte and its argument.
-func (s *Server) Takes(command byte, argument []byte) bool {
+// Handles reports whether this package handles a command, given its command byte and its argument.
+func (s *Server) Handles(command byte, argument []byte) bool {
 	switch command {
 	case wire.ComBinlogDump, wire.ComBinlogDumpGTID, wire.ComRegisterReplica:
 		return true
@@ -153,7 +153,7 @@ func (s *Server) takesStatement(st statement, command byte) bool {
 	return true
 }
 
-// Answer handles a command that Takes accepted. It sends MySQL errors to the client, and returns
+// Answer handles a command that Handles accepted. It sends MySQL errors to the client, and returns
 // other errors, which end the session.
 func (s *Server) Answer(ctx context.Context, x Session, command byte, argument []byte) error {
 	err := s.answer(ctx, x, command, argument)

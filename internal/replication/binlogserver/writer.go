@@ -49,7 +49,7 @@ func (o *eventWriter) begin(h binlog.Header, head []byte) error {
 	if h.Size < binlog.HeaderSize+binlog.ChecksumSize {
 		return fmt.Errorf("event of %d bytes: %w", h.Size, binlog.ErrMalformed)
 	}
-	o.sum = binlog.Move(head, uint32(o.pos))
+	o.sum = binlog.SetLogPos(head, uint32(o.pos))
 	if o.replicaID != 0 && h.ServerID == o.replicaID {
 		o.sum ^= binlog.SetServerID(head, o.sourceID)
 	}

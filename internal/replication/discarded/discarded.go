@@ -5,7 +5,7 @@
 //
 // Before the server starts, its latest binary log is hard-linked into the directory "discarded",
 // with an Origin that identifies the server run. Once the node has caught up with the replicated
-// log, Folder.Judge compares the file with that log. It keeps the file's transactions from the
+// log, Folder.Compare compares the file with that log. It keeps the file's transactions from the
 // first unchosen one onward, in a subdirectory:
 //
 //	discarded/1-binlog.000007           hard link, not yet checked

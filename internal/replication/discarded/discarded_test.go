@@ -132,7 +132,7 @@ func TestDiscardedTransactionsAreSavedToDisk(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "binlog.000007")
 	whole := file(10, 30)
 	write(t, name, whole)
-	took, err := f.Take(name, Origin{Taken: noon, Epoch: 4, Acked: 1000})
+	took, err := f.Save(name, Origin{Taken: noon, Epoch: 4, Acked: 1000})
 	if err != nil || !took {
 		t.Fatal(took, err)
 	}
@@ -143,8 +143,8 @@ func TestDiscardedTransactionsAreSavedToDisk(t *testing.T) {
 	if err != nil || len(pending) != 1 || pending[0].Epoch != 4 || pending[0].File != "binlog.000007" {
 		t.Fatalf("%+v, %v", pending, err)
 	}
-	k, path, err := f.Judge(pending[0], Known{Log: set(1, 7), Engine: set(1, 7)}, 99, noon)
-	if err != nil || k.Count != 3 || k.GTIDs != set(8, 10).String() || k.Cut {
+	k, path, err := f.Compare(pending[0], Known{Log: set(1, 7), Engine: set(1, 7)}, 99, noon)
+	if err != nil || k.Count != 3 || k.GTIDs != set(8, 10).String() || k.Truncated {
 		t.Fatalf("%+v, %v", k, err)
 	}
 	b, err := os.ReadFile(filepath.Join(path, tailName))
@@ -164,7 +164,7 @@ func TestBinlogWithoutTransactionsIsNotSaved(t *testing.T) {
 	f := Folder{Dir: filepath.Join(t.TempDir(), "discarded")}
 	name := filepath.Join(t.TempDir(), "binlog.000007")
 	write(t, name, file(0, 0))
-	if took, err := f.Take(name, Origin{Taken: noon}); took || err != nil {
+	if took, err := f.Save(name, Origin{Taken: noon}); took || err != nil {
 		t.Error(took, err)
 	}
 	if _, err := os.Stat(f.Dir); err == nil {
@@ -172,7 +172,7 @@ func TestBinlogWithoutTransactionsIsNotSaved(t *testing.T) {
 	}
 }
 
-// Pending removes the files of an interrupted Take, but must leave those of a running Take alone.
+// Pending removes the files of an interrupted Save, but must leave those of a running Save alone.
 func TestListingDoesNotRemoveBinlogThatIsBeingSaved(t *testing.T) {
 	f := Folder{Dir: t.TempDir()}
 	name := filepath.Join(t.TempDir(), "binlog.000007")
@@ -188,7 +188,7 @@ func TestListingDoesNotRemoveBinlogThatIsBeingSaved(t *testing.T) {
 	})
 	for n := range 200 {
 		at := noon.Add(time.Duration(n))
-		if _, err := f.Take(name, Origin{Taken: at}); err != nil {
+		if _, err := f.Save(name, Origin{Taken: at}); err != nil {
 			t.Fatal(err)
 		}
 		if pending, err := f.Pending(); err != nil || len(pending) == 0 || !pending[len(pending)-1].Taken.Equal(at) {
@@ -202,14 +202,14 @@ func TestNumberOfSavedBinlogsIsLimited(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "binlog.000007")
 	write(t, name, file(2, 30))
 	for n := range maxFolders + 3 {
-		if _, err := f.Take(name, Origin{Taken: noon.Add(time.Duration(n))}); err != nil {
+		if _, err := f.Save(name, Origin{Taken: noon.Add(time.Duration(n))}); err != nil {
 			t.Fatal(err)
 		}
 		pending, err := f.Pending()
 		if err != nil || len(pending) != 1 {
 			t.Fatal(pending, err)
 		}
-		if _, _, err := f.Judge(pending[0], Known{Log: set(1, 0)}, 1, noon.Add(time.Duration(n)*time.Second)); err != nil {
+		if _, _, err := f.Compare(pending[0], Known{Log: set(1, 0)}, 1, noon.Add(time.Duration(n)*time.Second)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -218,7 +218,7 @@ func TestNumberOfSavedBinlogsIsLimited(t *testing.T) {
 		t.Errorf("%d folders, the oldest is %s, %v", len(names), names[0], err)
 	}
 	for n := range maxPending + 2 {
-		if _, err := f.Take(name, Origin{Taken: noon.Add(time.Duration(n))}); err != nil {
+		if _, err := f.Save(name, Origin{Taken: noon.Add(time.Duration(n))}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -250,7 +250,7 @@ func FuzzScan(f *testing.F) {
 
 func TestUnreadableBinaryLogIsNotTreatedAsEmpty(t *testing.T) {
 	// A directory can be opened, but neither read nor linked.
-	if taken, err := (&Folder{Dir: t.TempDir()}).Take(t.TempDir(), Origin{}); err == nil {
+	if taken, err := (&Folder{Dir: t.TempDir()}).Save(t.TempDir(), Origin{}); err == nil {
 		t.Errorf("taken: %v, and no error", taken)
 	}
 }
@@ -263,7 +263,7 @@ func TestBinaryLogIsKeptIfItsOriginFileIsDamaged(t *testing.T) {
 	if err != nil || len(pending) != 1 {
 		t.Fatal(pending, err)
 	}
-	if kept, _, err := f.Judge(pending[0], Known{Log: set(1, 0)}, 1, noon); err != nil || kept.Count != 2 {
+	if kept, _, err := f.Compare(pending[0], Known{Log: set(1, 0)}, 1, noon); err != nil || kept.Count != 2 {
 		t.Error(kept, err)
 	}
 }

@@ -60,24 +60,24 @@ type Evidence struct {
 	InEngine  uint64    `json:"in_engine"`
 	BeforeAck uint64    `json:"before_ack"`
 	Bytes     int64     `json:"bytes"` // size of the preserved transactions
-	Cut       bool      `json:"cut"`   // the preserved transactions were truncated to maxOne bytes
+	Truncated       bool      `json:"cut"`   // the preserved transactions were truncated to maxOne bytes
 	Read      string    `json:"read"`  // the shell command that displays the preserved transactions
 }
 
-// Folder is the directory of preserved binary logs. Take may run concurrently with the other
+// Folder is the directory of preserved binary logs. Save may run concurrently with the other
 // methods. The other methods must be called one at a time.
 type Folder struct {
 	Dir string
-	mu  sync.Mutex // keeps Pending from mistaking the files of a running Take for those of an interrupted one
+	mu  sync.Mutex // keeps Pending from mistaking the files of a running Save for those of an interrupted one
 }
 
 // errFound ends a scan.
 var errFound = errors.New("found")
 
-// Take hard-links a binary log into the directory, if that binary log contains transactions or
-// cannot be read. It reports whether it created the link. After Take, the caller may remove the
+// Save hard-links a binary log into the directory, if that binary log contains transactions or
+// cannot be read. It reports whether it created the link. After Save, the caller may remove the
 // original file.
-func (f *Folder) Take(file string, l Origin) (bool, error) {
+func (f *Folder) Save(file string, l Origin) (bool, error) {
 	r, err := os.Open(file)
 	if err != nil {
 		return false, fmt.Errorf("keep binary log: %w", err)
@@ -122,7 +122,7 @@ func (f *Folder) Pending() ([]Pending, error) {
 		p := Pending{path: filepath.Join(f.Dir, strings.TrimSuffix(name, originExt))}
 		info, err := os.Stat(p.path)
 		if errors.Is(err, os.ErrNotExist) {
-			_ = p.drop() // remove the incomplete files that an interrupted Take has left behind
+			_ = p.drop() // remove the incomplete files that an interrupted Save has left behind
 			continue
 		} else if err != nil {
 			return nil, fmt.Errorf("list evidence: %w", err)
@@ -163,11 +163,11 @@ func (f *Folder) names(want func(string) bool) ([]string, error) {
 	return names, nil
 }
 
-// Judge compares a saved binary log with the replicated log, and then removes the saved file. If
-// the replicated log lacks a transaction (it was never chosen), Judge copies that transaction and
+// Compare compares a saved binary log with the replicated log, and then removes the saved file. If
+// the replicated log lacks a transaction (it was never chosen), Compare copies that transaction and
 // all later ones into a new subdirectory. It returns the subdirectory's path, or "" if all
 // transactions were chosen.
-func (f *Folder) Judge(p Pending, known Known, through uint64, now time.Time) (k Evidence, path string, err error) {
+func (f *Folder) Compare(p Pending, known Known, through uint64, now time.Time) (k Evidence, path string, err error) {
 	r, err := os.Open(p.path)
 	if err != nil {
 		return k, "", fmt.Errorf("check binary log: %w", err)
@@ -192,7 +192,7 @@ func (f *Folder) Judge(p Pending, known Known, through uint64, now time.Time) (k
 	if k.Bytes, err = writeTail(r, filepath.Join(path, tailName), j); err != nil {
 		return k, "", fmt.Errorf("keep evidence: %w", err)
 	}
-	k.Cut = k.Bytes < j.To-j.From
+	k.Truncated = k.Bytes < j.To-j.From
 	text, err := json.MarshalIndent(k, "", "  ")
 	if err == nil {
 		err = os.WriteFile(filepath.Join(path, evidenceName), append(text, '\n'), 0o640)

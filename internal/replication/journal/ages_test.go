@@ -35,7 +35,7 @@ func TestTrimmingKeepsCommitsWithinRetentionPeriod(t *testing.T) {
 	ages := NewAges(j)
 	for n, want := range map[int64]paxos.Instance{0: 0, 1: 0, 2: 3, 4: 5, 9: 6} {
 		through, err := ages.Before(hour(n).Add(time.Minute))
-		if base, _ := j.Cut(through, 0); err != nil || base.Next != want {
+		if base, _ := j.TrimPoint(through, 0); err != nil || base.Next != want {
 			t.Errorf("hour %d: cut at %d, %v, want %d", n, base.Next, err, want)
 		}
 	}

@@ -42,10 +42,10 @@ func Resume(j *Journal, executed *gtid.Set) (*Cursor, error) {
 	}, nil
 }
 
-// Forgotten returns the GTIDs that are missing from the replica's GTID set because of a crash,
+// LostGTIDs returns the GTIDs that are missing from the replica's GTID set because of a crash,
 // although the replica had executed their transactions. The result includes only transactions that
 // have since been trimmed from the log.
-func (c *Cursor) Forgotten() *gtid.Set { return c.forgotten }
+func (c *Cursor) LostGTIDs() *gtid.Set { return c.forgotten }
 
 // Next returns the instance that the next call of Read will consume.
 func (c *Cursor) Next() paxos.Instance { return c.next }

@@ -113,7 +113,7 @@ func TestXATransactionsMissingFromReplicaAreFound(t *testing.T) {
 	if at, want := j.undecided(), l.Chosen()-1; at != want { // the last transaction has two chunks, so it starts one instance before the end
 		t.Errorf("the first undecided one begins at %d, want %d", at, want)
 	}
-	if got, want := j.Held(j.Executed()), l.Chosen()-2; got != want {
+	if got, want := j.TrimmableThrough(j.Executed()), l.Chosen()-2; got != want {
 		t.Errorf("held through %d, want %d", got, want)
 	}
 }
@@ -145,10 +145,10 @@ func TestUndecidedXATransactionsAreRetainedInLog(t *testing.T) {
 	}
 	set := &gtid.Set{}
 	set.AddInterval(memlog.GTID(1).Source, gtid.Interval{First: 1, Last: behind})
-	if got := j.Held(set); got != prepare-1 {
+	if got := j.TrimmableThrough(set); got != prepare-1 {
 		t.Errorf("a server that lacks the decision holds %d, want %d", got, prepare-1)
 	}
-	if got := j.Held(j.Executed()); got != last {
+	if got := j.TrimmableThrough(j.Executed()); got != last {
 		t.Errorf("a server with all holds %d, want %d", got, last)
 	}
 	if b, err := j.Locate(set); err != nil || b.Next > prepare {

@@ -5,7 +5,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Held returns the instance up to which a server no longer needs the log. The argument is the GTID
+// TrimmableThrough returns the instance up to which a server no longer needs the log. The argument is the GTID
 // set that the server has durably executed.
 //
 // The result is exact if the server has executed all transactions that the journal has processed.
@@ -14,7 +14,7 @@ import (
 //
 // The result precedes every XA transaction that is prepared but not yet committed or rolled back. A
 // killed replica rolls such transactions back, and must receive them again.
-func (j *Journal) Held(set *gtid.Set) paxos.Instance {
+func (j *Journal) TrimmableThrough(set *gtid.Set) paxos.Instance {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	held, undecided := paxos.Instance(0), paxos.Instance(0)
@@ -42,11 +42,11 @@ func (j *Journal) Undecided() paxos.Instance {
 	return j.undecided()
 }
 
-// Cut selects the checkpoint up to which the log may be trimmed, and returns the journal's state
+// TrimPoint selects the checkpoint up to which the log may be trimmed, and returns the journal's state
 // there. It selects the newest checkpoint that meets two limits. The parameter through is the last
 // instance that may be removed. The parameter keep is the minimum number of bytes of log values
-// that must remain. Cut returns false if these limits allow no trimming.
-func (j *Journal) Cut(through paxos.Instance, keep uint64) (Base, bool) {
+// that must remain. TrimPoint returns false if these limits allow no trimming.
+func (j *Journal) TrimPoint(through paxos.Instance, keep uint64) (Base, bool) {
 	first := j.log.First()
 	j.mu.Lock()
 	defer j.mu.Unlock()

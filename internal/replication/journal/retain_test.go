@@ -37,11 +37,11 @@ func upTo(n int64) *gtid.Set {
 func TestExecutedGTIDsDetermineHowFarLogCanBeTrimmed(t *testing.T) {
 	_, j := retained(t, 5)
 	for n, want := range map[int64]paxos.Instance{1: 3, 3: 5, 5: 7, 9: 7} {
-		if got := j.Held(upTo(n)); got != want {
+		if got := j.TrimmableThrough(upTo(n)); got != want {
 			t.Errorf("with %d transactions instance %d is held, want %d", n, got, want)
 		}
 	}
-	if got := j.Held(&gtid.Set{}); got != 0 {
+	if got := j.TrimmableThrough(&gtid.Set{}); got != 0 {
 		t.Errorf("an empty server holds instance %d", got)
 	}
 }
@@ -67,13 +67,13 @@ func TestReplicaBacklogIsMeasuredInBytes(t *testing.T) {
 
 func TestTrimPointRespectsPositionAndSizeLimits(t *testing.T) {
 	_, j := retained(t, 5)
-	if b, ok := j.Cut(6, 2*checkpointBytes); !ok || b.Next != 6 || !b.Executed.Equal(upTo(3)) || b.Epoch.Number != 1 || string(b.Members) != `{"cluster":"c"}` {
+	if b, ok := j.TrimPoint(6, 2*checkpointBytes); !ok || b.Next != 6 || !b.Executed.Equal(upTo(3)) || b.Epoch.Number != 1 || string(b.Members) != `{"cluster":"c"}` {
 		t.Errorf("two transactions kept: %+v, %v", b, ok)
 	}
-	if b, ok := j.Cut(4, 0); !ok || b.Next != 5 {
+	if b, ok := j.TrimPoint(4, 0); !ok || b.Next != 5 {
 		t.Errorf("held through 4: %+v, %v", b, ok)
 	}
-	if b, ok := j.Cut(7, 10*checkpointBytes); ok {
+	if b, ok := j.TrimPoint(7, 10*checkpointBytes); ok {
 		t.Errorf("more kept than there is: %+v", b)
 	}
 }
@@ -82,7 +82,7 @@ func TestTrimPointRespectsPositionAndSizeLimits(t *testing.T) {
 // processed the whole log. It must also resume replicas at the same positions.
 func TestJournalOfTrimmedLogMatchesJournalOfFullLog(t *testing.T) {
 	l, whole := retained(t, 5)
-	base, ok := whole.Cut(5, 0)
+	base, ok := whole.TrimPoint(5, 0)
 	if !ok {
 		t.Fatal("no cut")
 	}

@@ -32,7 +32,7 @@ func TestSettingsSurviveLogTrimming(t *testing.T) {
 	if err := whole.WaitThrough(t.Context(), l.Chosen()); err != nil {
 		t.Fatal(err)
 	}
-	base, ok := whole.Cut(4, 0)
+	base, ok := whole.TrimPoint(4, 0)
 	if !ok || base.Settings.At != 3 {
 		t.Fatalf("cut at %d with settings of %d, %v", base.Next, base.Settings.At, ok)
 	}

@@ -139,10 +139,10 @@ func FirstMissing(j *Journal, executed *gtid.Set) (m Missing, found bool, err er
 	return m, found, err
 }
 
-// FromMissing returns the GTIDs of all transactions in the log that are not in a server's executed
+// MissingFrom returns the GTIDs of all transactions in the log that are not in a server's executed
 // set. The parameter first is the GTID that the caller expects to be the earliest of them.
-// FromMissing returns an error if another transaction is the earliest.
-func FromMissing(j *Journal, executed *gtid.Set, first gtid.GTID) (*gtid.Set, error) {
+// MissingFrom returns an error if another transaction is the earliest.
+func MissingFrom(j *Journal, executed *gtid.Set, first gtid.GTID) (*gtid.Set, error) {
 	set := &gtid.Set{}
 	err := eachMissing(j, executed, func(_ *Cursor, _ *entry.Value, g gtid.GTID, _ []byte) (bool, error) {
 		if set.Empty() && g != first {

@@ -64,10 +64,10 @@ func TestVoidedTransactionIsEmptyUnlessAlreadyRead(t *testing.T) {
 	if first, found, err := FirstMissing(j, executed); err != nil || !found || first.GTID != all[1] || first.Instance != 3 {
 		t.Fatalf("%+v, %v, %v", first, found, err)
 	}
-	if _, err := FromMissing(j, executed, all[2]); err == nil {
+	if _, err := MissingFrom(j, executed, all[2]); err == nil {
 		t.Error("an earlier transaction would be voided as well")
 	}
-	void, err := FromMissing(j, executed, all[1])
+	void, err := MissingFrom(j, executed, all[1])
 	if err != nil {
 		t.Fatal(err)
 	}

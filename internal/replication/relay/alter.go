@@ -43,7 +43,7 @@ func (d *dump) appliedEarly(t *entry.Txn, events []byte) (bool, error) {
 	if err := d.flush(); err != nil {
 		return false, err
 	}
-	if done := d.s.o.Alters.Statement(t.GTID, events, d.given); done != nil {
+	if done := d.s.o.Alters.Statement(t.GTID, events, d.sent); done != nil {
 		if err := d.idleUntil(done); err != nil {
 			return false, err
 		}

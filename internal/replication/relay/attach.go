@@ -137,13 +137,13 @@ func (t *Tail) inspect(ctx context.Context, c *client.Conn) (*gtid.Set, error) {
 	if err != nil {
 		var e *wire.Error
 		if errors.As(err, &e) && e.Code == 1193 { // unknown system variable
-			return nil, fmt.Errorf("%w: %w (load the plugin semisync_source)", ErrUnfit, err)
+			return nil, fmt.Errorf("%w: %w (load the plugin semisync_source)", ErrUnsuitableMaster, err)
 		}
 		return nil, fmt.Errorf("inspect server: %w", err)
 	}
 	for i, s := range settings {
 		if row[i+1] != s.want {
-			return nil, fmt.Errorf("%w: %s is %q, want %q: %s", ErrUnfit, s.variable, row[i+1], s.want, s.hint)
+			return nil, fmt.Errorf("%w: %s is %q, want %q: %s", ErrUnsuitableMaster, s.variable, row[i+1], s.want, s.hint)
 		}
 	}
 	executed, err := gtid.ParseSet(row[0])
@@ -158,7 +158,7 @@ func (t *Tail) inspect(ctx context.Context, c *client.Conn) (*gtid.Set, error) {
 	}
 	lacks := t.before.Minus(executed)
 	if !lacks.Empty() {
-		return nil, fmt.Errorf("%w: it lacks %s of the log and would use these GTIDs again", ErrUnfit, lacks.Abbreviated())
+		return nil, fmt.Errorf("%w: it lacks %s of the log and would use these GTIDs again", ErrUnsuitableMaster, lacks.Abbreviated())
 	}
 	return executed, t.proposeEmpty(harmless)
 }

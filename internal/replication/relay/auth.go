@@ -34,21 +34,21 @@ func (w *framer) accept(version, user string, passwords []string, id uint32) err
 		if err := w.write(append(append(append(b, 0), nonce...), 0)); err != nil {
 			return err
 		}
-		if got.Answer, err = w.read(); err != nil {
+		if got.AuthResponse, err = w.read(); err != nil {
 			return err
 		}
 	}
 	known := 0
 	for _, p := range passwords {
 		if p != "" {
-			known |= subtle.ConstantTimeCompare(got.Answer, wire.Scramble(p, nonce))
+			known |= subtle.ConstantTimeCompare(got.AuthResponse, wire.Scramble(p, nonce))
 		}
 	}
 	if known&subtle.ConstantTimeCompare([]byte(got.User), []byte(user)) != 1 {
 		_ = w.fail(1045, "28000", "Access denied for user '"+display.Clip(got.User, maxQuoted)+"'")
 		return fmt.Errorf("authenticate %q: wrong user name or password", display.Clip(got.User, maxQuoted))
 	}
-	if err := w.write([]byte{wire.MarkMore, wire.FastOK}); err != nil {
+	if err := w.write([]byte{wire.MarkMore, wire.FastAuthSuccess}); err != nil {
 		return err
 	}
 	return w.ok()

@@ -38,9 +38,9 @@ type Batches interface {
 	// request. That set may contain only one GTID for each batch that the replica has executed or
 	// received. Attach adds the other GTIDs of those batches to the set.
 	Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error)
-	// Renew waits until the replica has executed the given GTID set. It then restarts replication,
+	// ResetRetrievedSet waits until the replica has executed the given GTID set. It then restarts replication,
 	// to discard the state that the replica accumulates for each batch.
-	Renew(ctx context.Context, executed string) error
+	ResetRetrievedSet(ctx context.Context, executed string) error
 	// Run keeps the replica's gtid_executed complete, until ctx is done. The replica records only
 	// one GTID for each batch of merged transactions, so Run adds the batch's other GTIDs.
 	Run(ctx context.Context)
@@ -73,7 +73,7 @@ func (d *dump) gatherMore() {
 	if time.Until(d.batcher.due) < idleBurst*idleSpacing {
 		return
 	}
-	urgent := d.s.o.Batches.Ledger().Urgent()
+	urgent := d.s.o.Batches.Ledger().WaiterArrived()
 	if urgent == nil {
 		return
 	}
@@ -150,7 +150,7 @@ func (d *dump) renewWhenDue() error {
 		return nil
 	}
 	d.batcher.sent = 0
-	failed, err := d.whileIdle(d.s.o.Batches.Renew)
+	failed, err := d.withHeartbeats(d.s.o.Batches.ResetRetrievedSet)
 	switch {
 	case failed == nil:
 		return errRenewed

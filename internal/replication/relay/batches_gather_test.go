@@ -33,7 +33,7 @@ func TestSourceGathersLongerOnSaturatedCPUsUnlessACallerWaits(t *testing.T) {
 			if c.busy {
 				d.batcher.due = began.Add(time.Second)
 			}
-			defer time.AfterFunc(c.waiterAt, func() { batches.ledger.Hurry() }).Stop()
+			defer time.AfterFunc(c.waiterAt, func() { batches.ledger.AddWaiter() }).Stop()
 			if d.gatherMore(); time.Since(began) != c.want {
 				t.Errorf("%s: gathered for %v, want %v", name, time.Since(began), c.want)
 			}

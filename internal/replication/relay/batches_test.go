@@ -188,7 +188,7 @@ func (b *batchRig) stop() {
 	b.restartReplication()
 }
 
-func (b *batchRig) reconnect() { must(b.t, b.follower.Replica.Login(b.ctx, b.from)) }
+func (b *batchRig) reconnect() { must(b.t, b.follower.Replica.SetCredentials(b.ctx, b.from)) }
 
 // readUnderLock reads from the follower under FLUSH TABLES WITH READ LOCK, as mysqldump does.
 func (b *batchRig) readUnderLock() {
@@ -198,7 +198,7 @@ func (b *batchRig) readUnderLock() {
 }
 
 func (b *batchRig) restartReplication() {
-	must(b.t, b.follower.Binlog.ReleaseCommits(b.ctx))
+	must(b.t, b.follower.Binlog.DisableSemiSync(b.ctx))
 	must(b.t, b.follower.Replica.Start(b.ctx, b.from))
 }
 
@@ -313,13 +313,13 @@ func (b *batchRig) checkBounds() {
 	}
 }
 
-// checkRenewalUnderLocks calls Batches.Renew, which restarts the follower's replication, while a
+// checkRenewalUnderLocks calls Batches.ResetRetrievedSet, which restarts the follower's replication, while a
 // client holds the locks that backup tools take. The call may fail, but replication must keep
 // running.
 func (b *batchRig) checkRenewalUnderLocks() {
 	for _, statement := range []string{"LOCK INSTANCE FOR BACKUP", "FLUSH TABLES WITH READ LOCK"} {
 		release := b.lock(statement)
-		b.t.Logf("%s: %v", statement, b.follower.Batches.Renew(b.ctx, ""))
+		b.t.Logf("%s: %v", statement, b.follower.Batches.ResetRetrievedSet(b.ctx, ""))
 		release()
 		b.write(8)
 		b.catchUp()

@@ -20,7 +20,7 @@ func (s *stream) beginTxn(h binlog.Header) error {
 	}
 	tx, err := binlog.ParseGTID(event)
 	if err != nil {
-		return fmt.Errorf("read dump: %w: transaction before %s:%d: %w", ErrUnfit, s.file, s.pos, err)
+		return fmt.Errorf("read dump: %w: transaction before %s:%d: %w", ErrUnsuitableMaster, s.file, s.pos, err)
 	}
 	s.txn = entry.Txn{GTID: tx.GTID, Size: tx.Length}
 	s.left = tx.Length
@@ -96,7 +96,7 @@ func (s *stream) readTxnEvent(h binlog.Header) error {
 	}
 	if uint64(h.Size) > s.left {
 		return fmt.Errorf("read dump: %w: %v event of %d bytes at %s:%d, only %d are left of transaction %v",
-			ErrUnfit, h.Type, h.Size, s.file, h.LogPos, s.left, s.txn.GTID)
+			ErrUnsuitableMaster, h.Type, h.Size, s.file, h.LogPos, s.left, s.txn.GTID)
 	}
 	switch {
 	case s.mode == skipping:

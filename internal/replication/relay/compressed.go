@@ -24,7 +24,7 @@ func (s *stream) readPayload(h binlog.Header) error {
 	}
 	size, corrected, err := s.t.payloads.Measure(payload)
 	if err != nil {
-		return fmt.Errorf("read dump: %w: transaction %v: %w", ErrUnfit, s.txn.GTID, err)
+		return fmt.Errorf("read dump: %w: transaction %v: %w", ErrUnsuitableMaster, s.txn.GTID, err)
 	}
 	gtidEvent, resized := binlog.AppendWithLength(nil, s.bl.Open(), size)
 	if !corrected || !resized {

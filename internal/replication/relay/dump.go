@@ -40,13 +40,13 @@ type dump struct {
 	file     int
 	clock    binlog.Clock
 	packed   []byte    // buffer for the result of pack
-	given    *gtid.Set // transactions that the replica has executed or has been sent
+	sent    *gtid.Set // transactions that the replica has executed or has been sent
 
 	serial  rowevent.SerialDetector
 	keyless *rowevent.KeylessRewriter // rewrites row events of tables without a key; writes to dump.omitter, which writes to dump.out
 	omitter *rowevent.ColumnOmitter
-	defined *gtid.Set // the GTIDs sent up to the latest statement (such as DDL) or XA transaction
-	defines bool      // the current transaction is a statement or XA transaction
+	sentThroughDDL *gtid.Set // the GTIDs sent up to the latest statement (such as DDL) or XA transaction
+	isDDL bool      // the current transaction is a statement or XA transaction
 	spatial spatialGuard
 	batcher batcher
 }
@@ -74,9 +74,9 @@ func (s *Source) dump(ctx context.Context, w *framer, r dumpRequest, period time
 		return err
 	}
 	d := s.newDump(ctx, w, r, period)
-	d.omitter, d.defined = rowevent.NewColumnOmitter(d.out.write, d.variableColumns), r.executed.Clone()
+	d.omitter, d.sentThroughDDL = rowevent.NewColumnOmitter(d.out.write, d.variableColumns), r.executed.Clone()
 	d.batcher.stream = stream
-	s.defined.Store(d.defined)
+	s.sentThroughDDL.Store(d.sentThroughDDL)
 	d.cursor, d.keyless = cursor, rowevent.NewKeylessRewriter(d.omitter.Write, s.o.ServerVersion)
 	defer d.keyless.Close()
 	defer d.guardSpatialIndexes()()
@@ -90,7 +90,7 @@ func (s *Source) dump(ctx context.Context, w *framer, r dumpRequest, period time
 
 func (s *Source) newDump(ctx context.Context, w *framer, r dumpRequest, period time.Duration) *dump {
 	return &dump{
-		s: s, ctx: ctx, given: r.executed.Clone(),
+		s: s, ctx: ctx, sent: r.executed.Clone(),
 		v2: r.flags&dumpHeartbeatV2 != 0, period: period,
 		out: eventWriter{packets: wire.PacketWriter{W: bufio.NewWriterSize(w.conn, sendBuffer), Seq: w.seq}},
 	}
@@ -112,7 +112,7 @@ func (d *dump) run() error {
 	if err := d.begin(); err != nil {
 		return err
 	}
-	if err := d.fillTrimmedGaps(d.cursor.Forgotten()); err != nil {
+	if err := d.fillTrimmedGaps(d.cursor.LostGTIDs()); err != nil {
 		return err
 	}
 	for {
@@ -232,7 +232,7 @@ func (d *dump) send() error {
 	case v.Kind == entry.Audit && d.s.o.HoldForAudit != nil:
 		d.s.o.HoldForAudit(d.ctx, v.Events)
 	case v.Kind == entry.Alter && d.s.o.Alters != nil:
-		d.s.o.Alters.Notice(d.cursor.Next()-1, v.Events, d.given)
+		d.s.o.Alters.Notice(d.cursor.Next()-1, v.Events, d.sent)
 	case v.Kind == entry.Epoch && d.s.o.Alters != nil:
 		d.s.o.Alters.NewEpoch(d.cursor.Next() - 1)
 	}
@@ -274,7 +274,7 @@ func (d *dump) sendEvents(t *entry.Txn, events []byte) error {
 	if err := d.prepareIndexes(events, func() io.Reader { return bytes.NewReader(events) }); err != nil {
 		return err
 	}
-	d.defines = queryevent.IsStatement(events) || queryevent.MayBeXA(events)
+	d.isDDL = queryevent.IsStatement(events) || queryevent.MayBeXA(events)
 	if err := d.setVariables(events); err != nil {
 		return err
 	}
@@ -320,7 +320,7 @@ func (d *dump) sendChunks(t entry.Txn) error {
 	if err := d.prepareIndexes(events, func() io.Reader { return d.cursor.Chunks() }); err != nil {
 		return err
 	}
-	d.defines = queryevent.IsStatement(events) || queryevent.MayBeXA(events)
+	d.isDDL = queryevent.IsStatement(events) || queryevent.MayBeXA(events)
 	if err := d.setVariables(events); err != nil {
 		return err
 	}
@@ -356,9 +356,9 @@ func (d *dump) finishTxn(t *entry.Txn) error {
 	if d.out.midEvent() || d.keyless.Inside() {
 		return fmt.Errorf("transaction %v ends within an event: %w", t.GTID, entry.ErrMalformed)
 	}
-	if d.given.Add(t.GTID); d.defines {
-		d.defined, d.defines = d.given.Clone(), false
-		d.s.defined.Store(d.defined)
+	if d.sent.Add(t.GTID); d.isDDL {
+		d.sentThroughDDL, d.isDDL = d.sent.Clone(), false
+		d.s.sentThroughDDL.Store(d.sentThroughDDL)
 		d.omitter.Forget()
 	}
 	d.s.txns.Add(1)

@@ -17,8 +17,8 @@ func (d *dump) variableColumns(t *rowevent.Table) (columns []string, err error) 
 	if d.s.o.VariableColumns == nil {
 		return nil, nil
 	}
-	failed, err := d.whileIdle(func(ctx context.Context, _ string) (err error) {
-		columns, err = d.s.o.VariableColumns(ctx, d.defined.String(), table.Name{Schema: t.Schema, Name: t.Name})
+	failed, err := d.withHeartbeats(func(ctx context.Context, _ string) (err error) {
+		columns, err = d.s.o.VariableColumns(ctx, d.sentThroughDDL.String(), table.Name{Schema: t.Schema, Name: t.Name})
 		return err
 	})
 	if err != nil {
@@ -32,6 +32,6 @@ func (d *dump) variableColumns(t *rowevent.Table) (columns []string, err error) 
 // and XA transactions in it. The argument is the replica's executed GTID set.
 func (s *Source) Settled(executed *gtid.Set) bool {
 	sent := paxos.Instance(s.through.Load()) >= s.log.Chosen()
-	defined := s.defined.Load()
+	defined := s.sentThroughDDL.Load()
 	return sent && defined != nil && executed.ContainsSet(defined)
 }

@@ -510,12 +510,12 @@ func unfitMaster(t *testing.T, r *rig, plain *server) {
 	o := r.options()
 	o.Socket = plain.Socket
 	tail := NewTail(l, journal.New(l, journal.Base{}, quiet()), o)
-	if err := tail.Run(t.Context()); !errors.Is(err, ErrUnfit) || !strings.Contains(err.Error(), "semisync_source") {
+	if err := tail.Run(t.Context()); !errors.Is(err, ErrUnsuitableMaster) || !strings.Contains(err.Error(), "semisync_source") {
 		t.Errorf("tail ended with %v", err)
 	}
 	plain.exec("INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'")
 	tail = NewTail(l, journal.New(l, journal.Base{}, quiet()), o)
-	if err := tail.Run(t.Context()); !errors.Is(err, ErrUnfit) || !strings.Contains(err.Error(), "rpl_semi_sync_source_enabled") {
+	if err := tail.Run(t.Context()); !errors.Is(err, ErrUnsuitableMaster) || !strings.Contains(err.Error(), "rpl_semi_sync_source_enabled") {
 		t.Errorf("tail ended with %v", err)
 	}
 }
@@ -534,7 +534,7 @@ func tailReportsStopReason(t *testing.T, r *rig) {
 		t.Errorf("tail ended with %v", err)
 	}
 	forgetful := NewTail(r.log, ledgerWithExtraGTID{r.journal, memlog.GTID(7)}, r.options())
-	if err := forgetful.Run(t.Context()); !errors.Is(err, ErrUnfit) || !strings.Contains(err.Error(), "lacks") {
+	if err := forgetful.Run(t.Context()); !errors.Is(err, ErrUnsuitableMaster) || !strings.Contains(err.Error(), "lacks") {
 		t.Errorf("a server that lacks a part of the log: tail ended with %v", err)
 	}
 	r.attach()
@@ -550,7 +550,7 @@ func tailReportsStopReason(t *testing.T, r *rig) {
 	r.attach()
 }
 
-// ledgerWithExtraGTID is a Ledger that reports one additional transaction.
+// ledgerWithExtraGTID is a Validator that reports one additional transaction.
 type ledgerWithExtraGTID struct {
 	*journal.Journal
 	more gtid.GTID

@@ -29,8 +29,8 @@ func (d *dump) writeTxn(events []byte) error {
 	}
 	d.limitWorkers()
 	next := d.clock.Next
-	if d.serial.MustRunAlone(binlog.AfterGTID(events)) {
-		next = d.clock.NextAlone
+	if d.serial.MustRunSerially(binlog.AfterGTID(events)) {
+		next = d.clock.NextSerial
 	}
 	gtid, rest := next(events)
 	if gtid != nil && len(rest) <= maxPacked && !d.keyless.MayRewrite(rest) && d.pack(gtid, rest) {

@@ -35,7 +35,7 @@ func (s *stream) omitXAWithoutRows() error {
 	first, _, _ := binlog.Cut(events) // ignore the error, because the events were already validated
 	empty, err := queryevent.EmptyReplacement(first, time.Unix(int64(first.Header().Timestamp), 0))
 	if err != nil {
-		return fmt.Errorf("read dump: %w: %w", ErrUnfit, err)
+		return fmt.Errorf("read dump: %w: %w", ErrUnsuitableMaster, err)
 	}
 	s.bl.Replace(empty)
 	s.txn.Size = uint64(len(empty))
@@ -48,7 +48,7 @@ func (x *rowlessXA) omits(g gtid.GTID, events []byte, proposed *gtid.Set) (bool,
 	}
 	id, kind, err := x.reader.Read(bytes.NewReader(events))
 	if err != nil {
-		return false, fmt.Errorf("read dump: %w: %w", ErrUnfit, err)
+		return false, fmt.Errorf("read dump: %w: %w", ErrUnsuitableMaster, err)
 	}
 	if kind != queryevent.XAPrepared && kind != queryevent.XADecided {
 		return false, nil

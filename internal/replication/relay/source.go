@@ -129,7 +129,7 @@ type Source struct {
 
 	endGuard atomic.Pointer[context.CancelFunc] // stops the newest dump from hiding or showing SPATIAL indexes; see guardSpatialIndexes
 
-	defined atomic.Pointer[gtid.Set] // the GTIDs sent up to the latest statement or XA transaction; see Source.Settled
+	sentThroughDDL atomic.Pointer[gtid.Set] // the GTIDs sent up to the latest statement or XA transaction; see Source.Settled
 
 	ids      atomic.Uint32
 	replicas atomic.Int64
@@ -150,7 +150,7 @@ func NewSource(log journal.Log, j *journal.Journal, o SourceOptions) *Source {
 }
 
 // SetPassword sets a new password for the replication account. The previous password stays valid
-// until ForgetOld is called. A connected replica is not disconnected.
+// until DiscardOldPasswords is called. A connected replica is not disconnected.
 func (s *Source) SetPassword(password string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -159,8 +159,8 @@ func (s *Source) SetPassword(password string) {
 	}
 }
 
-// ForgetOld discards all passwords except the newest.
-func (s *Source) ForgetOld() {
+// DiscardOldPasswords discards all passwords except the newest.
+func (s *Source) DiscardOldPasswords() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.passwords = s.passwords[:1]

@@ -318,11 +318,11 @@ func TestSourceAcceptsBothPasswordsDuringRotation(t *testing.T) {
 	s.SetPassword("two")
 	s.SetPassword("two") // setting the same password again keeps the old password valid
 	check("meanwhile", map[string]bool{"secret": true, "two": true, "": false})
-	s.ForgetOld()
-	s.ForgetOld()
+	s.DiscardOldPasswords()
+	s.DiscardOldPasswords()
 	check("afterwards", map[string]bool{"secret": false, "two": true})
 	s.SetPassword("three")
-	s.SetPassword("four") // two rotations without ForgetOld between them
+	s.SetPassword("four") // two rotations without DiscardOldPasswords between them
 	check("again", map[string]bool{"two": false, "three": true, "four": true})
 }
 
@@ -381,7 +381,7 @@ func BenchmarkServeFraming(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	d := &dump{s: s, ctx: b.Context(), cursor: cursor, given: &gtid.Set{}}
+	d := &dump{s: s, ctx: b.Context(), cursor: cursor, sent: &gtid.Set{}}
 	d.out = eventWriter{packets: wire.PacketWriter{W: bufio.NewWriterSize(io.Discard, sendBuffer)}}
 	d.keyless = rowevent.NewKeylessRewriter(d.out.write, s.o.ServerVersion)
 	defer d.keyless.Close()

@@ -87,7 +87,7 @@ func (d *dump) hideIndexes(tables []table.Name) error {
 	if len(tables) == 0 {
 		return nil
 	}
-	failed, err := d.whileIdle(func(ctx context.Context, executed string) error {
+	failed, err := d.withHeartbeats(func(ctx context.Context, executed string) error {
 		return d.s.o.SpatialIndexes.Hide(ctx, executed, tables)
 	})
 	if err != nil {
@@ -111,20 +111,20 @@ func (d *dump) showIndexes() error {
 		return nil
 	}
 	clear(d.spatial.ready)
-	failed, err := d.whileIdle(indexes.Show)
+	failed, err := d.withHeartbeats(indexes.Show)
 	if err != nil {
 		return err
 	}
 	return failed
 }
 
-// whileIdle pauses the binary log dump while it runs a callback, and sends only heartbeats to the
+// withHeartbeats pauses the binary log dump while it runs a callback, and sends only heartbeats to the
 // replica meanwhile. The callback receives the GTIDs that the replica has executed or has been
 // sent. The first result is the callback's error. The second result is an error that ends the dump.
-func (d *dump) whileIdle(change func(ctx context.Context, executed string) error) (failed, err error) {
+func (d *dump) withHeartbeats(change func(ctx context.Context, executed string) error) (failed, err error) {
 	ctx, cancel := context.WithCancel(d.spatial.ctx)
 	defer cancel()
-	done, executed := make(chan struct{}), d.given.String()
+	done, executed := make(chan struct{}), d.sent.String()
 	go func() {
 		defer close(done)
 		failed = change(ctx, executed)

@@ -138,7 +138,7 @@ func (s *stream) next() error {
 	if h.Flags&binlog.FlagIgnorable != 0 {
 		return s.discard(h)
 	}
-	return fmt.Errorf("read dump: %w: %v event at %s:%d is outside a transaction with a GTID", ErrUnfit, h.Type, s.file, h.LogPos)
+	return fmt.Errorf("read dump: %w: %v event at %s:%d is outside a transaction with a GTID", ErrUnsuitableMaster, h.Type, s.file, h.LogPos)
 }
 
 // header consumes the packet prefix, and parses the event header without consuming it.
@@ -155,7 +155,7 @@ func (s *stream) header() (binlog.Header, error) {
 		return binlog.Header{}, fmt.Errorf("read dump: %w", err)
 	}
 	if _, err = semisync.ParseHeader(b[wire.HeaderSize+1:]); err != nil {
-		return binlog.Header{}, fmt.Errorf("read dump: %w: the server does not treat the agent as a semi-synchronous replica: %w", ErrUnfit, err)
+		return binlog.Header{}, fmt.Errorf("read dump: %w: the server does not treat the agent as a semi-synchronous replica: %w", ErrUnsuitableMaster, err)
 	}
 	h, err := binlog.ParseHeader(b[packetHead:])
 	if err != nil {
@@ -184,7 +184,7 @@ func (s *stream) notAnEvent(n int) error {
 		if e := (*wire.Error)(nil); errors.As(err, &e) && e.Code == 1236 {
 			// The server reports a fatal error: the binary logs were purged, or another connection
 			// used this replica's UUID.
-			return fmt.Errorf("read dump: %w: %w", ErrUnfit, err)
+			return fmt.Errorf("read dump: %w: %w", ErrUnsuitableMaster, err)
 		}
 		return fmt.Errorf("read dump: %w", err)
 	}

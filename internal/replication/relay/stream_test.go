@@ -313,7 +313,7 @@ func TestStreamRejectsInvalidBinlogEvents(t *testing.T) {
 	} {
 		f := newFakeServer()
 		build(f)
-		if _, err := read(t, &collector{}, &gtid.Set{}, bytes.NewReader(f.out), 1<<20, 1<<20); !errors.Is(err, ErrUnfit) {
+		if _, err := read(t, &collector{}, &gtid.Set{}, bytes.NewReader(f.out), 1<<20, 1<<20); !errors.Is(err, ErrUnsuitableMaster) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

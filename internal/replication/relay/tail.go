@@ -28,9 +28,9 @@ var (
 	// ErrServerGone means that the server process is unreachable or has been replaced. Its pending
 	// commits are not acknowledged.
 	ErrServerGone = errors.New("server process has exited")
-	// ErrUnfit means that the server's configuration could lose commits, or that the server wrote
+	// ErrUnsuitableMaster means that the server's configuration could lose commits, or that the server wrote
 	// an event that cannot be replicated.
-	ErrUnfit = errors.New("server cannot be the master")
+	ErrUnsuitableMaster = errors.New("server cannot be the master")
 	// ErrDiverged means that the server has transactions that are not in the log, or has reused one
 	// of the log's GTIDs for a different transaction. The server must be rebuilt.
 	ErrDiverged = errors.New("server holds transactions that the log does not")
@@ -44,9 +44,9 @@ type Proposer interface {
 	Propose(data []byte, done func(i paxos.Instance, err error)) error
 }
 
-// Ledger tells the Tail which chosen log values take effect. A value that a deposed master proposed
-// can be chosen and still be ignored. *journal.Journal implements Ledger.
-type Ledger interface {
+// Validator tells the Tail which chosen log values take effect. A value that a deposed master proposed
+// can be chosen and still be ignored. *journal.Journal implements Validator.
+type Validator interface {
 	// Executed returns all valid transactions in the log so far.
 	Executed() *gtid.Set
 	// Confirm returns nil if every value that the master of the given epoch proposed, up to and
@@ -115,7 +115,7 @@ type TailStats struct {
 type Tail struct {
 	o      TailOptions
 	p      Proposer
-	ledger Ledger
+	ledger Validator
 	logger *slog.Logger
 	cancel context.CancelCauseFunc
 
@@ -144,7 +144,7 @@ type Tail struct {
 
 // NewTail returns a Tail that proposes to p. The ledger must have processed the log up to and
 // including the entry that begins the Tail's epoch.
-func NewTail(p Proposer, ledger Ledger, o TailOptions) *Tail {
+func NewTail(p Proposer, ledger Validator, o TailOptions) *Tail {
 	if o.GroupSize <= 0 {
 		o.GroupSize = 1 << 20
 	}
@@ -203,7 +203,7 @@ func (t *Tail) Run(ctx context.Context) error {
 
 // isPermanent reports whether reconnecting would fail with the same error.
 func isPermanent(err error) bool {
-	permanent := []error{ErrNotChosen, ErrServerGone, ErrUnfit, ErrDiverged, ErrRefused, journal.ErrSuperseded}
+	permanent := []error{ErrNotChosen, ErrServerGone, ErrUnsuitableMaster, ErrDiverged, ErrRefused, journal.ErrSuperseded}
 	return slices.ContainsFunc(permanent, func(target error) bool { return errors.Is(err, target) })
 }
 

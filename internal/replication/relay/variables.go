@@ -38,7 +38,7 @@ func (d *dump) setVariables(events []byte) error {
 	if values == nil && !variables.Overridden() {
 		return nil
 	}
-	failed, err := d.whileIdle(func(ctx context.Context, executed string) error { return variables.Use(ctx, executed, values) })
+	failed, err := d.withHeartbeats(func(ctx context.Context, executed string) error { return variables.Use(ctx, executed, values) })
 	if err != nil {
 		return err
 	}
@@ -49,21 +49,21 @@ func (d *dump) setVariables(events []byte) error {
 // master. A marker statement records that point; see rewrite.RecordsConversion. For any other
 // transaction, endPartialRevokes does nothing.
 func (d *dump) endPartialRevokes(events []byte) error {
-	if d.s.o.EndPartialRevokes == nil || !d.defines {
+	if d.s.o.EndPartialRevokes == nil || !d.isDDL {
 		return nil
 	}
 	if text, ok := queryevent.SQL(binlog.AfterGTID(events)); !ok || !rewrite.RecordsConversion(text) {
 		return nil
 	}
-	failed, err := d.whileIdle(d.s.o.EndPartialRevokes)
+	failed, err := d.withHeartbeats(d.s.o.EndPartialRevokes)
 	return cmp.Or(err, failed)
 }
 
 // ServerOptions controls the options with which a replica's server runs.
 type ServerOptions interface {
-	// Differ reports whether the transactions at the given log position need different server
+	// NeedsRestart reports whether the transactions at the given log position need different server
 	// options than the replica currently has.
-	Differ(ctx context.Context, at journal.Point) (bool, error)
+	NeedsRestart(ctx context.Context, at journal.Point) (bool, error)
 	// Change waits until the replica has executed the GTID set. It then requests a restart of the
 	// replica's server, with the options that apply at the given log position. It blocks until the
 	// server restarts or ctx ends.
@@ -75,12 +75,12 @@ type ServerOptions interface {
 // dump. It does nothing if the replica already has all of the transactions.
 func (d *dump) changeOptions(txns []entry.Txn) error {
 	options, at := d.s.o.Options, d.cursor.Point()
-	if options == nil || !slices.ContainsFunc(txns, func(t entry.Txn) bool { return !d.given.Contains(t.GTID) }) {
+	if options == nil || !slices.ContainsFunc(txns, func(t entry.Txn) bool { return !d.sent.Contains(t.GTID) }) {
 		return nil
 	}
-	if differ, err := options.Differ(d.ctx, at); err != nil || !differ {
+	if differ, err := options.NeedsRestart(d.ctx, at); err != nil || !differ {
 		return err
 	}
-	failed, err := d.whileIdle(func(ctx context.Context, executed string) error { return options.Change(ctx, executed, at) })
+	failed, err := d.withHeartbeats(func(ctx context.Context, executed string) error { return options.Change(ctx, executed, at) })
 	return cmp.Or(err, failed)
 }

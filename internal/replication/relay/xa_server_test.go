@@ -173,7 +173,7 @@ func TestXATransactionsSurviveKills(t *testing.T) {
 // trim removes the log entries that the replica no longer needs.
 func (r *rig) trim(f *server) {
 	r.t.Helper()
-	b, ok := r.journal.Cut(r.journal.Held(f.executed()), 0)
+	b, ok := r.journal.TrimPoint(r.journal.TrimmableThrough(f.executed()), 0)
 	if !ok {
 		r.t.Fatal("nothing can be trimmed")
 	}

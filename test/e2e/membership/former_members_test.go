@@ -141,7 +141,7 @@ func (f *formerMember) checkForwardingRejected(t *testing.T, c *drill.Cluster, a
 	t.Helper()
 	p, err := proxy.New(proxy.Options{
 		Socket: filepath.Join(t.TempDir(), "none"), Node: uint64(id), HoldLimit: 10 * time.Second,
-		ProofFor: func(string) []byte { return f.secret.Derive("proxy hop") },
+		SigningKeyFor: func(string) []byte { return f.secret.Derive("proxy hop") },
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -208,8 +208,8 @@ func (l *sourceLoad) omits(text string) bool {
 		return true
 	}
 	// Also omit a statement if MySQL's own replication would change an object name in it; see
-	// statements.Letters.
-	return neverOnSource.MatchString(text) || !utf8.ValidString(text) && strings.Contains(text, statements.Letters+".`")
+	// statements.NonASCIISchema.
+	return neverOnSource.MatchString(text) || !utf8.ValidString(text) && strings.Contains(text, statements.NonASCIISchema+".`")
 }
 
 func executeStep(ctx context.Context, conn *sql.Conn, step statements.Step) error {

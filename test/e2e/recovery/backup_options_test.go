@@ -56,11 +56,11 @@ func TestBackupUsesConfiguredMemberAndStagingDirectory(t *testing.T) {
 	var v *archive.Inventory
 	testenv.Eventually(t, "the archived commit", func() bool {
 		v, err = archive.Of(store, st.Cluster).Inventory(ctx)
-		return err == nil && v.Current.At.After(st.Time)
+		return err == nil && v.Progress.At.After(st.Time)
 	})
 	password := filepath.Join(dir, "password")
 	fixture.NoError(t, os.WriteFile(password, []byte(c.Password), 0o600))
-	fixture.MustRun(t, ctx, c, "restore", "--from", target, "--backup", v.Copies[0].ID, "--dir", dir,
+	fixture.MustRun(t, ctx, c, "restore", "--from", target, "--backup", v.FullBackups[0].ID, "--dir", dir,
 		"--table", "shop.orders", "--into", "shop.earlier", "--to", master.RW, "--user", c.User, "--password-file", password)
 	var rows string
 	fixture.NoError(t, fixture.OpenAs(t, master.RW, c.User, c.Password).QueryRowContext(ctx, "SELECT GROUP_CONCAT(n) FROM shop.earlier").Scan(&rows))

@@ -53,7 +53,7 @@ func Start(t testing.TB, cfg mysqld.Config) *mysqld.Server {
 func StartWritable(t testing.TB, cfg mysqld.Config) *mysqld.Server {
 	t.Helper()
 	s := Start(t, cfg)
-	if err := s.Binlog.ReleaseCommits(t.Context()); err != nil {
+	if err := s.Binlog.DisableSemiSync(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Binlog.SetReadOnly(t.Context(), false); err != nil {
@@ -73,5 +73,5 @@ func StartComponents(t *testing.T, c sqltest.Config) sqltest.Components {
 		cfg.PerformanceSchema = mysqld.PerformanceSchemaLean
 	}
 	s := Start(t, cfg)
-	return sqltest.Components{Process: s, Admin: s.Admin, Accounts: s.Accounts, Agents: s.Agents, Copies: s.Copies}
+	return sqltest.Components{Process: s, Admin: s.Admin, Accounts: s.Accounts, Agents: s.Agents, Copies: s.Clones}
 }

@@ -17,11 +17,11 @@ import (
 const (
 	// Schema is the schema for all objects that must be identical on all members.
 	Schema = "plain"
-	// Letters is the schema for views, routines, triggers and events with non-ASCII names. If a
+	// NonASCIISchema is the schema for views, routines, triggers and events with non-ASCII names. If a
 	// client creates such objects in a character set other than UTF-8, MySQL gives them different
 	// names on different members. A drill therefore does not compare the individual objects; it
 	// only checks that the whole schema can be dropped.
-	Letters = "letters"
+	NonASCIISchema = "letters"
 )
 
 // Evaluated is the name prefix of tables whose column values each server computes itself. A replica
@@ -37,11 +37,11 @@ const Prepared = "plain"
 // Setup creates the schemas and tables that the statements need. It is idempotent.
 var Setup = []string{
 	"CREATE DATABASE IF NOT EXISTS " + Schema,
-	"CREATE DATABASE IF NOT EXISTS " + Letters,
+	"CREATE DATABASE IF NOT EXISTS " + NonASCIISchema,
 	"CREATE TABLE IF NOT EXISTS " + Schema + ".beats (id BIGINT AUTO_INCREMENT PRIMARY KEY, client INT NOT NULL, said VARCHAR(40))",
 	"CREATE TABLE IF NOT EXISTS " + Schema + ".shared (" + columns + ", PRIMARY KEY (id))",
 	"CREATE TABLE IF NOT EXISTS " + Schema + ".keyless (" + columns + ", KEY (id))",
-	"CREATE TABLE IF NOT EXISTS " + Letters + ".here (a INT)",
+	"CREATE TABLE IF NOT EXISTS " + NonASCIISchema + ".here (a INT)",
 	"CREATE TABLE IF NOT EXISTS " + Schema + ".happened (at DATETIME(6), who VARCHAR(60))",
 }
 
