@@ -25,7 +25,7 @@ const MaxLease = time.Hour
 const minHeartbeats = 3
 
 // ErrLease reports a lease duration that is out of range.
-var ErrLease = errors.New("length of leases out of range")
+var ErrLease = errors.New("lease duration out of range")
 
 // CheckLease returns ErrLease if the lease duration d is too short for the heartbeat interval, or
 // is longer than MaxLease.

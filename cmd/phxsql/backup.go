@@ -334,5 +334,5 @@ func trialText(t *api.BackupTrial, when func(time.Time) string) string {
 	case t.LastSuccess.IsZero():
 		return "restored on trial " + when(t.At) + ": " + string(t.Defect)
 	}
-	return "restored on trial " + when(t.At) + ": " + string(t.Defect) + "; the last successful trial ended " + when(t.LastSuccess)
+	return "restored on trial " + when(t.At) + ": " + string(t.Defect) + "; the last successful test restore ended " + when(t.LastSuccess)
 }

@@ -170,7 +170,7 @@ func TestBackupListTextOutput(t *testing.T) {
 cluster A (this one), copies of the data: 3 (5.0 GiB), log: 1.0 MiB
   restorable to any moment from 2026-12-18 01:00:01 UTC to 2026-12-18 02:00:00 UTC
   restorable to any moment from 2026-12-18 03:00:01 UTC to 2026-12-18 04:00:00 UTC
-  restored on trial at 2026-12-18 04:00:00 UTC: it is damaged; the last successful trial ended at 2026-12-18 02:00:00 UTC
+  restored on trial at 2026-12-18 04:00:00 UTC: it is damaged; the last successful test restore ended at 2026-12-18 02:00:00 UTC
 
 cluster B, copies of the data: 0 (0 B), log: 0 B
   nothing can be restored yet: the first full backup is not complete

@@ -68,7 +68,7 @@ type Options struct {
 	// Password reads bootstrap.password_file. It is required with bootstrap.members.
 	Password func() (string, error)
 
-	// started, if not nil, receives the Agent once the node is running. It is used by trial
+	// started, if not nil, receives the Agent once the node is running. It is used by test
 	// restores, which test a backup by running a temporary node on it.
 	started chan<- *Agent
 }

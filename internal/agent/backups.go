@@ -18,7 +18,7 @@ import (
 // takes an api.BackupRequest, and returns an api.BackupResult.
 const callBackupNow = "backup_now"
 
-// callVerifyBackup asks the member that writes backups to start a trial restore. It uses the same
+// callVerifyBackup asks the member that writes backups to start a test restore. It uses the same
 // types as callBackupNow.
 const callVerifyBackup = "verify_backup"
 

@@ -36,7 +36,7 @@ type Backup struct {
 	// that a test restore is in progress.
 	Trial        *BackupTrial `json:"trial,omitempty"`
 	TrialRunning bool         `json:"trying,omitempty"`
-	// TrialProgress is present once a running trial has begun to restore.
+	// TrialProgress is present once a running test restore has begun to restore data.
 	TrialProgress *RestoreProgress `json:"trial_progress,omitempty"`
 	// Verification describes the latest test restore that this member was asked to run.
 	Verification *BackupVerification `json:"verification,omitempty"`
@@ -63,7 +63,7 @@ type BackupVerification struct {
 	Rows      uint64          `json:"rows"`              // number of rows compared
 	Partial   bool            `json:"partial,omitempty"` // not all rows were compared
 	Defect    rowdata.Message `json:"wrong,omitempty"`   // why the backup cannot be restored
-	Error     rowdata.Message `json:"error,omitempty"`   // why the trial was not completed
+	Error     rowdata.Message `json:"error,omitempty"`   // why the test restore was not completed
 }
 
 // BackupRestorable reports whether the latest backup can be restored: backups are running, the end

@@ -237,7 +237,7 @@ func (a *Auditor) repair(ctx context.Context, r *Round, set *gtid.Set) (res Resu
 				total.Rows += before.Rows
 			}
 			a.repaired.Store(&total)
-			a.o.Logger.Info("rows taken from the master",
+			a.o.Logger.Info("rows copied from the master",
 				telemetry.KeyName, r.Chunks[i].Table.String(), telemetry.KeyCount, done.Rows, telemetry.KeyFile, res.Kept)
 		}
 	}

@@ -18,7 +18,7 @@ import (
 const maxRecorded = 100_000
 
 // Recording holds the checksums that this member computed during a consistency check. They are used
-// to verify another server that later replays the same log, as in a trial restore.
+// to verify another server that later replays the same log, as in a test restore.
 type Recording struct {
 	mu      sync.Mutex
 	rounds  map[string]recorded

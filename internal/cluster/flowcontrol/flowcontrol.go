@@ -84,7 +84,7 @@ func (in *Throttle) Propose(data []byte, done func(paxos.Instance, error)) error
 }
 
 // Pause blocks new values until Resume is called, and returns when no value is in flight. Only one
-// caller at a time may shut the intake.
+// caller at a time may pause the Throttle.
 func (in *Throttle) Pause(ctx context.Context) error { return in.valve.shut(ctx) }
 
 // Resume admits values again after Pause.

@@ -28,7 +28,7 @@ func TestPausingCommitsDoesNotStallGroupCommit(t *testing.T) {
 		began := time.Now()
 		err := in.PauseAndDrain(t.Context(), func(context.Context) (bool, error) {
 			if polls++; polls == 1 {
-				go send() // the group's second transaction arrives after the intake is shut
+				go send() // the group's second transaction arrives after commits are paused
 			}
 			return acknowledged.Load() == 2, nil
 		})

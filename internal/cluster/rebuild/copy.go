@@ -107,7 +107,7 @@ func (s *Rebuilder) FetchCopy(ctx context.Context) (paxos.Instance, error) {
 	}
 	go s.watchDonor(ctx, o.Node, cancel)
 	s.clone.set(copyFetching, o)
-	s.o.Logger.Info("copy begins", telemetry.KeyFrom, uint64(o.Node), telemetry.KeyBytes, o.Bytes)
+	s.o.Logger.Info("clone started", telemetry.KeyFrom, uint64(o.Node), telemetry.KeyBytes, o.Bytes)
 	began := time.Now()
 	err = s.o.Server.Clones.Fetch(ctx, mysqld.Donor{Host: "127.0.0.1", Port: port, Password: o.Password, Bytes: o.Bytes})
 	var at location
@@ -124,7 +124,7 @@ func (s *Rebuilder) FetchCopy(ctx context.Context) (paxos.Instance, error) {
 	s.donors.endSearch()
 	s.clone.through.Store(max(s.clone.through.Load(), uint64(at.Chosen)))
 	s.clone.set(copyApplying, o)
-	s.o.Logger.Info("copy complete", telemetry.KeyFrom, uint64(o.Node), telemetry.KeyBytes, s.o.Server.Clones.Size(), telemetry.KeyDuration, time.Since(began))
+	s.o.Logger.Info("clone complete", telemetry.KeyFrom, uint64(o.Node), telemetry.KeyBytes, s.o.Server.Clones.Size(), telemetry.KeyDuration, time.Since(began))
 	return at.Chosen, nil
 }
 
@@ -182,7 +182,7 @@ func (s *Rebuilder) openTunnel(ctx context.Context, o offer) (port int, err erro
 				stop := context.AfterFunc(ctx, func() { _ = c.Close() })
 				defer stop()
 				if err := s.pipeDonor(ctx, c, o); err != nil && ctx.Err() == nil {
-					s.o.Logger.Warn("copy interrupted", telemetry.KeyFrom, uint64(o.Node), telemetry.KeyError, err)
+					s.o.Logger.Warn("clone interrupted", telemetry.KeyFrom, uint64(o.Node), telemetry.KeyError, err)
 				}
 			}()
 		}
@@ -205,7 +205,7 @@ func (s *Rebuilder) pipeDonor(ctx context.Context, c net.Conn, o offer) error {
 func (s *Rebuilder) CopyStream(ctx context.Context) (net.Conn, error) {
 	return s.account.use(ctx, func() (net.Conn, error) {
 		if s.o.Node.Altering(ctx) { // checking once is enough, because no concurrent ALTER TABLE starts while the clone account is unlocked
-			return nil, fmt.Errorf("copy data: %w", sqladmin.ErrBusy)
+			return nil, fmt.Errorf("clone data: %w", sqladmin.ErrBusy)
 		}
 		if err := s.o.Server.Clones.PrepareDonor(ctx); err != nil {
 			return nil, err

@@ -29,7 +29,7 @@ import (
 )
 
 // ErrNotLeader is returned for a proposal on a member that is not the leader.
-var ErrNotLeader = errors.New("this member does not lead")
+var ErrNotLeader = errors.New("this member is not the leader")
 
 // ErrDiskFull is returned for a proposal while the log disk is full. Proposals that were queued
 // earlier wait for free space, and chosen values can still be read.
@@ -135,7 +135,7 @@ func (h *Host) StartObserved(id paxos.Group, cfg paxos.Config, advanced func(pax
 		return nil, err
 	}
 	for _, i := range damaged {
-		h.opt.Logger.Warn("log entry is damaged, asking other members for it", "group", id, "instance", i)
+		h.opt.Logger.Warn("log entry is damaged; requesting it from other members", "group", id, "instance", i)
 		r.Repair(h.opt.Clock(), i)
 	}
 	g := newGroup(h, id, cfg, r)

@@ -41,7 +41,7 @@ func (g *Group) ReadIndex(ctx context.Context) (paxos.Instance, error) {
 		return i, nil
 	case <-ctx.Done():
 		g.reads.remove(got)
-		return 0, fmt.Errorf("ask for read index of group %d: %w", g.id, ctx.Err())
+		return 0, fmt.Errorf("request read index of group %d: %w", g.id, ctx.Err())
 	case <-g.host.stop:
 		return 0, ErrClosed
 	}

@@ -42,7 +42,7 @@ func (g *Group) readLog(i paxos.Instance) (paxos.Entry, error) {
 		}
 		if timeout == nil {
 			timeout = time.After(repairTimeout)
-			g.host.opt.Logger.Warn("log entry is damaged, asking other members for it", "group", g.id, "instance", i, "error", err)
+			g.host.opt.Logger.Warn("log entry is damaged; requesting it from other members", "group", g.id, "instance", i, "error", err)
 			g.inspect(func(*paxos.Core) { g.rep.Repair(g.host.opt.Clock(), i) })
 		}
 		select {

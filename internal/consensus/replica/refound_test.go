@@ -86,6 +86,6 @@ func TestQuorumLossRecoveryKeepsAllAcceptedEntries(t *testing.T) {
 
 func TestQuorumLossRecoveryRejectsEmptyLog(t *testing.T) {
 	if err := ForceMembership(openLog(t, vfs.NewMem()), 0, single()); err == nil {
-		t.Error("Refound succeeded on a group with no chosen entries")
+		t.Error("ForceMembership succeeded on a group with no chosen entries")
 	}
 }

@@ -76,7 +76,7 @@ func (c *idleConn) Read(b []byte) (int, error) {
 	}
 	n, err := c.Conn.Read(b)
 	if c.idle > 0 && errors.Is(err, os.ErrDeadlineExceeded) {
-		err = fmt.Errorf("nothing read for %v: %w", c.idle, ErrSilent)
+		err = fmt.Errorf("no data received for %v: %w", c.idle, ErrSilent)
 	}
 	return n, err
 }
@@ -187,7 +187,7 @@ func (c *conn) identify(h Hello) error {
 	case h.Node == 0:
 		return fmt.Errorf("check hello: node id 0: %w", ErrMalformed)
 	case c.peer != 0 && c.peer != h.Node:
-		return fmt.Errorf("check hello: node %d holds the certificate of node %d: %w", h.Node, c.peer, ErrWrongNode)
+		return fmt.Errorf("check hello: node %d presented the certificate of node %d: %w", h.Node, c.peer, ErrWrongNode)
 	}
 	c.peer = h.Node
 	return nil

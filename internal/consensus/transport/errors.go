@@ -21,15 +21,15 @@ var (
 	// the clock of the node that verifies it.
 	ErrCertificateExpired = errors.New("certificate is not valid at this time")
 	// ErrWrongNode means that a node other than the expected one listens at an address.
-	ErrWrongNode = errors.New("another node answers")
+	ErrWrongNode = errors.New("unexpected node at this address")
 	// ErrWrongCluster means that the other node belongs to another cluster.
-	ErrWrongCluster = errors.New("another cluster")
+	ErrWrongCluster = errors.New("different cluster")
 	// ErrWrongLog means that a member now has a different log than when it joined the cluster. The
 	// member has therefore lost its Paxos promises.
 	ErrWrongLog = errors.New("log differs from the one that the member joined with")
 	// ErrWrongKey means that a node authenticated only with the cluster secret, and not with its
 	// registered key. The secret is not enough, because former members also know the secret.
-	ErrWrongKey = errors.New("key differs from the member's")
+	ErrWrongKey = errors.New("key differs from the member's registered key")
 	// ErrHistoryConflict means that the two nodes have chosen different values at one instance.
 	ErrHistoryConflict = errors.New("the logs have different histories")
 	// ErrDuplicateNode means that two running machines use one node id.
@@ -166,14 +166,14 @@ func explain(err error) error {
 		if host.Certificate != nil {
 			theirs = host.Certificate.Subject.CommonName
 		}
-		return fmt.Errorf("verify peer: %q answers (check the addresses of the members): %w", theirs, ErrWrongNode)
+		return fmt.Errorf("verify peer: the certificate belongs to %q (check the addresses of the members): %w", theirs, ErrWrongNode)
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return fmt.Errorf("verify peer: %s (check the clocks of both machines; nodes renew their certificates automatically): %w",
 			validity(invalid), ErrCertificateExpired)
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return fmt.Errorf("handshake timed out: %w", ErrSilent)
 	case errors.As(err, &op) && op.Op == "remote error" && strings.Contains(err.Error(), "expired certificate"):
-		return fmt.Errorf("handshake: by the peer's clock this node's certificate is not valid now (check the clocks of both machines): %w",
+		return fmt.Errorf("handshake: this node's certificate is not valid according to the peer's clock (check the clocks of both machines): %w",
 			ErrCertificateExpired)
 	case errors.As(err, &op) && op.Op == "remote error" && strings.Contains(err.Error(), "certificate"):
 		return fmt.Errorf("handshake: the peer does not accept this node's certificate "+

@@ -84,7 +84,7 @@ func (t *Transport) receive(raw net.Conn, g *pendingConn) {
 	defer stop()
 	in, node, err := t.acceptHandshake(raw)
 	if t.pending.remove(g) {
-		err = fmt.Errorf("accept: %d connections in their handshake: %w", maxPending, ErrBusy)
+		err = fmt.Errorf("accept: %d handshakes are in progress: %w", maxPending, ErrBusy)
 	}
 	if err != nil {
 		if t.ctx.Err() == nil {
@@ -397,6 +397,6 @@ func (in *inbound) reply(id uint64, res []byte, err error) {
 		r.failed, r.payload = true, []byte(display.Prefix(err.Error(), maxHello))
 	}
 	if !in.out.putOrdered(r.size(), func(b []byte) []byte { return appendResult(b, r) }) && in.ctx.Err() == nil {
-		in.end(fmt.Errorf("answer call: %w", ErrBusy))
+		in.end(fmt.Errorf("respond to call: %w", ErrBusy))
 	}
 }

@@ -173,7 +173,7 @@ func (p *peer) exchangeHellos(c *conn) error {
 		err = p.t.checkHello(c, &h)
 	}
 	if err == nil && h.Node != p.id {
-		err = fmt.Errorf("check welcome: node %d answers at the address of node %d: %w", h.Node, p.id, ErrWrongNode)
+		err = fmt.Errorf("check welcome: node %d is listening at the address of node %d: %w", h.Node, p.id, ErrWrongNode)
 	}
 	if err != nil {
 		_, _ = c.stream.Write(appendRefusal(nil, err)) // best effort: the connection is closed anyway

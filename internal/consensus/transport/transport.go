@@ -155,8 +155,11 @@ func New(opt Options) (*Transport, error) {
 func (t *Transport) Start(h Handler) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.closed || t.started {
-		return fmt.Errorf("start transport: %w", errors.Join(ErrClosed, errors.New("or started before")))
+	switch {
+	case t.closed:
+		return fmt.Errorf("start transport: %w", ErrClosed)
+	case t.started:
+		return errors.New("start transport: already started")
 	}
 	t.started, t.handler = true, h
 	t.wg.Go(t.accept)

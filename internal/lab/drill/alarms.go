@@ -10,7 +10,7 @@ import (
 
 // formerAlarms lists alarm messages in the wording of earlier releases, because a drill can run
 // those releases too.
-var formerAlarms = []string{"transactions taken back that may have been acknowledged"}
+var formerAlarms = []string{"transactions taken back that may have been acknowledged", "rows taken from the master"}
 
 // alarms are the log messages with which an agent reports a violated guarantee. The agent may have
 // repaired the damage itself, so the final state does not always show it.
@@ -18,7 +18,7 @@ var alarms = []string{
 	"rolled back transactions that may have been acknowledged",
 	"the server holds transactions that the log does not",
 	"this node's rows differ",
-	"rows taken from the master", // a consistency check repaired rows; this is an alarm because the rows should never have differed
+	"rows copied from the master", // a consistency check repaired rows; this is an alarm because the rows should never have differed
 	"new data refused",
 	"replication has stopped",
 	"histories conflict",

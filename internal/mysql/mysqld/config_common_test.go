@@ -76,7 +76,7 @@ func TestClusterWideOptionsAreAppliedToRunningServer(t *testing.T) {
 	s.Options.SetClusterWide(nil)
 	apply(true, "back_log")
 	if got := sqltest.Scan[string](t, s, look); !strings.HasPrefix(got, "10.000000 0 ") {
-		t.Errorf("after ForAll(nil), it has %q", got)
+		t.Errorf("after SetClusterWide(nil), it has %q", got)
 	}
 }
 

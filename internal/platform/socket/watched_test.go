@@ -140,7 +140,7 @@ func TestBlockedCallbackDoesNotStallLoop(t *testing.T) {
 	got, _ := lend(other, always)
 	for name, wait := range map[string]func(from, to net.Conn, until chan struct{}){
 		"leaves":   func(from, _ net.Conn, until chan struct{}) { HandOff(from); <-until },
-		"is found": func(_, _ net.Conn, until chan struct{}) { <-until },
+		"blocks without HandOff": func(_, _ net.Conn, until chan struct{}) { <-until },
 		"writes": func(_, to net.Conn, _ chan struct{}) {
 			_, _ = to.Write(make([]byte, 64<<20)) // blocks until the destination connection is closed
 		},

@@ -17,7 +17,7 @@ import (
 //	CLUSTER/copies/THROUGH-NEXT-TIME-BYTES-ID    the manifest of a full backup
 //	CLUSTER/data/COPY.PART                       one part of a full backup's data
 //	CLUSTER/current                              how far the log has been archived
-//	CLUSTER/trial                                the result of the latest trial restore
+//	CLUSTER/trial                                the result of the latest test restore
 const (
 	clustersFolder = "clusters"
 	logFolder      = "log"

@@ -8,24 +8,24 @@ import (
 	"time"
 )
 
-// Trial is the result of the latest trial restore. It is stored unencrypted, so it must not contain
+// Trial is the result of the latest test restore. It is stored unencrypted, so it must not contain
 // user data.
 type Trial struct {
-	At time.Time `json:"at"` // when the trial restore ended
-	// LastSuccess is when the last successful trial restore ended, or zero if there was none.
+	At time.Time `json:"at"` // when the test restore ended
+	// LastSuccess is when the last successful test restore ended, or zero if there was none.
 	LastSuccess time.Time `json:"good,omitzero"`
 	Copy        string    `json:"copy"` // the ID of the full backup that was restored
 	// Partial is set if the comparison ended before it covered all rows.
 	Partial bool `json:"partial,omitempty"`
-	// Failure describes why the trial restore failed, and is empty on success. Failures counts the
-	// failed trial restores since the last success.
+	// Failure describes why the test restore failed, and is empty on success. Failures counts the
+	// failed test restores since the last success.
 	Failure    string `json:"wrong,omitempty"`
 	Failures int    `json:"failures,omitempty"`
 }
 
 const trialName = "trial"
 
-// PutTrial records the result of a trial restore.
+// PutTrial records the result of a test restore.
 func (a *Archive) PutTrial(ctx context.Context, t Trial) error {
 	b, err := json.Marshal(t)
 	if err != nil {
@@ -34,8 +34,8 @@ func (a *Archive) PutTrial(ctx context.Context, t Trial) error {
 	return a.store.Put(ctx, trialName, append(b, '\n'))
 }
 
-// Trial returns the result of the latest trial restore. It returns the zero Trial if the record is
-// missing or cannot be parsed; the next trial restore rewrites it.
+// Trial returns the result of the latest test restore. It returns the zero Trial if the record is
+// missing or cannot be parsed; the next test restore rewrites it.
 func (a *Archive) Trial(ctx context.Context) (Trial, error) {
 	var t Trial
 	b, err := a.store.Get(ctx, trialName)

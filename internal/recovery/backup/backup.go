@@ -68,7 +68,7 @@ type Options struct {
 	Self    paxos.NodeID
 	// CredentialsFile holds the access keys of a bucket; see archive.Options.
 	CredentialsFile string
-	// StagingDir is this node's directory for staging full backups and trial restores. Its parent
+	// StagingDir is this node's directory for staging full backups and test restores. Its parent
 	// directory must exist. If StagingDir is "", the data directory is used.
 	StagingDir string
 	// UsedByOthers reports whether another member has written backups to a target.
@@ -88,7 +88,7 @@ type Options struct {
 	Chosen func() (paxos.Instance, time.Time, bool)
 	// Pace throttles the upload of a full backup; see rebuild.Rebuilder.BeginBackup.
 	Pace func() (pace func(ctx context.Context, bytes int), done func())
-	// Trials configures trial restores. The zero value disables them.
+	// Trials configures test restores. The zero value disables them.
 	Trials Trials
 	Logger *slog.Logger
 }
@@ -127,7 +127,7 @@ func New(o Options) *Backup {
 // Run uploads backups whenever this node is the sender, until ctx is canceled.
 func (b *Backup) Run(ctx context.Context) {
 	for _, dir := range []string{b.cloneDir(), b.trialDir(), filepath.Join(b.serverDir(), cloneName), filepath.Join(b.dataDir(), trialName)} {
-		_ = os.RemoveAll(dir) // remove what a crash may have left; on error, the next full backup or trial restore tries again
+		_ = os.RemoveAll(dir) // remove what a crash may have left; on error, the next full backup or test restore tries again
 	}
 	b.loadUsedTarget()
 	previous := ""
@@ -273,7 +273,7 @@ var problems = []problem{
 	{"restore", "backup_not_restorable", 0, trialHint},
 	{"archive", "backup_not_restorable", 0, "a new full backup starts automatically"},
 	{"timelines", "backup_ambiguous", 0, "see \"Timelines\" in docs/recover/backup.md"},
-	{"trial", "backup_not_tried", 15 * time.Minute, "retried automatically; backup.verify sets the interval of trial restores"},
+	{"trial", "backup_not_tried", 15 * time.Minute, "retried automatically; backup.verify sets the interval of test restores"},
 }
 
 // Problems returns the current backup problems.

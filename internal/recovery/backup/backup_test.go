@@ -70,7 +70,7 @@ func open(t *testing.T, target string) archive.Store {
 	return s
 }
 
-// Directories that a crash left behind during a full backup or a trial restore are removed at
+// Directories that a crash left behind during a full backup or a test restore are removed at
 // startup.
 func TestRunRemovesLeftoverDirectories(t *testing.T) {
 	data := t.TempDir()

@@ -155,7 +155,7 @@ func (s *session) awaitThrough(ctx context.Context, i paxos.Instance) (archived 
 	return archived, err
 }
 
-// checkFreeSpace verifies that a full backup fits on the staging disk. That disk holds trial
+// checkFreeSpace verifies that a full backup fits on the staging disk. That disk holds test
 // restores, and clones that have not been uploaded yet.
 func (b *Backup) checkFreeSpace(bytes int64) error {
 	if dir := b.o.StagingDir; dir != "" {

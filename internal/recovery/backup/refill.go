@@ -43,8 +43,8 @@ func newestBefore(spans []archive.Span, i paxos.Instance, fallback time.Time) ti
 	return fallback
 }
 
-// resealLog makes the archived log readable for a trial restore, starting at the given instance. A
-// trial restore can decrypt only the objects that this process has written; see archive.KeyCache.
+// resealLog makes the archived log readable for a test restore, starting at the given instance. A
+// test restore can decrypt only the objects that this process has written; see archive.KeyCache.
 // resealLog therefore encrypts and uploads all other log objects again, using the entries in this
 // node's log. Entries that this node has trimmed are skipped.
 func (s *session) resealLog(ctx context.Context, next paxos.Instance) error {

@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/notify"
 )
 
-// pendingRequests holds the requests for a full backup or a trial restore that have not been served
+// pendingRequests holds the requests for a full backup or a test restore that have not been served
 // yet.
 type pendingRequests struct {
 	mu      sync.Mutex

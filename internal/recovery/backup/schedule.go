@@ -16,7 +16,7 @@ const (
 	maxIdle = time.Hour
 )
 
-// makeCopies takes full backups and runs trial restores when they are due or requested. It returns
+// makeCopies takes full backups and runs test restores when they are due or requested. It returns
 // at the first error.
 func (s *session) makeCopies(ctx context.Context) error {
 	if _, err := s.awaitThrough(ctx, 1); err != nil { // wait until archiving of the log has begun, because a full backup is useless without the log
@@ -39,7 +39,7 @@ func (s *session) makeCopies(ctx context.Context) error {
 		s.b.recordResult("copy", nil)
 		if try, _ := s.planTrial(newest, asked.trial); try {
 			s.completeRequest(request, s.runTrial(ctx, newest))
-			continue // do not wait, because a failed trial restore calls for a new full backup
+			continue // do not wait, because a failed test restore calls for a new full backup
 		}
 		s.completeRequest(request, trialResult{err: errNoFollower})
 		if err := s.b.requests.await(ctx, s.idleFor(newest)); err != nil {
@@ -97,7 +97,7 @@ func (s *session) untilDue(newest archive.FullBackup) time.Duration {
 	return time.Until(s.config.NextFull(last))
 }
 
-// idleFor returns the time until the next full backup or the next retry of a trial restore.
+// idleFor returns the time until the next full backup or the next retry of a test restore.
 func (s *session) idleFor(newest archive.FullBackup) time.Duration {
 	left := s.untilDue(newest)
 	if again := time.Until(s.nextTrialAt); again > 0 {

@@ -24,7 +24,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A trial restore verifies a backup. A follower periodically restores the newest backup from the
+// A test restore verifies a backup. A follower periodically restores the newest backup from the
 // target into a scratch directory. Just before that, it runs a consistency check of the cluster and
 // records the row checksums. The restored rows must have the same checksums at the same log
 // positions.
@@ -33,20 +33,20 @@ import (
 // restore needs other objects, the follower takes a new full backup first.
 
 const (
-	// trialName is the scratch directory of trial restores, in the staging or data directory.
+	// trialName is the scratch directory of test restores, in the staging or data directory.
 	trialName = "trial"
-	// trialTimeout limits the duration of a trial restore.
+	// trialTimeout limits the duration of a test restore.
 	trialTimeout = 24 * time.Hour
-	// recordTimeout limits the wait for the consistency check. The trial restore does not compare
+	// recordTimeout limits the wait for the consistency check. The test restore does not compare
 	// rows that the check has not reached by then.
 	recordTimeout = 2 * time.Hour
-	// minTrialBackoff is the first retry delay after a trial restore could not be completed. It
+	// minTrialBackoff is the first retry delay after a test restore could not be completed. It
 	// doubles each time, up to maxTrialBackoff.
 	minTrialBackoff = time.Minute
 	maxTrialBackoff = time.Hour
 )
 
-// Trials holds the dependencies of trial restores.
+// Trials holds the dependencies of test restores.
 type Trials struct {
 	Config  func() *config.Config
 	Install install.Install
@@ -57,25 +57,25 @@ type Trials struct {
 	// After the timeout, it returns the checksums computed so far.
 	Record func(ctx context.Context, timeout time.Duration) (*consistency.Recording, error)
 	// IsFollower reports whether this node is a follower that is not about to become the master. Only
-	// such a node may run a trial restore, because a trial restore causes load.
+	// such a node may run a test restore, because a test restore causes load.
 	IsFollower func() bool
-	// Publish publishes an event, such as the result of a trial restore, to all members.
+	// Publish publishes an event, such as the result of a test restore, to all members.
 	Publish func(events.Event)
 }
 
-// These errors abort a trial restore.
+// These errors abort a test restore.
 var (
 	errNoFollower    = errors.New("this node is not currently following a master")
 	errCopyRequested = errors.New("a new full backup was requested")
 )
 
-// planTrial reports whether a trial restore is due, and whether a new full backup must be taken
+// planTrial reports whether a test restore is due, and whether a new full backup must be taken
 // first. The third argument says whether this process can decrypt the newest backup.
 func planTrial(last archive.Trial, newest archive.FullBackup, decryptable bool, every time.Duration, now time.Time) (try, newBackup bool) {
 	since := now.Sub(last.At)
 	switch {
 	case last.Failure != "" && last.Copy == newest.ID:
-		// The backup failed its trial restore. After the first failure, take and verify a new
+		// The backup failed its test restore. After the first failure, take and verify a new
 		// backup immediately. After further failures, do so once per verification interval.
 		try = last.Failures == 1 || since >= every
 		return try, try
@@ -87,8 +87,8 @@ func planTrial(last archive.Trial, newest archive.FullBackup, decryptable bool, 
 	return try, try && !decryptable
 }
 
-// planTrial reports whether this node should run a trial restore now, and whether it must take a
-// new full backup first. The parameter asked is true if a trial restore has been requested.
+// planTrial reports whether this node should run a test restore now, and whether it must take a
+// new full backup first. The parameter asked is true if a test restore has been requested.
 func (s *session) planTrial(newest archive.FullBackup, asked bool) (try, newBackup bool) {
 	if s.b.o.Trials.Record == nil || !s.b.o.Trials.IsFollower() || newest.ID == "" {
 		return false, false
@@ -101,22 +101,22 @@ func (s *session) planTrial(newest archive.FullBackup, asked bool) (try, newBack
 	case every == 0 || s.replacement.pending() || time.Now().Before(s.nextTrialAt):
 		return false, false
 	case s.config.Time != "" && s.trial.Failure == "":
-		// The setting backup.time fixes the time of day for full backups. Run a trial restore only
-		// right after a full backup, so that the trial also runs near that time.
+		// The setting backup.time fixes the time of day for full backups. Run a test restore only
+		// right after a full backup, so that the test restore also runs near that time.
 		return decryptable && s.trial.Copy != newest.ID && time.Since(s.trial.At) >= every/2, false
 	}
 	return planTrial(s.trial, newest, decryptable, every, time.Now())
 }
 
-// trialResult is the outcome of a trial restore. At most one of its errors is set.
+// trialResult is the outcome of a test restore. At most one of its errors is set.
 type trialResult struct {
 	rows    uint64
 	partial bool  // not all rows were compared
 	defect  error // why the backup cannot be restored
-	err     error // why the trial was not completed
+	err     error // why the test restore was not completed
 }
 
-// interrupted reports whether the trial restore was cut short, and can be retried after a new full
+// interrupted reports whether the test restore was cut short, and can be retried after a new full
 // backup or on another member.
 func (r trialResult) interrupted() bool {
 	_, repaired := errors.AsType[*archive.InexactError](r.err)
@@ -124,10 +124,10 @@ func (r trialResult) interrupted() bool {
 		errors.Is(r.err, errNoFollower) || errors.Is(r.err, context.Canceled)
 }
 
-// runTrial runs a trial restore of the newest full backup and publishes the result.
+// runTrial runs a test restore of the newest full backup and publishes the result.
 func (s *session) runTrial(ctx context.Context, newest archive.FullBackup) trialResult {
 	o, began := &s.b.o, time.Now()
-	o.Logger.Info("trial restore started", telemetry.KeyBytes, newest.Bytes)
+	o.Logger.Info("test restore started", telemetry.KeyBytes, newest.Bytes)
 	s.b.updateStatus(func(st *api.Backup) { st.TrialRunning = true })
 	defer s.b.updateStatus(func(st *api.Backup) { st.TrialRunning, st.TrialProgress = false, nil })
 	r := s.recordAndRestore(ctx, newest)
@@ -150,13 +150,13 @@ func (s *session) runTrial(ctx context.Context, newest archive.FullBackup) trial
 		if r.partial {
 			e.Reason += ", which is not all of them"
 		}
-		o.Logger.Info("trial restore complete", telemetry.KeyCount, r.rows, telemetry.KeyDuration, e.Took)
+		o.Logger.Info("test restore complete", telemetry.KeyCount, r.rows, telemetry.KeyDuration, e.Took)
 	}
 	o.Trials.Publish(e)
 	return r
 }
 
-// saveTrial records a completed trial in the status and in the archive.
+// saveTrial records a completed test restore in the status and in the archive.
 func (s *session) saveTrial(ctx context.Context, backup archive.FullBackup, r trialResult) error {
 	defect := r.defect
 	s.b.recordResult("restore", defect)
@@ -173,11 +173,11 @@ func (s *session) saveTrial(ctx context.Context, backup archive.FullBackup, r tr
 	return nil
 }
 
-// postponeTrial schedules another attempt after a trial that was not completed.
+// postponeTrial schedules another attempt after a test restore that was not completed.
 func (s *session) postponeTrial(r trialResult) {
-	s.b.o.Logger.Info("trial restore not finished", telemetry.KeyError, r.err)
+	s.b.o.Logger.Info("test restore not finished", telemetry.KeyError, r.err)
 	if errors.Is(r.err, errCopyRequested) {
-		return // no delay is needed: the trial restore runs again after the new full backup
+		return // no delay is needed: the test restore runs again after the new full backup
 	}
 	if errors.Is(r.err, archive.ErrKeyNotCached) {
 		s.b.keyCache.Clear() // dropping the cached keys forces a new full backup
@@ -265,12 +265,12 @@ func (s *session) restoreAgainst(ctx context.Context, backup archive.FullBackup,
 	return trialResult{rows: rows, partial: want.Partial(), defect: err}
 }
 
-// trialDir returns the scratch directory of trial restores.
+// trialDir returns the scratch directory of test restores.
 func (b *Backup) trialDir() string {
 	return filepath.Join(cmp.Or(b.o.StagingDir, b.dataDir()), trialName)
 }
 
-// guardTrial cancels a trial restore when the node stops being a follower, a full backup is needed,
+// guardTrial cancels a test restore when the node stops being a follower, a full backup is needed,
 // or the disk is nearly full.
 func (s *session) guardTrial(ctx context.Context, cancel func(error)) {
 	for retry.Sleep(ctx, pollInterval) == nil {
@@ -288,7 +288,7 @@ func (s *session) guardTrial(ctx context.Context, cancel func(error)) {
 	}
 }
 
-// trialStore wraps a store for a trial restore. It throttles downloads with the same limit that
+// trialStore wraps a store for a test restore. It throttles downloads with the same limit that
 // applies to the upload of a full backup. It also records whether the store has failed.
 type trialStore struct {
 	archive.Store

@@ -8,14 +8,14 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 )
 
-// maxRestarts limits how often a requested trial starts again after an interruption.
+// maxRestarts limits how often a requested test restore starts again after an interruption.
 const maxRestarts = 3
 
-// Verify requests a trial restore, and returns the time of the request. That time identifies the
+// Verify requests a test restore, and returns the time of the request. That time identifies the
 // result in api.Backup.Verification. The time is zero if this node is not the backup sender.
 func (b *Backup) Verify() (time.Time, error) {
 	if t := b.o.Trials; t.IsFollower != nil && !t.IsFollower() {
-		return time.Time{}, api.Refused("no_follower", "only a follower runs trial restores, and none is available",
+		return time.Time{}, api.Refused("no_follower", "only a follower runs test restores, and none is available",
 			"see the members in 'phxsql status', or run 'phxsql restore' on another machine")
 	}
 	size, err := b.o.Size()
@@ -37,7 +37,7 @@ func (b *Backup) Verify() (time.Time, error) {
 	return status.Verification.Requested, nil
 }
 
-// takeRequests removes and returns the pending requests. If they include a trial restore, it also
+// takeRequests removes and returns the pending requests. If they include a test restore, it also
 // returns the status record of that request.
 func (b *Backup) takeRequests() (requestSet, *api.BackupVerification) {
 	b.mu.Lock()
@@ -49,7 +49,7 @@ func (b *Backup) takeRequests() (requestSet, *api.BackupVerification) {
 	return asked, b.status.Verification
 }
 
-// completeRequest publishes the result of a requested trial restore. If the trial was interrupted,
+// completeRequest publishes the result of a requested test restore. If it was interrupted,
 // it queues the request again instead.
 func (s *session) completeRequest(request *api.BackupVerification, r trialResult) {
 	if request == nil {

@@ -13,16 +13,16 @@ import (
 
 const (
 	verifyPoll = 500 * time.Millisecond
-	// verifyGrace is how long a requested trial restore may be absent from the cluster's status
+	// verifyGrace is how long a requested test restore may be absent from the cluster's status
 	// before the request counts as lost.
 	verifyGrace = 10 * time.Second
 	// verifyAttempts limits how often the request is repeated if the backup sender keeps changing.
 	verifyAttempts = 5
 )
 
-var errVerifyLost = errors.New("the member that ran the trial restore is no longer responsible for backups")
+var errVerifyLost = errors.New("the member that ran the test restore is no longer responsible for backups")
 
-// VerifyAndWait requests a trial restore through the admin API and returns its result. It repeats
+// VerifyAndWait requests a test restore through the admin API and returns its result. It repeats
 // the request if another member becomes responsible for backups. The callback receives progress
 // reports.
 func VerifyAndWait(ctx context.Context, c *api.Client, show func(restore.Progress)) (*api.BackupVerification, error) {
@@ -33,14 +33,14 @@ func VerifyAndWait(ctx context.Context, c *api.Client, show func(restore.Progres
 	return v, err
 }
 
-// verifyOnce requests a trial restore and polls the status for its result.
+// verifyOnce requests a test restore and polls the status for its result.
 func verifyOnce(ctx context.Context, c *api.Client, show func(restore.Progress)) (*api.BackupVerification, error) {
 	request, err := api.VerifyBackup.Call(ctx, c, api.BackupRequest{By: c.By})
 	if err != nil {
 		return nil, err
 	}
 	if request.Requested.IsZero() {
-		return nil, hint.Add(errors.New("the trial restore has started, but a member's release does not support --wait"), "'phxsql status' shows the result")
+		return nil, hint.Add(errors.New("the test restore has started, but a member's release does not support --wait"), "'phxsql status' shows the result")
 	}
 	for seen := time.Now(); time.Since(seen) < verifyGrace; {
 		if err := retry.Sleep(ctx, verifyPoll); err != nil {
@@ -67,7 +67,7 @@ func verifyOnce(ctx context.Context, c *api.Client, show func(restore.Progress))
 	return nil, errVerifyLost
 }
 
-// verificationOf returns the state of a trial restore request, or the state of a later request that
+// verificationOf returns the state of a test restore request, or the state of a later request that
 // has replaced it.
 func verificationOf(st api.Status, request api.BackupResult) (*api.BackupVerification, error) {
 	for _, m := range st.Members {

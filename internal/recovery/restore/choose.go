@@ -83,7 +83,7 @@ func (r *restorer) open(ctx context.Context) (err error) {
 		r.o.Logger.Warn("the archive has missing or damaged objects", telemetry.KeyCount, len(defects), telemetry.KeyError, defects[len(defects)-1])
 	}
 	if wrong := r.inventory.Trial.Failure; wrong != "" {
-		r.o.Logger.Warn("the last trial restore failed", telemetry.KeyReason, wrong)
+		r.o.Logger.Warn("the last test restore failed", telemetry.KeyReason, wrong)
 	}
 	r.inventory.IgnoreDamageMarkers()
 	if r.o.AllowInexact {

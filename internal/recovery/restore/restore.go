@@ -118,7 +118,7 @@ func (r *restorer) run(ctx context.Context, finish finisher) (Result, error) {
 }
 
 // sourceTimeout is replica_net_timeout during a restore, in seconds. It is long because the
-// replication source sends nothing while it waits for the store, or while a trial restore compares
+// replication source sends nothing while it waits for the store, or while a test restore compares
 // rows.
 const sourceTimeout = "86400"
 

@@ -15,15 +15,15 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// The server of a trial restore runs on the same machine as a node's own server, and must use few
+// The server of a test restore runs on the same machine as a node's own server, and must use few
 // resources.
 const (
 	trialBufferPool  = 64 << 20
 	trialConnections = 50
 )
 
-// TrialConfig returns the configuration for the node of a trial restore, based on the configuration
-// of the member that runs the trial. The node keeps its data in dir, listens only on loopback, has
+// TrialConfig returns the configuration for the node of a test restore, based on the configuration
+// of the member that runs it. The node keeps its data in dir, listens only on loopback, has
 // its own secret and makes no backups.
 func TrialConfig(member config.Config, dir string) config.Config {
 	const anyPort = "127.0.0.1:0"
@@ -37,7 +37,7 @@ func TrialConfig(member config.Config, dir string) config.Config {
 	return c
 }
 
-// Trial describes the checks of a trial restore.
+// Trial describes the checks of a test restore.
 type Trial struct {
 	// Want holds the checksums that a member computed at positions of the archived log.
 	Want *consistency.Recording
@@ -53,7 +53,7 @@ func (e *MismatchError) Error() string {
 	return "the restored rows differ from the cluster's: " + e.Where
 }
 
-// RunTrial runs a trial restore. It restores a cluster as Run does, compares the rows with the expected
+// RunTrial runs a test restore. It restores a cluster as Run does, compares the rows with the expected
 // checksums during the replay, and commits a write on the restored cluster. It returns the number
 // of rows compared, and removes the node's directory. Options.Config must come from TrialConfig.
 func RunTrial(ctx context.Context, o Options, t Trial) (rows uint64, err error) {
@@ -75,7 +75,7 @@ func RunTrial(ctx context.Context, o Options, t Trial) (rows uint64, err error) 
 	mu.Lock()
 	defer mu.Unlock()
 	if removeErr := os.RemoveAll(o.Config.Node.DataDir); removeErr != nil && err == nil {
-		err = fmt.Errorf("remove the trial restore's files: %w", removeErr)
+		err = fmt.Errorf("remove the test restore's files: %w", removeErr)
 	}
 	return rows, err
 }

@@ -91,17 +91,17 @@ func (t *Tail) follow(ctx context.Context, c *client.Conn) (attached bool, err e
 func (t *Tail) checkSameProcess(conn *net.UnixConn) error {
 	raw, err := conn.SyscallConn()
 	if err != nil {
-		return fmt.Errorf("ask for the server's process: %w", err)
+		return fmt.Errorf("get the server's process ID: %w", err)
 	}
 	var cred *unix.Ucred
 	var credErr error
 	if err := raw.Control(func(fd uintptr) {
 		cred, credErr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
 	}); err != nil {
-		return fmt.Errorf("ask for the server's process: %w", err)
+		return fmt.Errorf("get the server's process ID: %w", err)
 	}
 	if credErr != nil {
-		return fmt.Errorf("ask for the server's process: %w", credErr)
+		return fmt.Errorf("get the server's process ID: %w", credErr)
 	}
 	if t.pid != 0 && t.pid != cred.Pid {
 		return fmt.Errorf("process %d listens instead of %d: %w", cred.Pid, t.pid, ErrServerGone)
@@ -158,7 +158,7 @@ func (t *Tail) inspect(ctx context.Context, c *client.Conn) (*gtid.Set, error) {
 	}
 	lacks := t.before.Minus(executed)
 	if !lacks.Empty() {
-		return nil, fmt.Errorf("%w: it lacks %s of the log and would use these GTIDs again", ErrUnsuitableMaster, lacks.Abbreviated())
+		return nil, fmt.Errorf("%w: it lacks %s from the log and would reuse these GTIDs", ErrUnsuitableMaster, lacks.Abbreviated())
 	}
 	return executed, t.proposeEmpty(harmless)
 }

@@ -95,7 +95,7 @@ func (s *stream) readTxnEvent(h binlog.Header) error {
 		return s.heartbeat(h)
 	}
 	if uint64(h.Size) > s.left {
-		return fmt.Errorf("read dump: %w: %v event of %d bytes at %s:%d, only %d are left of transaction %v",
+		return fmt.Errorf("read dump: %w: %v event of %d bytes at %s:%d, but only %d bytes remain in transaction %v",
 			ErrUnsuitableMaster, h.Type, h.Size, s.file, h.LogPos, s.left, s.txn.GTID)
 	}
 	switch {

@@ -330,7 +330,7 @@ func (d *dump) sendChunks(t entry.Txn) error {
 	if t.Size <= maxRewriteSize {
 		all := make([]byte, t.Size)
 		if _, err := io.ReadFull(c, all[copy(all, events):]); err != nil {
-			return fmt.Errorf("gather transaction: %w", err)
+			return fmt.Errorf("assemble transaction: %w", err)
 		}
 		events = d.rewriteCascades(all)
 	}

@@ -61,7 +61,7 @@ func TestRelayWithRealServers(t *testing.T) {
 		{"TailReconnects", func(t *testing.T) { tailReconnects(t, r) }},
 		{"LargeTransactions", func(t *testing.T) { largeTransactions(t, r, follower) }},
 		{"DroppedRoutines", func(t *testing.T) { droppedRoutines(t, r) }},
-		{"CharactersOfClients", func(t *testing.T) { clientCharacterSets(t, r, follower) }},
+		{"ClientCharacterSets", func(t *testing.T) { clientCharacterSets(t, r, follower) }},
 		{"RareCharacterSets", func(t *testing.T) { rareCharacterSets(t, r, follower) }},
 		{"CreateTableAsSelect", func(t *testing.T) { createTableAsSelect(t, r, follower) }},
 		{"XAWithoutRows", func(t *testing.T) { xaWithoutRows(t, r, follower) }},
@@ -75,8 +75,8 @@ func TestRelayWithRealServers(t *testing.T) {
 		{"FollowerResumes", func(t *testing.T) { followerResumes(t, r, follower, source) }},
 		{"DivergedFollower", func(t *testing.T) { divergedFollower(t, r, plain, addr, refused) }},
 		{"UnfitMaster", func(t *testing.T) { unfitMaster(t, r, plain) }},
-		{"TailNamesItsEnd", func(t *testing.T) { tailReportsStopReason(t, r) }},
-		{"MasterAgain", func(t *testing.T) { repeatedPromotion(t, r) }},
+		{"TailReportsStopReason", func(t *testing.T) { tailReportsStopReason(t, r) }},
+		{"RepeatedPromotion", func(t *testing.T) { repeatedPromotion(t, r) }},
 		{"DeposedTail", func(t *testing.T) { deposedTail(t, r) }},
 	} {
 		if !t.Run(part.name, func(t *testing.T) {

@@ -24,7 +24,7 @@ import (
 var (
 	// ErrNotChosen means that a value was rejected or its outcome is unknown, because this node is
 	// no longer the leader. Pending commits stay blocked.
-	ErrNotChosen = errors.New("value not known to be chosen")
+	ErrNotChosen = errors.New("the value is not known to be chosen")
 	// ErrServerGone means that the server process is unreachable or has been replaced. Its pending
 	// commits are not acknowledged.
 	ErrServerGone = errors.New("server process has exited")

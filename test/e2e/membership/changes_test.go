@@ -22,7 +22,7 @@ import (
 func checkCloned(t *testing.T, n *drill.Node) {
 	t.Helper()
 	b, err := os.ReadFile(n.Log())
-	if err != nil || !strings.Contains(string(b), "copy complete") || !strings.Contains(string(b), "node is restored") {
+	if err != nil || !strings.Contains(string(b), "clone complete") || !strings.Contains(string(b), "node is restored") {
 		t.Errorf("node %d was not cloned: %v\n%s", n.ID, err, b)
 	}
 }

@@ -166,7 +166,7 @@ func logCloneFailures(t *testing.T, n *drill.Node) {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(string(b)) {
-		if strings.Contains(line, "fetch_copy") || strings.Contains(line, "copy interrupted") {
+		if strings.Contains(line, "fetch_copy") || strings.Contains(line, "clone interrupted") {
 			t.Log(strings.TrimSpace(line))
 		}
 	}

@@ -89,7 +89,7 @@ func TestInterruptedCloneRestarts(t *testing.T) {
 	if err := recipient.Start(); err != nil {
 		t.Fatal(err)
 	}
-	fixture.AwaitRebuilt(t, "copy interrupted three times", recipient, 1)
+	fixture.AwaitRebuilt(t, "clone interrupted three times", recipient, 1)
 	awaitRemoved(t, ctx, filepath.Join(recipient.Dir(), "mysqld", "data.old"))
 	if _, err := os.Stat(filepath.Join(recipient.Dir(), "mysqld", "data.copy")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a partial clone remains: %v", err)

@@ -111,7 +111,7 @@ func killDuringRepair(t *testing.T, c *drill.Cluster, ctx context.Context, m *dr
 		_, _ = c.Run(ctx, "audit", "now", "--addr", m.Admin) // the command ends when the master is killed
 	}()
 	for _, n := range repaired {
-		awaitLogLine(t, n, "rows taken from the master")
+		awaitLogLine(t, n, "rows copied from the master")
 	}
 	if err := m.KillAll(); err != nil {
 		t.Fatal(err)

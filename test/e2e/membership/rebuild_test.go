@@ -97,7 +97,7 @@ func TestBothFollowersAreRebuilt(t *testing.T) {
 	}
 	err = drill.Eventually(fixture.Timeout(t, 20*time.Second), func() error {
 		for _, n := range []*drill.Node{a, b} {
-			if text, err := os.ReadFile(n.Log()); err == nil && strings.Contains(string(text), `"copy begins"`) {
+			if text, err := os.ReadFile(n.Log()); err == nil && strings.Contains(string(text), `"clone started"`) {
 				return nil
 			}
 		}

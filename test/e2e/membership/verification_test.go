@@ -43,15 +43,15 @@ func TestCloneOfCorruptMemberIsRepaired(t *testing.T) {
 		fixture.AwaitRebuilt(t, "data of a damaged member", recipient, try)
 		// Retry if the node cloned the master instead of the corrupt follower. That happens on a
 		// very busy machine, when the follower does not respond in time.
-		if b, err := os.ReadFile(recipient.Log()); err == nil && strings.Contains(string(b), "rows taken from the master") || try == 3 {
+		if b, err := os.ReadFile(recipient.Log()); err == nil && strings.Contains(string(b), "rows copied from the master") || try == 3 {
 			break
 		}
 	}
 	if n := shown(); n > 0 {
 		t.Errorf("the damaged row was shown %d times", n)
 	}
-	awaitLogLine(t, recipient, "rows taken from the master", "shop.items")
-	awaitLogLine(t, donor, "rows taken from the master", "shop.items")
+	awaitLogLine(t, recipient, "rows copied from the master", "shop.items")
+	awaitLogLine(t, donor, "rows copied from the master", "shop.items")
 	fixture.VerifyWorkload(t, c, w)
 	for _, n := range c.Nodes {
 		if err := fixture.CheckValue(c, n, "SELECT v FROM shop.items WHERE id = 2", "2"); err != nil {
@@ -210,7 +210,7 @@ func TestNewNodeChoosesFasterWayToCatchUp(t *testing.T) {
 	fixture.AwaitMembers(t, c, voters(1, 2, 3))
 	awaitLogLine(t, quick, "choosing between log and clone", "state=log")
 	awaitLogLine(t, quick, "is a voter of cluster") // the join command prints this line
-	if b, err := os.ReadFile(quick.Log()); err != nil || strings.Contains(string(b), "copy begins") {
+	if b, err := os.ReadFile(quick.Log()); err != nil || strings.Contains(string(b), "clone started") {
 		t.Errorf("the node cloned although replaying the log is faster: %v", err)
 	}
 	fixture.VerifyWorkload(t, c, w)

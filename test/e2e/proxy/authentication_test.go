@@ -98,7 +98,7 @@ func TestClientAuthenticationOnAllPorts(t *testing.T) {
 	n := fixture.OtherNode(c, master)
 	fixture.RestartWithDamage(t, n, fixture.OverwriteSystemTablespace)
 	fixture.AwaitRebuilt(t, "data damaged", n, 1)
-	if b, err := os.ReadFile(n.Log()); err != nil || !bytes.Contains(b, []byte(`"copy complete"`)) {
+	if b, err := os.ReadFile(n.Log()); err != nil || !bytes.Contains(b, []byte(`"clone complete"`)) {
 		t.Errorf("node %d was not cloned: %v", n.ID, err)
 	}
 	fixture.RequireConverged(t, c)

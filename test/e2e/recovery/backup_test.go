@@ -81,9 +81,9 @@ func restoreTable(t *testing.T, s *fixture.Backup) {
 	}
 }
 
-// awaitTrialRestore waits until a member has run a trial restore after the given time, and returns
-// its result. In a trial restore, the member restores the newest backup to verify it.
-func awaitTrialRestore(t *testing.T, s *fixture.Backup, since time.Time) api.BackupTrial {
+// awaitTestRestore waits until a member has run a test restore after the given time, and returns
+// its result. In a test restore, the member restores the newest backup to verify it.
+func awaitTestRestore(t *testing.T, s *fixture.Backup, since time.Time) api.BackupTrial {
 	t.Helper()
 	var trial api.BackupTrial
 	err := drill.Eventually(fixture.Timeout(t, 3*time.Minute), func() error {
@@ -97,7 +97,7 @@ func awaitTrialRestore(t *testing.T, s *fixture.Backup, since time.Time) api.Bac
 				return nil
 			}
 		}
-		return errors.New("no trial restore has run")
+		return errors.New("no test restore has run")
 	})
 	if err != nil {
 		out, _ := s.Cluster.Run(context.Background(), "status")
@@ -106,8 +106,8 @@ func awaitTrialRestore(t *testing.T, s *fixture.Backup, since time.Time) api.Bac
 	return trial
 }
 
-// verifyCorruptBackup corrupts one byte of the newest full backup. A trial restore must detect the
-// corruption, and the next full backup must pass its trial restore.
+// verifyCorruptBackup corrupts one byte of the newest full backup. A test restore must detect the
+// corruption, and the next full backup must pass its test restore.
 func verifyCorruptBackup(t *testing.T, s *fixture.Backup) {
 	t.Helper()
 	if out, err := s.Cluster.Run(fixture.Timeout(t, 5*time.Minute), "backup", "verify", "--wait"); err != nil {
@@ -127,16 +127,16 @@ func verifyCorruptBackup(t *testing.T, s *fixture.Backup) {
 	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 4 {
 		t.Fatalf("verify --wait with a damaged backup: %v\n%s", err, out)
 	}
-	if trial := awaitTrialRestore(t, s, since); !strings.Contains(string(trial.Defect), archive.ErrDamaged.Error()) {
-		t.Errorf("the trial restore did not detect the corruption: %+v", trial)
+	if trial := awaitTestRestore(t, s, since); !strings.Contains(string(trial.Defect), archive.ErrDamaged.Error()) {
+		t.Errorf("the test restore did not detect the corruption: %+v", trial)
 	}
 	out, _ = s.Cluster.Run(fixture.Timeout(t, time.Minute), "backup", "list")
 	if !strings.Contains(out, archive.ErrDamaged.Error()) {
-		t.Errorf("the list does not show the failed trial restore:\n%s", out)
+		t.Errorf("the list does not show the failed test restore:\n%s", out)
 	}
 	found := time.Now()
-	if trial := awaitTrialRestore(t, s, found); trial.Defect != "" {
-		t.Errorf("the trial restore of the new backup failed: %+v", trial)
+	if trial := awaitTestRestore(t, s, found); trial.Defect != "" {
+		t.Errorf("the test restore of the new backup failed: %+v", trial)
 	}
 	for _, n := range s.Cluster.Nodes {
 		if left, err := filepath.Glob(filepath.Join(filepath.Dir(n.Config()), "*", "trial")); err != nil || len(left) > 0 {

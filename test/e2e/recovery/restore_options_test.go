@@ -25,7 +25,7 @@ func TestRestoreReplaysWithOptionsOfMaster(t *testing.T) {
 	fixture.MustRun(t, ctx, old, "config", "set", "engine.time_zone", "America/New_York", "mysqld.innodb_ft_min_token_size", "2",
 		"mysqld.collation_server", "latin1_german2_ci", "mysqld.character_set_server", "latin1",
 		"mysqld.lc_time_names", "de_DE", "mysqld.default_time_zone", "+02:00",
-		"backup.verify", "0s", // after a restart, a trial restore would need a second full backup
+		"backup.verify", "0s", // after a restart, a test restore would need a second full backup
 		"audit.enabled", "false") // a repair would hide a difference
 	switchover()
 	fixture.NoError(t, old.Exec(ctx, "SET GLOBAL collation_server = DEFAULT, lc_time_names = DEFAULT, time_zone = DEFAULT"))

@@ -385,5 +385,5 @@ func clonedSince(t *testing.T, n *drill.Node, offset int64) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return strings.Contains(string(b[min(offset, int64(len(b))):]), "copy begins")
+	return strings.Contains(string(b[min(offset, int64(len(b))):]), "clone started")
 }

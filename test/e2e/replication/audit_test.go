@@ -81,7 +81,7 @@ func TestAudit(t *testing.T) {
 	awaitAuditEvent(t, c, m, events.Diverged, accounts, true)
 	fixture.VerifyWorkload(t, c, w)
 	requireCleanAudit(t, c, ctx)
-	if _, err := os.Stat(filepath.Join(fixture.MysqldDir(rows), "data.old")); err == nil || strings.Contains(rows.LogTail(), "copy begins") {
+	if _, err := os.Stat(filepath.Join(fixture.MysqldDir(rows), "data.old")); err == nil || strings.Contains(rows.LogTail(), "clone started") {
 		t.Errorf("a node was rebuilt because of a single row: %v", err)
 	}
 }
