@@ -57,9 +57,10 @@ root runs the node as the service user.`,
 
 func (o *joinOptions) run(ctx context.Context, io stdio) error {
 	if program, err := os.Executable(); err == nil && !o.prepare {
-		// Set the timer slack now, because proc.RaiseTimerSlack does that by re-executing this command. A
-		// later re-execution would repeat the join after the single-use token has been spent. An
-		// error is ignored here: the function serve calls proc.RaiseTimerSlack again and logs the error.
+		// Set the timer slack now, because proc.RaiseTimerSlack does that by re-executing this
+		// command. A later re-execution would repeat the join after the single-use token has been
+		// spent. An error is ignored here: the function serve calls proc.RaiseTimerSlack again and
+		// logs the error.
 		_ = proc.RaiseTimerSlack(program)
 	}
 	cfg, err := o.Prepare(ctx)

@@ -229,7 +229,8 @@ func (a *Agent) buildProxy() (*gates, error) {
 		lease: a.group.LeaseValid, term: func() paxos.Ballot { return a.group.Leader().Term }, serves: a.frontend.writeCACertificate}
 	po := proxy.Options{
 		Socket: a.db.Socket(), Gate: g.allows, Key: serverKey(filepath.Join(filepath.Dir(a.db.Socket()), "data", "private_key.pem")),
-		SigningKeyFor: a.frontend.proofFor, VerificationKeysOf: a.frontend.proofsOf, Node: uint64(a.cfg.Node.ID), HoldLimit: time.Duration(a.cfg.Proxy.ConnectTimeout),
+		SigningKeyFor: a.frontend.proofFor, VerificationKeysOf: a.frontend.proofsOf,
+		Node: uint64(a.cfg.Node.ID), HoldLimit: time.Duration(a.cfg.Proxy.ConnectTimeout),
 		MaxSessions: a.cfg.Proxy.MaxConnections, ServerSessions: a.db.Options.ClientLimit, Logger: a.component("proxy"),
 		SpareSessions: mysqld.SpareConnections, MayUseSpare: a.mayUseSpare, SetGlobals: a.setGlobals,
 	}
@@ -282,11 +283,11 @@ func (a *Agent) buildControlLoop(g *gates) {
 		AwaitCatchUp: func(ctx context.Context, next paxos.NodeID) bool {
 			return a.intake.AwaitCatchUp(ctx, func(ctx context.Context) error { return a.progress.await(ctx, next, a.group.Chosen()) })
 		},
-		Veto:    func(to paxos.NodeID) decide.Problem { return a.switchovers.objection(to) },
+		Veto:         func(to paxos.NodeID) decide.Problem { return a.switchovers.objection(to) },
 		AwaitApplied: a.progress.await, StartupPosition: a.caughtUp, DiskFull: a.host.DiskFull, Removed: a.peers.Removed, Wanted: a.pendingJoin.Role,
-		Rank:     a.rank,
-		FailoverBlocked:     func() bool { return a.settings.FailoverBlocked() },
-		ReadOnly: func() bool { return a.settings.ReadOnly() || a.retention.RefusesWrites() },
+		Rank:            a.rank,
+		FailoverBlocked: func() bool { return a.settings.FailoverBlocked() },
+		ReadOnly:        func() bool { return a.settings.ReadOnly() || a.retention.RefusesWrites() },
 		ExternalSource:  func() decide.ExternalSource { return upstream.Outside(a.journal.Journal) },
 		Busy: func() (time.Duration, bool) {
 			s, err := proc.StatOf(a.db.PID())

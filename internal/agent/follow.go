@@ -23,12 +23,14 @@ func newReplicator(a *Agent) *upstream.Replicator {
 		Self: a.cfg.Node.ID, Dir: a.cfg.Node.DataDir, UUID: deriveUUID(a.secret, "follower"), Log: a.intake, Journal: a.journal.Journal,
 		Peers: a.peers, Secret: a.secret, Server: a.db,
 		Audit: func() config.Audit { return a.settings.Now().Audit }, Leads: o.leads, Transfer: a.group.Transfer,
-		Behind: func() uint64 { return o.last().View.Engine.Behind }, Lag: lag, Expedite: a.db.WaitExecuted, Replicates: o.replicates, WhyNotPromotable: o.unfit,
+		Behind: func() uint64 { return o.last().View.Engine.Behind }, Lag: lag, Expedite: a.db.WaitExecuted,
+		Replicates: o.replicates, WhyNotPromotable: o.unfit,
 		Clients: func() upstream.Clients {
 			rw := a.proxy.Stats().RW
 			return upstream.Clients{Sessions: rw.Open + rw.Waiting, Bytes: rw.FromClient}
 		},
-		Change: a.settings.Change, CheckSupport: o.checkMembersSupportImport, IsOwnAddr: o.isMemberAddr, Record: a.events.Record, Logger: a.component("follower"),
+		Change: a.settings.Change, CheckSupport: o.checkMembersSupportImport, IsOwnAddr: o.isMemberAddr,
+		Record: a.events.Record, Logger: a.component("follower"),
 	})
 	a.db.retries = f.Retries
 	return f

@@ -253,9 +253,9 @@ func (d *frontend) authorityPath() string {
 	return filepath.Join(filepath.Dir(d.cfg.SocketPath()), "data", "ca.pem")
 }
 
-// writeCACertificate writes the cluster's CA certificate to ca.pem in mysqld's data directory, where
-// MySQL users expect it. An existing file is kept, unless a crash has truncated it or it belongs to
-// a previous cluster secret.
+// writeCACertificate writes the cluster's CA certificate to ca.pem in mysqld's data directory,
+// where MySQL users expect it. An existing file is kept, unless a crash has truncated it or it
+// belongs to a previous cluster secret.
 func (d *frontend) writeCACertificate() {
 	if d.ports == nil {
 		return

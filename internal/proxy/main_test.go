@@ -240,7 +240,8 @@ func openDB(tb testing.TB, addr, user string, change func(*mysql.Config)) *sql.D
 
 var hopSecret = []byte("the members' secret")
 
-// keysOfNodes returns an Options.VerificationKeysOf function that accepts the given keys from nodes 1 and 2.
+// keysOfNodes returns an Options.VerificationKeysOf function that accepts the given keys from nodes
+// 1 and 2.
 func keysOfNodes(keys ...[]byte) func(uint64) [][]byte {
 	return func(node uint64) [][]byte {
 		if node > 2 {

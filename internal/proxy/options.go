@@ -60,12 +60,12 @@ type Options struct {
 	// freshness.Unknown. It is called for each read on the read-only port, and must be cheap. If it is
 	// nil, the staleness is unknown.
 	Staleness func() time.Duration
-	// AwaitCompleteGTIDSet, if set, waits until a follower's GTID set has no gaps from batched apply. It is
-	// called before a statement that reads that set.
+	// AwaitCompleteGTIDSet, if set, waits until a follower's GTID set has no gaps from batched
+	// apply. It is called before a statement that reads that set.
 	AwaitCompleteGTIDSet func(ctx context.Context) error
-	// PublishGTIDsEagerly, if set, makes a follower add the GTIDs of each applied batch to its GTID set
-	// without delay. It is called before a statement that waits for that set. The returned function
-	// is called when the statement has ended.
+	// PublishGTIDsEagerly, if set, makes a follower add the GTIDs of each applied batch to its GTID
+	// set without delay. It is called before a statement that waits for that set. The returned
+	// function is called when the statement has ended.
 	PublishGTIDsEagerly func() (done func())
 	// DialServer connects to the local server in such a way that the server sees the client's own
 	// address. DialServer is used only if it is enabled with SetClientAddresses. Otherwise the
@@ -107,11 +107,11 @@ type Options struct {
 	ShownTables RowEditor
 	// SetGlobals, if set, handles an administrator's SET GLOBAL in place of the local server.
 	SetGlobals SetGlobals
-	// SigningKeyFor and VerificationKeysOf supply the keys that authenticate forwarded connections. SigningKeyFor
-	// returns the key that this node uses when it forwards to the member at addr. VerificationKeysOf returns
-	// the keys that this node accepts from the given member. The keys must not be used for anything
-	// else. Without keys, no member accepts forwarded connections.
-	SigningKeyFor func(addr string) []byte
+	// SigningKeyFor and VerificationKeysOf supply the keys that authenticate forwarded connections.
+	// SigningKeyFor returns the key that this node uses when it forwards to the member at addr.
+	// VerificationKeysOf returns the keys that this node accepts from the given member. The keys
+	// must not be used for anything else. Without keys, no member accepts forwarded connections.
+	SigningKeyFor      func(addr string) []byte
 	VerificationKeysOf func(node uint64) [][]byte
 	// Node is this node's ID, which is sent to the member that a connection is forwarded to.
 	Node uint64

@@ -7,9 +7,9 @@ type RouteKind uint8
 
 // The kinds of routes.
 const (
-	RouteNone    RouteKind = iota // no target at present
-	RouteLocal                    // to the local server
-	RouteRemote                   // to the same port of another member
+	RouteNone     RouteKind = iota // no target at present
+	RouteLocal                     // to the local server
+	RouteRemote                    // to the same port of another member
 	RouteExternal                  // to a server outside the cluster; the proxy does not parse the traffic
 )
 

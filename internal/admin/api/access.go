@@ -7,18 +7,18 @@ type Access int
 
 // The access levels. A client certificate issued by the cluster grants the highest level.
 const (
-	AccessOpen    Access = iota // needs no authentication
-	AccessViewer                  // read-only requests
+	AccessOpen     Access = iota // needs no authentication
+	AccessViewer                 // read-only requests
 	AccessOperator               // also operational changes, but no membership changes
-	AccessAdmin               // all requests, including membership changes
+	AccessAdmin                  // all requests, including membership changes
 )
 
 // accessRoles lists the two names of each role. The display name is shown to users. The stored name
 // is the only one that releases before 1.0 know. Both names are accepted as input.
 var accessRoles = map[Access]struct{ name, stored string }{
-	AccessViewer:    {"viewer", "look"},
+	AccessViewer:   {"viewer", "look"},
 	AccessOperator: {"operator", "operate"},
-	AccessAdmin: {"admin", "members"},
+	AccessAdmin:    {"admin", "members"},
 }
 
 // AccessOf returns the access level of a token role, given either of its names. It returns

@@ -117,8 +117,8 @@ func (p Chunk) String() string {
 // comparison by writing the Round to the log, and each member reads the chunks as of that log
 // position.
 type Round struct {
-	ID    string `json:"id"`    // random, chosen by the leader
-	Pass  uint64 `json:"pass"`  // sequence number of the leader's pass
+	ID      string `json:"id"`    // random, chosen by the leader
+	Pass    uint64 `json:"pass"`  // sequence number of the leader's pass
 	Confirm bool   `json:"check"` // the round is a second comparison of chunks that differed
 	// Repair makes members copy the master's rows where their own rows differ. A member whose
 	// release does not support repairs only computes the checksums.
@@ -209,8 +209,8 @@ func (s Sum) Why(p Chunk) string {
 //
 // The field Named lets the master tell which account or schema object differs. It maps an index in
 // Round.Chunks to one checksum per account or object, sorted by name. It is set only when chunks
-// that differed are compared again (Round.Confirm), and only for chunks whose Rule is set. Lists that
-// exceed the size limit are omitted.
+// that differed are compared again (Round.Confirm), and only for chunks whose Rule is set. Lists
+// that exceed the size limit are omitted.
 type Result struct {
 	Node  paxos.NodeID    `json:"node"`
 	Sums  []Sum           `json:"sums"`

@@ -81,9 +81,9 @@ func expressions(d table.Definition) string {
 	return fmt.Sprintf("%s/unquoted %08x", d.Version, crc32.ChecksumIEEE(text))
 }
 
-// ChunkChecksum computes the checksum of a chunk of ordinary table rows. If the server rejects the query,
-// usually because of DDL since the snapshot, ChunkChecksum returns an unknown checksum rather than an
-// error.
+// ChunkChecksum computes the checksum of a chunk of ordinary table rows. If the server rejects the
+// query, usually because of DDL since the snapshot, ChunkChecksum returns an unknown checksum
+// rather than an error.
 func ChunkChecksum(ctx context.Context, s Session, p Chunk) (Sum, error) {
 	return (&reader{Session: s}).sum(ctx, p)
 }

@@ -96,8 +96,8 @@ func (e *Eligibility) withdraw(ctx context.Context, list ...finding) error {
 	return e.a.o.Enforce(ctx)
 }
 
-// MarkUnverified durably records that any table of this member may differ from the master's, and takes
-// the member out of service.
+// MarkUnverified durably records that any table of this member may differ from the master's, and
+// takes the member out of service.
 func (e *Eligibility) MarkUnverified(ctx context.Context, reason string) error {
 	return e.withdraw(ctx, finding{Table: allTables, Reason: reason})
 }

@@ -36,7 +36,8 @@ const verifyRetries = 3
 // object definitions.
 func verifyLimit(from *Cursor) time.Duration { return 2 * roundLimit(from == nil || from.Large) }
 
-// VerifyRequest asks the master to compare the next rows of the requesting member with its own rows.
+// VerifyRequest asks the master to compare the next rows of the requesting member with its own
+// rows.
 type VerifyRequest struct {
 	From *Cursor `json:"from,omitempty"` // where to continue; nil starts at the beginning
 	// Recheck, if set, names a table that has differed before. The master then compares that table
@@ -46,8 +47,8 @@ type VerifyRequest struct {
 
 // VerifyAnswer is the response to a VerifyRequest.
 type VerifyAnswer struct {
-	Next  *Cursor `json:"next,omitempty"` // nil when all rows have been compared
-	Rows  uint64  `json:"rows"`           // rows compared in this round
+	Next          *Cursor `json:"next,omitempty"` // nil when all rows have been compared
+	Rows          uint64  `json:"rows"`           // rows compared in this round
 	EstimatedRows int64   `json:"about"`          // estimated total rows; set only for the first request
 	// Tables is the number of completed tables, out of TablesTotal.
 	Tables      int `json:"tables,omitempty"`

@@ -63,8 +63,8 @@ func (c *Control) PreferCopy(data int, reason string) {
 	c.l.post(func() { c.l.data.prefer(data, reason) })
 }
 
-// MarkUnverified marks the data of a joining node as unverified, so that it will be compared with another
-// member's data.
+// MarkUnverified marks the data of a joining node as unverified, so that it will be compared with
+// another member's data.
 func (c *Control) MarkUnverified() { c.l.post(func() { c.l.data.distrust() }) }
 
 // Verified tells the control loop that this node's data matches the master's. The first argument is

@@ -216,8 +216,8 @@ func (w *fakeEnv) WaitExecuted(ctx context.Context, _ *gtid.Set) error {
 	return ctx.Err()
 }
 
-// approach fakes Options.AwaitCatchUp, the wait for a switchover's target to catch up. It returns at
-// once, unless the test has told it to block. The call is not added to the list of recorded
+// approach fakes Options.AwaitCatchUp, the wait for a switchover's target to catch up. It returns
+// at once, unless the test has told it to block. The call is not added to the list of recorded
 // actions.
 func (w *fakeEnv) approach(ctx context.Context, _ paxos.NodeID) bool {
 	w.mu.Lock()

@@ -148,31 +148,31 @@ type Findings interface {
 
 // Options holds the loop's dependencies. A field may be nil only if its comment says so.
 type Options struct {
-	Self      paxos.NodeID
-	Consensus Consensus
-	Journal   Journal
-	Server    Server
-	Tail      Tail
-	Gate      Gate
-	Restorer  Restorer
-	Peers     *peers.Table
-	HealthChecks  HealthChecks // may be nil
-	Findings  Findings // may be nil
-	Reporter  Reporter
-	Logger    *slog.Logger
+	Self         paxos.NodeID
+	Consensus    Consensus
+	Journal      Journal
+	Server       Server
+	Tail         Tail
+	Gate         Gate
+	Restorer     Restorer
+	Peers        *peers.Table
+	HealthChecks HealthChecks // may be nil
+	Findings     Findings     // may be nil
+	Reporter     Reporter
+	Logger       *slog.Logger
 
 	// AwaitCatchUp waits until the target of a switchover has applied most of its backlog, while
-	// clients continue to write. It returns false if the target is too far behind. If AwaitCatchUp is
-	// nil, this step of a switchover is skipped.
+	// clients continue to write. It returns false if the target is too far behind. If AwaitCatchUp
+	// is nil, this step of a switchover is skipped.
 	AwaitCatchUp func(ctx context.Context, to paxos.NodeID) (near bool)
 	// Veto is called during a planned switchover, once the server is read-only. It returns a
 	// reason to abandon the switchover, or the zero Problem. It must not block. May be nil.
 	Veto func(to paxos.NodeID) decide.Problem
 	// AwaitApplied blocks until a member has applied the log through the given position.
 	AwaitApplied func(ctx context.Context, to paxos.NodeID, through paxos.Instance) error
-	// StartupPosition returns a log position at or after everything that was committed before this node
-	// started. It returns false if that position is not known yet. Until the log has been read that
-	// far, a legitimate transaction of the server could be mistaken for an errant one.
+	// StartupPosition returns a log position at or after everything that was committed before this
+	// node started. It returns false if that position is not known yet. Until the log has been read
+	// that far, a legitimate transaction of the server could be mistaken for an errant one.
 	StartupPosition func() (paxos.Instance, bool)
 	// DiskFull reports whether the log is waiting for disk space. May be nil.
 	DiskFull func() bool
@@ -186,14 +186,14 @@ type Options struct {
 	// Rank returns a member's position in the operator's preference for the master; 0 is the most
 	// preferred. Nil means no preference.
 	Rank func(paxos.NodeID) int
-	// FailoverBlocked reports whether this node must not take over, because an operator has paused failover
-	// and another member is the master. May be nil.
+	// FailoverBlocked reports whether this node must not take over, because an operator has paused
+	// failover and another member is the master. May be nil.
 	FailoverBlocked func() bool
 	// ReadOnly reports whether the cluster must refuse writes, either because it lacks disk space
 	// or because it is in read-only mode. The mode comes from the log as read so far. May be nil.
 	ReadOnly func() bool
-	// ExternalSource returns the state of replication from an external server, as far as the log has been
-	// read. May be nil.
+	// ExternalSource returns the state of replication from an external server, as far as the log
+	// has been read. May be nil.
 	ExternalSource func() decide.ExternalSource
 	// Removed reports whether the other members say that this node was removed while it was down.
 	// May be nil.

@@ -24,9 +24,9 @@ type Reporter struct {
 	Commit func(f func(gtid.GTID))
 	// SetMaster records that this node has become, or has ceased to be, the master of an epoch.
 	SetMaster func(epoch uint64, open bool)
-	// ResolveInDoubt determines which in-doubt transactions of a crashed or killed mysqld were committed in
-	// the replicated log. The parameter engine is the server's current GTID set, or nil if it is
-	// unknown.
+	// ResolveInDoubt determines which in-doubt transactions of a crashed or killed mysqld were
+	// committed in the replicated log. The parameter engine is the server's current GTID set, or
+	// nil if it is unknown.
 	ResolveInDoubt func(newest uint64, through paxos.Instance, log, engine *gtid.Set)
 }
 
@@ -193,8 +193,9 @@ func (r *reports) unable(h *healthState, epoch uint64) {
 	r.unfit = names
 }
 
-// judge determines, through Reporter.ResolveInDoubt, which in-doubt transactions of a crashed or killed
-// mysqld were committed. The parameter engine is the server's GTID set, or nil if it is unknown.
+// judge determines, through Reporter.ResolveInDoubt, which in-doubt transactions of a crashed or
+// killed mysqld were committed. The parameter engine is the server's GTID set, or nil if it is
+// unknown.
 func (r *reports) judge(j Journal, engine *gtid.Set) {
 	if r.to.ResolveInDoubt == nil {
 		return

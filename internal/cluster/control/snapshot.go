@@ -93,8 +93,8 @@ func (s *Snapshot) Repairing() bool {
 	return s.View.Rebuild.Differs != "" && !s.Unverified && s.Intact() && s.View.Engine.Replica == decide.ReplicaRunning
 }
 
-// Deprioritized reports whether this node has a lower election priority, because of unverified data or a
-// health problem.
+// Deprioritized reports whether this node has a lower election priority, because of unverified data
+// or a health problem.
 func (s *Snapshot) Deprioritized() bool {
 	return s.Unverified || slices.ContainsFunc(s.View.Health, func(p decide.Problem) bool { return p.Deprioritized })
 }

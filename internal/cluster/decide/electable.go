@@ -13,8 +13,8 @@ import (
 // wait, or the cluster would have no master until that period is over.
 
 // electableIn returns how long it will be until the target of a switchover can be elected. A member
-// that has restarted stays out of elections for a while (Peer.ElectableIn). That period must be over for
-// the target and for a majority of the voters.
+// that has restarted stays out of elections for a while (Peer.ElectableIn). That period must be
+// over for the target and for a majority of the voters.
 func (v *View) electableIn(target Peer) time.Duration {
 	voters, waits := 1, []time.Duration{0} // the leader itself
 	for _, p := range v.Peers {

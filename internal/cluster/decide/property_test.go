@@ -23,8 +23,8 @@ func left(t *rapid.T, name string) time.Duration {
 func anyView(t *rapid.T) View {
 	v := View{
 		Self: 1, Member: yes(t, "member"), Role: pick[paxos.Role](t, "role", 3) + 1,
-		ExternalSource:  rapid.SampledFrom([]ExternalSource{OutsideNone, OutsideNone, ExternalReplicating, OutsideCutover}).Draw(t, "outside"),
-		ReadOnly: yes(t, "read-only"),
+		ExternalSource: rapid.SampledFrom([]ExternalSource{OutsideNone, OutsideNone, ExternalReplicating, OutsideCutover}).Draw(t, "outside"),
+		ReadOnly:       yes(t, "read-only"),
 		Lead: Lead{
 			Leader: paxos.NodeID(rapid.IntRange(0, 3).Draw(t, "leader")),
 			Ready:  yes(t, "ready"), Lease: yes(t, "lease"), Lapsed: left(t, "lapsed"),

@@ -20,8 +20,8 @@ type View struct {
 	// Rank is this node's position in the operator's preference for the master; 0 is the most
 	// preferred.
 	Rank int
-	// FailoverBlocked is set if this node must not take over, because an operator has paused failover and
-	// another member is the master.
+	// FailoverBlocked is set if this node must not take over, because an operator has paused
+	// failover and another member is the master.
 	FailoverBlocked bool
 
 	// ExternalSource is the state of replication from an external server, according to the log.
@@ -71,9 +71,9 @@ type ExternalSource uint8
 
 // The states of replication from an external server.
 const (
-	OutsideNone     ExternalSource = iota // there is no external source
-	ExternalReplicating                // the read-write port forwards to the external source
-	OutsideCutover                 // the cluster is about to take over from the external source; no writes are accepted
+	OutsideNone         ExternalSource = iota // there is no external source
+	ExternalReplicating                       // the read-write port forwards to the external source
+	OutsideCutover                            // the cluster is about to take over from the external source; no writes are accepted
 )
 
 // Lead is this node's view of the leadership, according to the consensus layer.
@@ -276,8 +276,8 @@ const (
 
 // Candidacy is whether, and after what delay, a node stands for election.
 type Candidacy struct {
-	Electable  bool
-	Delay time.Duration
+	Electable bool
+	Delay     time.Duration
 }
 
 // RouteKind is where new sessions of the read-write port go.
@@ -285,9 +285,9 @@ type RouteKind uint8
 
 // The routes of the read-write port.
 const (
-	RouteNone    RouteKind = iota // no master is known: sessions wait, then are refused
-	RouteLocal                    // to the local server
-	RouteRemote                   // to the read-write port of the member in Route.Node
+	RouteNone     RouteKind = iota // no master is known: sessions wait, then are refused
+	RouteLocal                     // to the local server
+	RouteRemote                    // to the read-write port of the member in Route.Node
 	RouteExternal                  // to the external source server
 )
 
@@ -307,14 +307,14 @@ type Failure struct {
 
 // Peer is another member's state, according to its last announcement.
 type Peer struct {
-	ID     paxos.NodeID
-	Role   paxos.Role
-	Alive  bool // the peer has announced itself recently
-	Electable   bool // the peer's server is healthy
-	Deprioritized   bool // the peer is deprioritized: it leads only if no other member can
-	Gate   bool // the peer admits clients as the master
-	Rank   int  // see View.Rank
-	Behind uint64
+	ID            paxos.NodeID
+	Role          paxos.Role
+	Alive         bool // the peer has announced itself recently
+	Electable     bool // the peer's server is healthy
+	Deprioritized bool // the peer is deprioritized: it leads only if no other member can
+	Gate          bool // the peer admits clients as the master
+	Rank          int  // see View.Rank
+	Behind        uint64
 	// Near is set if the peer's lag in seconds is low, regardless of the number of transactions in
 	// its backlog. Under full load, even a short lag amounts to many transactions.
 	Near bool
@@ -354,9 +354,9 @@ type Problem struct {
 	Hint   string
 	// Severe is set if the problem makes the node unable to lead.
 	Severe bool
-	// Deprioritized is set if the problem lowers the node's priority, so that it leads only if no other
-	// member can. If Yield is also set and the node is the leader, it transfers leadership to a
-	// member with normal priority.
+	// Deprioritized is set if the problem lowers the node's priority, so that it leads only if no
+	// other member can. If Yield is also set and the node is the leader, it transfers leadership to
+	// a member with normal priority.
 	Deprioritized, Yield bool
 }
 

@@ -10,10 +10,10 @@ import (
 // is barely more than a network round trip.
 const approachNear = 20 * time.Millisecond
 
-// AwaitCatchUp throttles writes so that the target of a switchover can catch up while clients continue
-// to write. This shortens the time for which the switchover later stops writes. Writes are limited
-// to half of the member's apply rate. While that rate is unknown, they are limited to a quarter of
-// the previous write rate.
+// AwaitCatchUp throttles writes so that the target of a switchover can catch up while clients
+// continue to write. This shortens the time for which the switchover later stops writes. Writes are
+// limited to half of the member's apply rate. While that rate is unknown, they are limited to a
+// quarter of the previous write rate.
 //
 // Each call of executed must block until the member has applied everything that was in the log when
 // the call began.

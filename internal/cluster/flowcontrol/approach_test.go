@@ -104,8 +104,8 @@ func TestSwitchoverTargetCatchesUpUnderLoad(t *testing.T) {
 	}
 }
 
-// AwaitCatchUp waits for the target of a switchover to catch up. After a timeout, it reports failure
-// only if the target has not even applied the backlog that it had at the start.
+// AwaitCatchUp waits for the target of a switchover to catch up. After a timeout, it reports
+// failure only if the target has not even applied the backlog that it had at the start.
 func TestCatchUpTimeoutFailsOnlyIfInitialBacklogRemains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if near, took, _, _ := approached(t, 2e6, 1e6, time.Second); near || took != time.Second {
@@ -119,8 +119,8 @@ func TestCatchUpTimeoutFailsOnlyIfInitialBacklogRemains(t *testing.T) {
 	})
 }
 
-// A delayed transaction proceeds as soon as AwaitCatchUp returns. Later transactions are still subject
-// to the regular rate limit.
+// A delayed transaction proceeds as soon as AwaitCatchUp returns. Later transactions are still
+// subject to the regular rate limit.
 func TestCommitsResumeAfterSwitchoverTargetCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := &executor{speed: 1e6, at: time.Now()}

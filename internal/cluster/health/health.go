@@ -108,8 +108,8 @@ func (a *age) update(w *watch, passed time.Duration) time.Duration {
 	return a.time
 }
 
-// Problems returns the current health problems. Its argument is the time since the previous call. Only
-// one goroutine may call it.
+// Problems returns the current health problems. Its argument is the time since the previous call.
+// Only one goroutine may call it.
 func (c *Checks) Problems(passed time.Duration) []decide.Problem {
 	var ps []decide.Problem
 	stalled := func(name string, d time.Duration, what, hint string) {

@@ -247,9 +247,9 @@ func (k *Keys) acceptedSecrets() []string {
 // Secrets returns the fingerprints of the secrets that this node uses; see api.MemberStatus.
 func (k *Keys) Secrets() []string { return fingerprintsOf(k.o.Secret).list() }
 
-// SigningKeyFor returns a key that only members can derive, with which this node proves its membership
-// to member id. The key is derived from the cluster secret or, if a former member knows that
-// secret, from the two nodes' own keys. The label names the key's purpose.
+// SigningKeyFor returns a key that only members can derive, with which this node proves its
+// membership to member id. The key is derived from the cluster secret or, if a former member knows
+// that secret, from the two nodes' own keys. The label names the key's purpose.
 func (k *Keys) SigningKeyFor(id paxos.NodeID, label string) []byte {
 	t := k.current()
 	if t.isCompromised(k.o.Secret.Fingerprint()) {
@@ -260,9 +260,9 @@ func (k *Keys) SigningKeyFor(id paxos.NodeID, label string) []byte {
 	return k.o.Secret.Derive(label)
 }
 
-// VerificationKeysOf returns the keys with which node id may prove to this node that it is a member; see
-// SigningKeyFor. They are derived from the cluster secrets or from the two nodes' own keys. A
-// compromised secret counts only for a member that has no registered key.
+// VerificationKeysOf returns the keys with which node id may prove to this node that it is a
+// member; see SigningKeyFor. They are derived from the cluster secrets or from the two nodes' own
+// keys. A compromised secret counts only for a member that has no registered key.
 func (k *Keys) VerificationKeysOf(id paxos.NodeID, label string) [][]byte {
 	t := k.current()
 	key, known := t.keys[id]

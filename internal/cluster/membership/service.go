@@ -15,8 +15,8 @@ import (
 
 // State describes the node's local data.
 type State struct {
-	State api.State
-	Empty bool // the node's server holds no transactions
+	State  api.State
+	Empty  bool // the node's server holds no transactions
 	Intact bool // neither the log nor the data needs a rebuild
 	// Near is set if the replication lag is at most peers.NearLag.
 	Near bool
@@ -29,8 +29,8 @@ type Node interface {
 	State() State
 	// Find looks up a member by name or ID. The empty string matches no member.
 	Find(who string) (paxos.NodeID, error)
-	// MarkUnverified marks the node's data as new and unverified, so that it is compared with another
-	// member's.
+	// MarkUnverified marks the node's data as new and unverified, so that it is compared with
+	// another member's.
 	MarkUnverified()
 	// HasClients reports whether the server has client accounts. CreateUser creates a client
 	// account.

@@ -34,9 +34,9 @@ const AnnouncedWithin = 2 * announceEvery
 // change. It is encoded as JSON because it is small, infrequent, and read by humans.
 type Announcement struct {
 	// Boot identifies the sender's process. Seq increases with every announcement of that process.
-	Boot string `json:"boot"`
-	Seq  uint64 `json:"seq"`
-	Electable bool   `json:"able"`           // the sender can stand for election
+	Boot          string `json:"boot"`
+	Seq           uint64 `json:"seq"`
+	Electable     bool   `json:"able"`           // the sender can stand for election
 	Deprioritized bool   `json:"wary,omitempty"` // the sender is deprioritized: it leads only if no other member can
 	// Unverified is set if the sender's data is new and not verified yet. Repairing is set if the
 	// sender is out of service until its rows have been repaired. Older releases omit both.
@@ -75,8 +75,8 @@ type Announcement struct {
 	// Pauses is set if the sender supports pausing failover: it does not take over while failover
 	// is paused.
 	Pauses bool `json:"pauses,omitempty"`
-	// ExternalReplication is set if the sender supports replication from an external server, during which no
-	// member accepts writes.
+	// ExternalReplication is set if the sender supports replication from an external server, during
+	// which no member accepts writes.
 	ExternalReplication bool `json:"follows,omitempty"`
 	// RestrictsAccess is set if the sender obeys the cluster settings that restrict access:
 	// admin.open_metrics and mysqld's require_secure_transport.

@@ -29,7 +29,7 @@ type Group interface {
 type State struct {
 	State   api.State
 	Behind  uint64 // number of transactions that the server has yet to apply
-	Intact   bool   // neither the log nor the data needs a rebuild
+	Intact  bool   // neither the log nor the data needs a rebuild
 	Witness bool   // the node is a witness, or is joining as a witness
 	Runs    bool   // the server is running
 	// Executed is the server's executed GTID set, or nil if it is unknown.

@@ -32,7 +32,7 @@ type distanceRequest struct {
 type distanceAnswer struct {
 	// Bytes is the size of the part of the log that the server has not executed. It is valid only
 	// if LogComplete is set.
-	Bytes int64 `json:"bytes"`
+	Bytes       int64 `json:"bytes"`
 	LogComplete bool  `json:"whole"` // the log still has all transactions that the server lacks
 }
 

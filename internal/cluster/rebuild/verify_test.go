@@ -45,7 +45,7 @@ func TestObsoleteVerificationIsAbandoned(t *testing.T) {
 	for n, running := range map[State]bool{
 		{Data: 1, Intact: true, Unverified: true}: true,
 		{Data: 1, Intact: true}:                   false,
-		{Data: 1, Unverified: true}:              false,
+		{Data: 1, Unverified: true}:               false,
 		{Data: 2, Intact: true, Unverified: true}: false,
 	} {
 		var p verifier

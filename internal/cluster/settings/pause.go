@@ -51,14 +51,15 @@ func pauseOf(s *journal.Settings, now time.Time) (p pause, at paxos.Instance, ok
 	return p, pauseKey.ChangedAt(s), now.Before(p.Until) && p.Until.Sub(now) <= maxPause
 }
 
-// FailoverBlocked reports whether this node must not take over, because failover is paused and another member
-// is the master.
+// FailoverBlocked reports whether this node must not take over, because failover is paused and
+// another member is the master.
 func (sh *Shared) FailoverBlocked() bool {
 	_, held := sh.heldBy()
 	return held
 }
 
-// Paused reports whether failover is paused. Unlike FailoverBlocked, it also returns true on the master.
+// Paused reports whether failover is paused. Unlike FailoverBlocked, it also returns true on the
+// master.
 func (sh *Shared) Paused() bool {
 	_, ok := sh.activePause()
 	return ok

@@ -91,8 +91,8 @@ func (sh *Shared) RecordRunning(ctx context.Context) error {
 // replicaOptions is the state of Shared.NeedsRestart.
 type replicaOptions struct {
 	mu sync.Mutex
-	// The fields epoch and settings cache the last result of NeedsRestart: transactions of this epoch
-	// under these settings need no restart of the server.
+	// The fields epoch and settings cache the last result of NeedsRestart: transactions of this
+	// epoch under these settings need no restart of the server.
 	epoch    paxos.Instance
 	settings *journal.Settings
 	// since is the log position whose startup options the server was last restarted with, or 0. The
@@ -123,8 +123,8 @@ func (sh *Shared) pinForStart() {
 	}
 }
 
-// NeedsRestart reports whether the server's startup options differ from those that the transactions at a
-// log position need. If so, the server must restart before it applies these transactions.
+// NeedsRestart reports whether the server's startup options differ from those that the transactions
+// at a log position need. If so, the server must restart before it applies these transactions.
 func (sh *Shared) NeedsRestart(_ context.Context, at journal.Point) (bool, error) {
 	r := &sh.replica
 	r.mu.Lock()

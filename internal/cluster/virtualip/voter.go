@@ -30,8 +30,8 @@ type Request struct {
 type Response struct {
 	Granted bool `json:"granted,omitempty"`
 	// Eligible is set if the member can hold the address. Routed is set if it reaches a master.
-	Eligible   bool `json:"able,omitempty"`
-	Routed bool `json:"routed,omitempty"`
+	Eligible bool `json:"able,omitempty"`
+	Routed   bool `json:"routed,omitempty"`
 }
 
 // reservedFor is how long a released lease is reserved for Request.Successor.

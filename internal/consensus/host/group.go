@@ -71,14 +71,14 @@ type Progress = paxos.Progress
 // Status is a View with details, for operators.
 type Status struct {
 	View
-	Chosen   paxos.Instance
+	Chosen          paxos.Instance
 	LeaderChosen    paxos.Instance // newest instance that a leader has announced as chosen
-	OldestAvailable  paxos.Instance // if this member needs a snapshot: the oldest instance that other members still have; otherwise 0
-	Promised paxos.Ballot
-	Lease    time.Duration // remaining time of this member's own lease
+	OldestAvailable paxos.Instance // if this member needs a snapshot: the oldest instance that other members still have; otherwise 0
+	Promised        paxos.Ballot
+	Lease           time.Duration // remaining time of this member's own lease
 	LeaseDuration   time.Duration // duration of the leases that this member grants
-	First    paxos.Instance
-	Progress []Progress // set only on a leader
+	First           paxos.Instance
+	Progress        []Progress // set only on a leader
 }
 
 func newGroup(h *Host, id paxos.Group, cfg paxos.Config, r *replica.Replica) *Group {
@@ -437,7 +437,8 @@ func (g *Group) LeaseRemaining() time.Duration {
 	return max(0, time.Duration(paxos.Time(g.lease.Load())-g.host.opt.Clock()))
 }
 
-// ElectableIn returns the time remaining until this member may take part in elections after a restart.
+// ElectableIn returns the time remaining until this member may take part in elections after a
+// restart.
 func (g *Group) ElectableIn() time.Duration {
 	return max(0, time.Duration(paxos.Time(g.barred.Load())-g.host.opt.Clock()))
 }

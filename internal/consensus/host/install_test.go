@@ -30,8 +30,8 @@ func status(t *testing.T, n *node) Status {
 }
 
 // TestMemberBehindTrimmedLogResumesFromSnapshot makes all other members trim the entries that one
-// member still needs. That member must report OldestAvailable, install a snapshot and follow the leader. It
-// must still follow the leader after a restart.
+// member still needs. That member must report OldestAvailable, install a snapshot and follow the
+// leader. It must still follow the leader after a restart.
 func TestMemberBehindTrimmedLogResumesFromSnapshot(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

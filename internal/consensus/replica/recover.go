@@ -56,9 +56,9 @@ func checkFirstInstance(log Reader, group wal.Group, chosen paxos.Instance) erro
 	return nil
 }
 
-// RecoverMetadata is like Recover but does not read the entries, so it succeeds even if entries are damaged.
-// It returns the promised ballot, the newest chosen instance, the longest lease granted and the
-// membership.
+// RecoverMetadata is like Recover but does not read the entries, so it succeeds even if entries are
+// damaged. It returns the promised ballot, the newest chosen instance, the longest lease granted
+// and the membership.
 func RecoverMetadata(log Reader, group wal.Group) (paxos.State, error) {
 	var st paxos.State
 	if b, ok := log.State(group, stateBallot); ok {

@@ -106,8 +106,8 @@ type Answer struct {
 func (a Answer) Deliver() { a.done(a.instance, a.err) }
 
 // Output lists the actions that the caller of Flush must take, in this order. First, publish
-// Leadership, Lease and Chosen. Second, send Messages. Third, call Deliver on each of the Answers. If
-// Sync is set, the caller must also sync the log and then call Synced.
+// Leadership, Lease and Chosen. Second, send Messages. Third, call Deliver on each of the Answers.
+// If Sync is set, the caller must also sync the log and then call Synced.
 type Output struct {
 	Answers    []Answer
 	Messages   []paxos.Message

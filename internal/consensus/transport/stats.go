@@ -49,8 +49,8 @@ type PeerStatus struct {
 	// DroppedFull counts messages dropped because the queue was full. DroppedDown counts messages
 	// dropped because there was no connection. DroppedInvalid counts received messages that had the
 	// wrong sender or receiver, or an unknown kind.
-	DroppedFull  uint64 `json:"dropped_full"`
-	DroppedDown  uint64 `json:"dropped_down"`
+	DroppedFull    uint64 `json:"dropped_full"`
+	DroppedDown    uint64 `json:"dropped_down"`
 	DroppedInvalid uint64 `json:"dropped_false"`
 }
 

@@ -129,9 +129,9 @@ func (o *sqlLoad) Stop() {
 func (o *sqlLoad) Evidence(violations []string) []string { return o.log.relatedTo(violations) }
 
 // Check cleans up before the members are compared. It removes prepared transactions and scheduled
-// events. It also drops the schema statements.NonASCIISchema, because MySQL converts the non-ASCII object
-// names in that schema differently on each member. The drop must remove the schema's objects on all
-// members.
+// events. It also drops the schema statements.NonASCIISchema, because MySQL converts the non-ASCII
+// object names in that schema differently on each member. The drop must remove the schema's objects
+// on all members.
 func (o *sqlLoad) Check(ctx context.Context) (Finding, error) {
 	o.mu.Lock()
 	f := Finding{Load: "sql", Acked: o.acknowledged,

@@ -74,8 +74,8 @@ func (a *Agents) Password() string {
 // Rotate changes the passwords of the agent accounts. The parameter secret, which is SecretSize
 // bytes of lowercase hex, becomes the password of AgentUser. The password of CopyUser is derived
 // from that secret. The agent can log in throughout: the server accepts both the old and the new
-// passwords until DiscardOldPasswords is called, and the new passwords are saved for the next start before
-// they are used. Rotate can be interrupted at any point and retried.
+// passwords until DiscardOldPasswords is called, and the new passwords are saved for the next start
+// before they are used. Rotate can be interrupted at any point and retried.
 //
 // Nothing is written to the binary log. On a replica, Rotate must clear super_read_only briefly,
 // while read_only stays set. A client that manages to write during that time can never commit,
@@ -99,8 +99,8 @@ func (a *Agents) Rotate(ctx context.Context, secret string) error {
 	})
 }
 
-// DiscardOldPasswords makes the server accept only the new passwords. The caller must first wait for logins
-// that began with the old password to finish. A restart also discards the old passwords.
+// DiscardOldPasswords makes the server accept only the new passwords. The caller must first wait
+// for logins that began with the old password to finish. A restart also discards the old passwords.
 func (a *Agents) DiscardOldPasswords(ctx context.Context) error {
 	if !a.twoPasswords.Load() {
 		return nil

@@ -80,8 +80,8 @@ func (a *Clients) RenewAdmins(ctx context.Context) error {
 	return nil
 }
 
-// LocalhostAccounts returns the unlocked accounts whose host is localhost, except the server's and the
-// agent's own accounts.
+// LocalhostAccounts returns the unlocked accounts whose host is localhost, except the server's and
+// the agent's own accounts.
 func (a *Clients) LocalhostAccounts(ctx context.Context) ([]string, error) {
 	all, err := table.Values[string](ctx, a.server.DB(), `SELECT CONCAT(QUOTE(user), '@', QUOTE(host)) FROM mysql.user WHERE host = 'localhost'
 		AND account_locked = 'N' AND user <> 'root' AND user NOT LIKE 'mysql.%' AND user NOT LIKE 'phxsql\\_%' ORDER BY user`)

@@ -211,9 +211,9 @@ func (l *Ledger) Next() (label gtid.GTID, ok bool) {
 	return gtid.GTID{}, false
 }
 
-// ShouldStoreNow reports whether the GTIDs of committed batches should be added to gtid_executed without
-// delay. This is the case if a caller is waiting for those GTIDs, or if Table will soon have no
-// free rows.
+// ShouldStoreNow reports whether the GTIDs of committed batches should be added to gtid_executed
+// without delay. This is the case if a caller is waiting for those GTIDs, or if Table will soon
+// have no free rows.
 func (l *Ledger) ShouldStoreNow() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -298,9 +298,9 @@ func (l *Ledger) Serialize(d time.Duration) {
 	l.serialUntil = time.Now().Add(d)
 }
 
-// AddWaiter records that the caller is waiting for the replica, until the returned function is called.
-// Meanwhile, accumulated transactions are sent to the replica immediately, and a batch's GTIDs are
-// added to gtid_executed as soon as the batch commits.
+// AddWaiter records that the caller is waiting for the replica, until the returned function is
+// called. Meanwhile, accumulated transactions are sent to the replica immediately, and a batch's
+// GTIDs are added to gtid_executed as soon as the batch commits.
 func (l *Ledger) AddWaiter() (done func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -317,9 +317,9 @@ func (l *Ledger) AddWaiter() (done func()) {
 
 func (l *Ledger) urgent() bool { return l.waiters > 0 || time.Now().Before(l.urgentUntil) }
 
-// WaiterArrived tells a caller that accumulates transactions for a batch when to stop waiting for more. It
-// returns nil if the caller should send its transactions to the replica now. Otherwise it returns a
-// channel that is closed when someone begins to wait for the replica; see AddWaiter.
+// WaiterArrived tells a caller that accumulates transactions for a batch when to stop waiting for
+// more. It returns nil if the caller should send its transactions to the replica now. Otherwise it
+// returns a channel that is closed when someone begins to wait for the replica; see AddWaiter.
 func (l *Ledger) WaiterArrived() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()

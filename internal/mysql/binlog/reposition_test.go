@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// After SetLogPos changes an event's position, the event has a valid checksum, and corruption is still
-// detected.
+// After SetLogPos changes an event's position, the event has a valid checksum, and corruption is
+// still detected.
 func TestChangingEventPositionUpdatesChecksum(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	for _, n := range []int{0, 1, 3, 13, 100, 4096, 70_001, 3 << 20} {

@@ -67,8 +67,8 @@ func StartupOf(options map[string]string) Startup {
 	return s
 }
 
-// Override returns a copy of the given options, in which the StartupOptions are replaced with those in
-// s.
+// Override returns a copy of the given options, in which the StartupOptions are replaced with those
+// in s.
 func (s Startup) Override(options map[string]string) map[string]string {
 	all := map[string]string{}
 	for name, value := range options {
@@ -136,9 +136,10 @@ func (o *Options) Configure(options map[string]string, zone string) {
 	o.options, o.zone = maps.Clone(options), zone
 }
 
-// SetClusterWide replaces the server options that operators have set cluster-wide. It accepts any option,
-// including those that are allowed to differ between members (see CommonOption). The given options
-// override those passed to Open. They take effect at the next start, or when Apply is called.
+// SetClusterWide replaces the server options that operators have set cluster-wide. It accepts any
+// option, including those that are allowed to differ between members (see CommonOption). The given
+// options override those passed to Open. They take effect at the next start, or when Apply is
+// called.
 func (o *Options) SetClusterWide(options map[string]string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -286,11 +287,11 @@ func (o *Options) environment(env []string) ([]string, error) {
 // PasswordPolicyOption is the name under which Apply reports a rejected password policy.
 const PasswordPolicyOption = "validate_password"
 
-// Apply changes the running server to the desired settings: the options from Configure and SetClusterWide,
-// the connection limit and the password policy. It returns the names of the options that the server
-// rejected, and whether a restart would put any of them into effect. The StartupOptions are listed
-// as rejected if they differ, but never count as a reason to restart: a replica must keep the same
-// values of these options as its source.
+// Apply changes the running server to the desired settings: the options from Configure and
+// SetClusterWide, the connection limit and the password policy. It returns the names of the options
+// that the server rejected, and whether a restart would put any of them into effect. The
+// StartupOptions are listed as rejected if they differ, but never count as a reason to restart: a
+// replica must keep the same values of these options as its source.
 func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err error) {
 	o.applying.Lock()
 	defer o.applying.Unlock()

@@ -23,12 +23,13 @@ func (d *Data) Damaged() error {
 	return err
 }
 
-// Unverified reports whether the current data has yet to be verified against a healthy member's data.
-// This applies to the data of a new member, and to data that has replaced earlier data; see MarkVerified.
+// Unverified reports whether the current data has yet to be verified against a healthy member's
+// data. This applies to the data of a new member, and to data that has replaced earlier data; see
+// MarkVerified.
 func (d *Data) Unverified() bool { return d.cfg.unproved() }
 
-// MarkVerified records that the current data has been verified against a healthy member's data. It also
-// removes the previous data directory, unless that directory is retained for inspection.
+// MarkVerified records that the current data has been verified against a healthy member's data. It
+// also removes the previous data directory, unless that directory is retained for inspection.
 func (d *Data) MarkVerified() error {
 	if err := d.cfg.writeMarker(d.cfg.path(dataName), false); err != nil {
 		return err

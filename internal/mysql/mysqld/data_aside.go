@@ -18,8 +18,8 @@ import (
 // the server must start successfully on the new directory, which confirms that the data is at fault
 // rather than the machine.
 //
-// Replacement data is unverified until MarkVerified is called. The original data is never discarded in
-// favor of unverified data. If the unverified data must be replaced too, it is removed and the
+// Replacement data is unverified until MarkVerified is called. The original data is never discarded
+// in favor of unverified data. If the unverified data must be replaced too, it is removed and the
 // original stays in data.old. If it was found to be wrong, it is instead moved to data.refused for
 // inspection. That directory holds only the most recently rejected data.
 

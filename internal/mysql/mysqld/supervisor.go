@@ -162,9 +162,9 @@ func (s *supervisor) Exited() <-chan struct{} {
 
 // Exit describes how a server exited.
 type Exit struct {
-	At     time.Time
+	At        time.Time
 	Requested bool   // caused by Kill, Shutdown or an aborted start
-	Reason string // such as "signal: killed"
+	Reason    string // such as "signal: killed"
 }
 
 // LastExit describes the exit of the most recently started server. It returns false while the

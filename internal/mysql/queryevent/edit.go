@@ -72,8 +72,8 @@ func replaceText(event binlog.Event, text string, utf8 bool) []byte {
 	return binlog.AppendEvent(nil, event.Header(), body, 0)
 }
 
-// WithZeroDatesAllowed returns a copy of the event, with NO_ZERO_DATE and NO_ZERO_IN_DATE removed from
-// its sql_mode.
+// WithZeroDatesAllowed returns a copy of the event, with NO_ZERO_DATE and NO_ZERO_IN_DATE removed
+// from its sql_mode.
 func WithZeroDatesAllowed(event binlog.Event) []byte {
 	const noZeroDates = 3 << 23
 	body := bytes.Clone(event.Body())

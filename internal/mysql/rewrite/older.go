@@ -5,10 +5,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// FromOlderVersion rewrites a statement from an older MySQL version (see sqltext.ParseVersion) so that it has
-// the same effect on every later version. It quotes words that have since become reserved. From
-// table DDL, it removes the clauses that the older version parses but ignores. It also removes
-// ALGORITHM and LOCK, whose support varies by release.
+// FromOlderVersion rewrites a statement from an older MySQL version (see sqltext.ParseVersion) so
+// that it has the same effect on every later version. It quotes words that have since become
+// reserved. From table DDL, it removes the clauses that the older version parses but ignores. It
+// also removes ALGORITHM and LOCK, whose support varies by release.
 func FromOlderVersion(text string, mode sqltext.Mode, version int) string {
 	text = sqltext.QuoteReserved(text, mode, version)
 	// If the source's version has the old default collation of utf8mb4, write that collation into

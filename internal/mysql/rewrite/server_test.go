@@ -138,7 +138,8 @@ func TestRewrittenStatementsHaveSameEffectAsOriginals(t *testing.T) {
 			t.Errorf("%s gives %s\n%s gives %s", script, want, rewritten, got)
 		}
 	}
-	native := rewrite.AsDumpStatement("CREATE USER u IDENTIFIED WITH 'mysql_native_password' ACCOUNT UNLOCK PASSWORD HISTORY DEFAULT ATTRIBUTE '{}'", sqltext.Mode{})
+	native := rewrite.AsDumpStatement("CREATE USER u IDENTIFIED WITH 'mysql_native_password' ACCOUNT UNLOCK PASSWORD HISTORY DEFAULT ATTRIBUTE '{}'",
+		sqltext.Mode{})
 	if got, want := effect("DROP USER u;"+native), effect("DROP USER u; CREATE USER u ACCOUNT LOCK"); got != want {
 		t.Errorf("%s gives %s, want %s", native, got, want)
 	}

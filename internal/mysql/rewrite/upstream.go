@@ -8,8 +8,8 @@ import (
 // ReasonNoEffect is the reason given for skipping a statement that does not affect replicated data.
 const ReasonNoEffect = "it has no effect in the cluster"
 
-// FromExternalSource rewrites a statement from the binary log of an external source server, so that the
-// members can execute the statement. If the members must skip the statement, the second result
+// FromExternalSource rewrites a statement from the binary log of an external source server, so that
+// the members can execute the statement. If the members must skip the statement, the second result
 // gives the reason. For example, some statements would stop replication on the members.
 func FromExternalSource(schema, text string, mode sqltext.Mode) (instead, why string) {
 	s := sqltext.Head(text, mode, maxTokens)

@@ -16,9 +16,9 @@ import (
 // The zero value is ready to use.
 type SerialDetector struct{ tables tableTraits }
 
-// MustRunSerially reports whether a transaction must be applied serially, given the events after its
-// GTID event. To be safe, it also reports true if the events are incomplete or malformed, or if a
-// table map does not show whether its table has a key.
+// MustRunSerially reports whether a transaction must be applied serially, given the events after
+// its GTID event. To be safe, it also reports true if the events are incomplete or malformed, or if
+// a table map does not show whether its table has a key.
 func (d *SerialDetector) MustRunSerially(events []byte) bool {
 	var keyless []uint64
 	last := binlog.Type(0)

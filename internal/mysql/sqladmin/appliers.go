@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// LockTolerance is how long WaitForExecutedKillingClients lets clients block replication before it kills their
-// sessions.
+// LockTolerance is how long WaitForExecutedKillingClients lets clients block replication before it
+// kills their sessions.
 const LockTolerance = waitStep
 
 // coordinators is the Performance Schema table that lists the coordinator thread of each

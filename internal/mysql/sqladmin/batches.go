@@ -161,9 +161,9 @@ func (b *Batches) retrySeparately(ctx context.Context) error {
 	})
 }
 
-// ResetRetrievedSet empties the replica's Retrieved_Gtid_Set, which grows by one interval for each batch of
-// transactions. Only a restart of replication can empty that set. ResetRetrievedSet waits until the server has
-// executed the given GTID set, and then restarts replication.
+// ResetRetrievedSet empties the replica's Retrieved_Gtid_Set, which grows by one interval for each
+// batch of transactions. Only a restart of replication can empty that set. ResetRetrievedSet waits
+// until the server has executed the given GTID set, and then restarts replication.
 func (b *Batches) ResetRetrievedSet(ctx context.Context, executed string) error {
 	stream := b.Ledger().Stream()
 	for late := true; late && b.Ledger().Stream() == stream; {

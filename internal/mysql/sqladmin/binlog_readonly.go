@@ -33,10 +33,10 @@ func (b *Binlog) recordReadOnlyPosition(ctx context.Context) error {
 	return nil
 }
 
-// FindHarmless searches the binary log for the given transactions, and returns the GTIDs of those that it
-// finds to be harmless. A transaction is harmless if it has no row events, and the callback returns
-// true for all of its statements. Only transactions that were logged after the server became
-// read-only are searched.
+// FindHarmless searches the binary log for the given transactions, and returns the GTIDs of those
+// that it finds to be harmless. A transaction is harmless if it has no row events, and the callback
+// returns true for all of its statements. Only transactions that were logged after the server
+// became read-only are searched.
 func (b *Binlog) FindHarmless(ctx context.Context, want *gtid.Set, harmless func(statement string) bool) (*gtid.Set, error) {
 	b.mu.Lock()
 	from := b.readOnlyAt

@@ -12,8 +12,8 @@ import (
 func harmlessFlush(q string) bool { return strings.HasPrefix(q, "FLUSH") }
 
 // On a read-only server, statements that are written to the binary log, such as FLUSH STATUS, do
-// not wait for a semi-sync acknowledgement. Binlog.FindHarmless finds these statements. On a writable
-// server, commits always wait, even if a DisableSemiSync call arrives late.
+// not wait for a semi-sync acknowledgement. Binlog.FindHarmless finds these statements. On a
+// writable server, commits always wait, even if a DisableSemiSync call arrives late.
 func TestSemiSyncIsDisabledOnlyWhileReadOnly(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
@@ -56,8 +56,8 @@ func TestSemiSyncIsDisabledOnlyWhileReadOnly(t *testing.T) {
 	testenv.Eventually(t, "the commit waits", func() bool { return waiting(t, s) == 1 })
 }
 
-// ExecuteEmpty writes empty transactions to the master's binary log. FindHarmless finds them, but never
-// returns a transaction with row events.
+// ExecuteEmpty writes empty transactions to the master's binary log. FindHarmless finds them, but
+// never returns a transaction with row events.
 func TestEmptyTransactionsAreWrittenToBinlog(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
@@ -88,8 +88,8 @@ func TestEmptyTransactionsAreWrittenToBinlog(t *testing.T) {
 	if err != nil || all.Count() != 5 || found.Count() != 4 {
 		t.Errorf("want all of %v except the row transaction: %v, %v", all, found, err)
 	}
-	// Binlog.FindHarmless examines only what was logged since the server became read-only, because the
-	// earlier part of the binary log may be long.
+	// Binlog.FindHarmless examines only what was logged since the server became read-only, because
+	// the earlier part of the binary log may be long.
 	if err := s.Binlog.SetReadOnly(sqltest.Context(t), true); err != nil {
 		t.Fatal(err)
 	}

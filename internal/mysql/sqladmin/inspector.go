@@ -247,8 +247,8 @@ func (i *Inspector) StoredExpressions(ctx context.Context, virtual bool) ([]Obje
 		UNION ALL SELECT table_schema, table_name, expression FROM information_schema.statistics WHERE expression IS NOT NULL`)
 }
 
-// References returns SQL texts that can refer to other objects. These texts are the definitions of views,
-// routines and triggers, and the names of the tables that foreign keys connect.
+// References returns SQL texts that can refer to other objects. These texts are the definitions of
+// views, routines and triggers, and the names of the tables that foreign keys connect.
 func (i *Inspector) References(ctx context.Context) ([]ObjectText, error) {
 	const quoted = "CONCAT('`', REPLACE(%s, '`', '``'), '`.`', REPLACE(%s, '`', '``'), '`')"
 	return i.objectTexts(ctx, `SELECT table_schema, table_name, view_definition FROM information_schema.views WHERE table_schema <> 'sys'

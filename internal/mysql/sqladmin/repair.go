@@ -14,16 +14,16 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// pendingName is the file with the pending statements of a repair; see SaveCleanup. It is in the data
-// directory, because it applies only to that data.
+// pendingName is the file with the pending statements of a repair; see SaveCleanup. It is in the
+// data directory, because it applies only to that data.
 const pendingName = "phxsql_repair.json"
 
 func (c Config) pending() string { return filepath.Join(c.DataDir, pendingName) }
 
-// SaveCleanup is a function with which a repair durably stores cleanup statements, such as those that
-// recreate the triggers that it drops temporarily. If the repair fails, the statements are executed
-// immediately. If the server or the agent exits during the repair, they are executed after the
-// server's next start; see Repairs.Finish. A successful repair must clear the statements, by
+// SaveCleanup is a function with which a repair durably stores cleanup statements, such as those
+// that recreate the triggers that it drops temporarily. If the repair fails, the statements are
+// executed immediately. If the server or the agent exits during the repair, they are executed after
+// the server's next start; see Repairs.Finish. A successful repair must clear the statements, by
 // passing an empty list.
 type SaveCleanup func(statements []string) error
 
@@ -113,7 +113,8 @@ func (r *Repairs) clearPending() error {
 	return nil
 }
 
-// executePending executes the statements that an unfinished repair has stored with SaveCleanup, if any.
+// executePending executes the statements that an unfinished repair has stored with SaveCleanup, if
+// any.
 func (r *Repairs) executePending(ctx context.Context, conn *sql.Conn) error {
 	statements, _, err := datadir.Load[[]string](r.cfg.pending())
 	if err != nil {

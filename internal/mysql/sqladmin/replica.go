@@ -18,8 +18,8 @@ const (
 	// retryCount is the number of reconnection attempts, one per second. The number is large enough
 	// for any outage.
 	retryCount = 1_000_000_000
-	// waitStep limits each SQL statement that WaitForExecutedKillingClients uses to wait. If the caller cancels,
-	// the waiting session on the server therefore ends within this time.
+	// waitStep limits each SQL statement that WaitForExecutedKillingClients uses to wait. If the
+	// caller cancels, the waiting session on the server therefore ends within this time.
 	waitStep = 2 * time.Second
 )
 
@@ -108,10 +108,10 @@ func (c *Client) startThreads(ctx context.Context, channel string, src Source) e
 	return c.Exec(ctx, "start replication", "START REPLICA USER = ? PASSWORD = ? FOR CHANNEL ?", src.User, src.Password, channel)
 }
 
-// SetCredentials changes the user name and password that the replica uses for its source. It restarts the
-// receiver, while the applier keeps running. Once stopped, the receiver is started again even if
-// ctx is canceled. Nothing is restarted if the server is not a replica, or if its receiver is not
-// running.
+// SetCredentials changes the user name and password that the replica uses for its source. It
+// restarts the receiver, while the applier keeps running. Once stopped, the receiver is started
+// again even if ctx is canceled. Nothing is restarted if the server is not a replica, or if its
+// receiver is not running.
 func (r *Replica) SetCredentials(ctx context.Context, src Source) error {
 	r.variables.mu.Lock()
 	defer r.variables.mu.Unlock()
@@ -268,9 +268,10 @@ func (c *Client) workerError(ctx context.Context, channel, coordinator string) (
 	return message
 }
 
-// WaitForExecutedKillingClients waits until the server has executed every transaction of the set. If ctx ends
-// first, it returns ctx's error. Client locks can block replication indefinitely. WaitForExecutedKillingClients
-// therefore kills all client sessions whenever LockTolerance passes without any progress.
+// WaitForExecutedKillingClients waits until the server has executed every transaction of the set.
+// If ctx ends first, it returns ctx's error. Client locks can block replication indefinitely.
+// WaitForExecutedKillingClients therefore kills all client sessions whenever LockTolerance passes
+// without any progress.
 func (r *Replica) WaitForExecutedKillingClients(ctx context.Context, set string) error {
 	before := "none" // differs from every GTID set
 	for {

@@ -17,8 +17,8 @@ import (
 // the server is writable again.
 const semiSyncOff = "SET GLOBAL rpl_semi_sync_source_enabled = IF(@@GLOBAL.super_read_only AND @@GLOBAL.read_only, 0, 1)"
 
-// DisableSemiSync stops commits from waiting for acknowledgements. The server must be read-only, and
-// must have no transactions whose outcome is unknown.
+// DisableSemiSync stops commits from waiting for acknowledgements. The server must be read-only,
+// and must have no transactions whose outcome is unknown.
 func (b *Binlog) DisableSemiSync(ctx context.Context) error {
 	return b.Exec(ctx, "switch semi-synchronous replication off", semiSyncOff)
 }

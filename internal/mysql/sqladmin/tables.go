@@ -14,8 +14,8 @@ type Tables struct{ *Client }
 // ErrCascades is returned if a change to one row may cascade to other rows of the same table.
 var ErrCascades = errors.New("the table has a self-referencing foreign key")
 
-// AutoIncrementColumn returns the AUTO_INCREMENT column of a table, or "" if it has none. It returns
-// ErrCascades if the table has a self-referencing foreign key.
+// AutoIncrementColumn returns the AUTO_INCREMENT column of a table, or "" if it has none. It
+// returns ErrCascades if the table has a self-referencing foreign key.
 func (t *Tables) AutoIncrementColumn(ctx context.Context, schema, name string) (string, error) {
 	var cascades bool
 	if err := t.db.QueryRowContext(ctx,

@@ -27,8 +27,8 @@ type TimeZones struct {
 	filler atomic.Uint32
 }
 
-// IsLoader reports whether the given connection ID is the one through which Load loads the time zone
-// tables.
+// IsLoader reports whether the given connection ID is the one through which Load loads the time
+// zone tables.
 func (z *TimeZones) IsLoader(connection uint32) bool {
 	return connection != 0 && z.filler.Load() == connection
 }

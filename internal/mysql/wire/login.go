@@ -16,11 +16,11 @@ type Login struct {
 	// Collation is the two-byte collation ID from COM_CHANGE_USER. Append ignores it.
 	Collation uint16
 	// TLS is set if the packet is an SSLRequest, which ends before the user name.
-	TLS      bool
-	User     string
-	AuthResponse   []byte // the plugin's authentication response to the greeting's nonce
-	Database string
-	Plugin   string
+	TLS          bool
+	User         string
+	AuthResponse []byte // the plugin's authentication response to the greeting's nonce
+	Database     string
+	Plugin       string
 	// Attributes holds the unparsed rest of the packet, starting with the connection attributes.
 	Attributes []byte
 }

@@ -13,15 +13,15 @@ import (
 // its protocol.
 //
 // The server sends a nonce, and the client responds with Scramble. If the server has cached the
-// account's digest, it replies FastAuthSuccess. Otherwise it replies PerformFullAuth, and the client sends the
-// password itself: NUL-terminated over TLS or a Unix socket, and otherwise encrypted with the
-// server's RSA key, which the client requests with RequestPublicKey.
+// account's digest, it replies FastAuthSuccess. Otherwise it replies PerformFullAuth, and the
+// client sends the password itself: NUL-terminated over TLS or a Unix socket, and otherwise
+// encrypted with the server's RSA key, which the client requests with RequestPublicKey.
 const (
-	CachingSHA2 = "caching_sha2_password"
-	FastAuthSuccess      = 3
-	PerformFullAuth     = 4
-	RequestPublicKey      = 2
-	NonceSize   = 20
+	CachingSHA2      = "caching_sha2_password"
+	FastAuthSuccess  = 3
+	PerformFullAuth  = 4
+	RequestPublicKey = 2
+	NonceSize        = 20
 )
 
 // Scramble returns the caching_sha2_password authentication response:

@@ -62,9 +62,9 @@ type Options struct {
 	// Cert, Key and ClientCA are optional user-supplied PEM files. They are reloaded when they
 	// change.
 	Cert, Key, ClientCA string
-	// GeneratedDir is the directory with the certificates that mysqld generated itself under an earlier
-	// PhxSQL release (server-cert.pem, server-key.pem, ca.pem). Unless Cert is set, the client
-	// ports keep using those certificates as long as the files exist.
+	// GeneratedDir is the directory with the certificates that mysqld generated itself under an
+	// earlier PhxSQL release (server-cert.pem, server-key.pem, ca.pem). Unless Cert is set, the
+	// client ports keep using those certificates as long as the files exist.
 	GeneratedDir string
 	// Lowest and Highest are the allowed TLS versions. Zero means 1.2 for Lowest, and no limit for
 	// Highest.

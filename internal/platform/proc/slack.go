@@ -15,8 +15,8 @@ const (
 	kernelSlack = 50 * time.Microsecond // the kernel's default
 )
 
-// RaiseTimerSlack re-executes this program, located at the given path, with a timer slack of agentSlack. It
-// does nothing if the slack is already that large.
+// RaiseTimerSlack re-executes this program, located at the given path, with a timer slack of
+// agentSlack. It does nothing if the slack is already that large.
 //
 // The purpose is to save CPU time. While a goroutine runs, the runtime's sysmon thread checks every
 // 20 µs whether a system call is holding a processor. These checks take a sixth of the CPU time of
@@ -42,8 +42,8 @@ func RaiseTimerSlack(program string) error {
 	return fmt.Errorf("re-execute %s: %w", program, Exec(program, os.Args, os.Environ()))
 }
 
-// ResetTimerSlack restores the default timer slack for the calling thread and the processes that it starts.
-// The caller must have locked the OS thread.
+// ResetTimerSlack restores the default timer slack for the calling thread and the processes that it
+// starts. The caller must have locked the OS thread.
 func ResetTimerSlack() {
 	_ = setSlack(kernelSlack) // ignore an error: if the slack cannot be set, RaiseTimerSlack cannot have raised it either
 }

@@ -35,8 +35,8 @@ func slackOf() int {
 	return n
 }
 
-// A process keeps its PID and arguments when it calls RaiseTimerSlack. Child processes that are started after
-// ResetTimerSlack have the default timer slack.
+// A process keeps its PID and arguments when it calls RaiseTimerSlack. Child processes that are
+// started after ResetTimerSlack have the default timer slack.
 func TestTimerSlackIsRaisedForAgentButNotChildren(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "a b", "c")
 	cmd.Env = append(os.Environ(), "RELAX=1")

@@ -43,8 +43,8 @@ const (
 	loopBatch = 64
 	// loopYield is the number of events after which the worker yields the processor.
 	loopYield = 32
-	// loopStall is the watchdog interval. A worker that blocks for that long without calling HandOff
-	// is replaced.
+	// loopStall is the watchdog interval. A worker that blocks for that long without calling
+	// HandOff is replaced.
 	loopStall = 10 * time.Millisecond
 )
 

@@ -97,8 +97,8 @@ func Pair(a, b net.Conn) {
 	}
 }
 
-// HandOff hands the event loop to another goroutine, so that the caller can block. Code that has read
-// from c, directly or in a loop callback, must call HandOff before it blocks.
+// HandOff hands the event loop to another goroutine, so that the caller can block. Code that has
+// read from c, directly or in a loop callback, must call HandOff before it blocks.
 func HandOff(c net.Conn) {
 	if w := watched(c); w != nil {
 		w.HandOff()
@@ -119,8 +119,8 @@ func (w *Watched) HandOff() {
 }
 
 // ServeReads lets the event loop read the connection: the loop calls onRead whenever data may have
-// arrived. ServeReads returns nil when onRead returns false, and an error when the read deadline passes
-// or the connection is closed.
+// arrived. ServeReads returns nil when onRead returns false, and an error when the read deadline
+// passes or the connection is closed.
 //
 // onRead must drain the socket, because events are edge-triggered. If its argument is true, an EOF
 // may follow the data, so onRead must read until a read would block. If the argument is false,

@@ -31,8 +31,9 @@ func watchedPair(t *testing.T, network, addr string) (a, b net.Conn) {
 	return a, b
 }
 
-// lend calls ServeReads on c, and keeps reading until the callback returns false. The first returned
-// channel receives the data, with "" for EOF. The second receives the result of ServeReads.
+// lend calls ServeReads on c, and keeps reading until the callback returns false. The first
+// returned channel receives the data, with "" for EOF. The second receives the result of
+// ServeReads.
 func lend(c net.Conn, take func(b []byte) bool) (got chan string, over chan error) {
 	got, over = make(chan string, 1000), make(chan error, 1)
 	w := watched(c)
@@ -77,8 +78,8 @@ func send(t *testing.T, c net.Conn, text string) {
 
 func always([]byte) bool { return true }
 
-// When a peer sends data and closes at once, the callback of ServeReads must get both the data and the
-// EOF. The test repeats this, because the EOF can arrive before or after the event loop polls.
+// When a peer sends data and closes at once, the callback of ServeReads must get both the data and
+// the EOF. The test repeats this, because the EOF can arrive before or after the event loop polls.
 func TestEventLoopReportsEOFToReadCallback(t *testing.T) {
 	for network, addr := range map[string]string{"tcp": "127.0.0.1:0", "unix": filepath.Join(t.TempDir(), "s")} {
 		for range 300 {
@@ -98,8 +99,8 @@ func TestEventLoopReportsEOFToReadCallback(t *testing.T) {
 	}
 }
 
-// ServeReads ends when the callback returns false, at the deadline, or on Close. In the first two cases
-// the connection remains usable.
+// ServeReads ends when the callback returns false, at the deadline, or on Close. In the first two
+// cases the connection remains usable.
 func TestLendEndsOnCallbackResultDeadlineOrClose(t *testing.T) {
 	a, b := watchedPair(t, "tcp", "127.0.0.1:0")
 	got, over := lend(b, func(b []byte) bool { return string(b) != "enough" })
@@ -123,7 +124,8 @@ func TestLendEndsOnCallbackResultDeadlineOrClose(t *testing.T) {
 }
 
 // The loop keeps serving other connections while one callback blocks. The test covers three cases:
-// the callback blocks after calling HandOff, blocks inside a write, or blocks without calling HandOff.
+// the callback blocks after calling HandOff, blocks inside a write, or blocks without calling
+// HandOff.
 func TestBlockedCallbackDoesNotStallLoop(t *testing.T) {
 	l, err := NewLoop()
 	if err != nil {
@@ -139,7 +141,7 @@ func TestBlockedCallbackDoesNotStallLoop(t *testing.T) {
 	peer, other := open()
 	got, _ := lend(other, always)
 	for name, wait := range map[string]func(from, to net.Conn, until chan struct{}){
-		"leaves":   func(from, _ net.Conn, until chan struct{}) { HandOff(from); <-until },
+		"leaves":                 func(from, _ net.Conn, until chan struct{}) { HandOff(from); <-until },
 		"blocks without HandOff": func(_, _ net.Conn, until chan struct{}) { <-until },
 		"writes": func(_, to net.Conn, _ chan struct{}) {
 			_, _ = to.Write(make([]byte, 64<<20)) // blocks until the destination connection is closed

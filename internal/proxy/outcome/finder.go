@@ -62,8 +62,8 @@ type Log interface {
 
 // Tables describes the local server's tables.
 type Tables interface {
-	// AutoIncrementColumn returns the AUTO_INCREMENT column of a table, or "" if it has none. It fails if
-	// changing one row may change other rows of the same table.
+	// AutoIncrementColumn returns the AUTO_INCREMENT column of a table, or "" if it has none. It
+	// fails if changing one row may change other rows of the same table.
 	AutoIncrementColumn(ctx context.Context, schema, table string) (string, error)
 }
 

@@ -42,7 +42,8 @@ type Config struct {
 	// NativeHash returns that account's mysql_native_password hash. For other accounts it returns
 	// nil.
 	NativeHash func(user string) []byte
-	// TerminatesTLS is set if the proxy terminates client TLS, and RequireTLS if clients must use TLS.
+	// TerminatesTLS is set if the proxy terminates client TLS, and RequireTLS if clients must use
+	// TLS.
 	TerminatesTLS, RequireTLS bool
 	// OverTCP is set if the local server is not reached through its Unix socket.
 	OverTCP bool

@@ -35,8 +35,8 @@ type Comparison struct {
 
 // Compare determines whether the archive holds the same history as a member's log. It needs no
 // decryption key, because it uses only unencrypted data. First it checks the fingerprint of the
-// archived log (Progress.Anchor). For log objects that the fingerprint does not cover, it checks the
-// commit times in the objects' names.
+// archived log (Progress.Anchor). For log objects that the fingerprint does not cover, it checks
+// the commit times in the objects' names.
 func (a *Archive) Compare(ctx context.Context, log journal.Log) (Comparison, error) {
 	current, err := a.current(ctx)
 	if err != nil && !IsLost(err) {

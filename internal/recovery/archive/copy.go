@@ -17,8 +17,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// FullBackup describes a full backup of a server's data. All fields except Completed are encoded in the
-// object name.
+// FullBackup describes a full backup of a server's data. All fields except Completed are encoded in
+// the object name.
 type FullBackup struct {
 	// Through is an instance at or after the last transaction in the backup. Next is the first
 	// instance to replay after the backup is restored.
@@ -64,8 +64,8 @@ type Manifest struct {
 	// Repaired tells which row repairs (see Repair) the backup's data includes: those that were
 	// started at or before this log instance.
 	Repaired paxos.Instance `json:"repaired,omitempty"`
-	// Anchor is the fingerprint of the log at FullBackup.Through. It identifies the history that the
-	// backup belongs to. Earlier releases omit it.
+	// Anchor is the fingerprint of the log at FullBackup.Through. It identifies the history that
+	// the backup belongs to. Earlier releases omit it.
 	Anchor Anchor `json:"anchor,omitzero"`
 }
 
@@ -79,10 +79,10 @@ func partName(copyName string, n int) string {
 	return fmt.Sprintf("%s/%s.%08d", dataFolder, copyName, n)
 }
 
-// PutFullBackup writes a full backup. It seals (compresses and encrypts) the stream that the callback
-// writes, and uploads the sealed stream. It then uploads the manifest, which makes the backup
-// valid. PutFullBackup itself sets c.ID, to a random value, and m.Parts. On failure, it tries to delete
-// the uploaded objects.
+// PutFullBackup writes a full backup. It seals (compresses and encrypts) the stream that the
+// callback writes, and uploads the sealed stream. It then uploads the manifest, which makes the
+// backup valid. PutFullBackup itself sets c.ID, to a random value, and m.Parts. On failure, it
+// tries to delete the uploaded objects.
 func (a *Archive) PutFullBackup(ctx context.Context, c FullBackup, m Manifest, to Recipients, data func(io.Writer) error) (_ FullBackup, err error) {
 	c.ID = rand.Text()[:8]
 	p := &partWriter{ctx: ctx, store: a.store, name: c.name(), lastUpload: time.Now()}

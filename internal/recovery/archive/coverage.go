@@ -144,8 +144,8 @@ func TooEarly(m RecoveryTarget) error {
 	return hint.Add(fmt.Errorf("the archive has no usable full backup from before this point in time (%v)", m), listHint)
 }
 
-// CheckLatest checks that the latest point in the archive can be restored. If it cannot, CheckLatest returns
-// the reason.
+// CheckLatest checks that the latest point in the archive can be restored. If it cannot,
+// CheckLatest returns the reason.
 func (v *Inventory) CheckLatest() error {
 	_, err := v.Candidates(RecoveryTarget{})
 	return err

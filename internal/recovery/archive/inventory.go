@@ -17,9 +17,9 @@ import (
 // It is built from object names and sizes, and needs no decryption key. Damage inside an object is
 // known only after a reader has found it; see MarkDamaged.
 type Inventory struct {
-	FullBackups  []FullBackup // full backups that have a manifest, oldest first
-	Progress Progress
-	Trial   Trial
+	FullBackups []FullBackup // full backups that have a manifest, oldest first
+	Progress    Progress
+	Trial       Trial
 	// CopyBytes and LogBytes are the stored sizes.
 	CopyBytes, LogBytes int64
 	Objects             int

@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// RecoveryTarget is a point in time to restore: a position between two transactions of the log. The zero
-// RecoveryTarget is the end of the log.
+// RecoveryTarget is a point in time to restore: a position between two transactions of the log. The
+// zero RecoveryTarget is the end of the log.
 type RecoveryTarget struct {
 	// At, if not zero, ends the log before the first transaction that was committed after this
 	// time.

@@ -49,7 +49,9 @@ func TestRetentionPeriodStaysRestorableAfterPruning(t *testing.T) {
 		}
 		for range rapid.IntRange(0, 5).Draw(t, "copies") {
 			through := paxos.Instance(rapid.IntRange(1, last).Draw(t, "through"))
-			c := FullBackup{Through: through, Next: through + 1 - paxos.Instance(rapid.IntRange(0, int(min(through-1, 15))).Draw(t, "began")), Newest: at(through)}
+			c := FullBackup{
+				Through: through, Next: through + 1 - paxos.Instance(rapid.IntRange(0, int(min(through-1, 15))).Draw(t, "began")), Newest: at(through),
+			}
 			if _, err := a.PutFullBackup(ctx, c, Manifest{}, Recipients{}, func(w io.Writer) error { _, err := w.Write([]byte("x")); return err }); err != nil {
 				t.Fatal(err)
 			}

@@ -19,7 +19,7 @@ type Trial struct {
 	Partial bool `json:"partial,omitempty"`
 	// Failure describes why the test restore failed, and is empty on success. Failures counts the
 	// failed test restores since the last success.
-	Failure    string `json:"wrong,omitempty"`
+	Failure  string `json:"wrong,omitempty"`
 	Failures int    `json:"failures,omitempty"`
 }
 

@@ -13,8 +13,8 @@ type Candidate struct {
 	Master bool
 	// Preferred reports whether the setting backup.member names this member.
 	Preferred bool
-	// IsSender reports whether the member is already the backup sender. Copying reports whether it is
-	// taking a full backup.
+	// IsSender reports whether the member is already the backup sender. Copying reports whether it
+	// is taking a full backup.
 	IsSender, Copying bool
 }
 

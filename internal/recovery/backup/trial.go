@@ -56,8 +56,8 @@ type Trials struct {
 	// Record runs a consistency check and returns the row checksums that this member has computed.
 	// After the timeout, it returns the checksums computed so far.
 	Record func(ctx context.Context, timeout time.Duration) (*consistency.Recording, error)
-	// IsFollower reports whether this node is a follower that is not about to become the master. Only
-	// such a node may run a test restore, because a test restore causes load.
+	// IsFollower reports whether this node is a follower that is not about to become the master.
+	// Only such a node may run a test restore, because a test restore causes load.
 	IsFollower func() bool
 	// Publish publishes an event, such as the result of a test restore, to all members.
 	Publish func(events.Event)

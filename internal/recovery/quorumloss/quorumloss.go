@@ -190,8 +190,8 @@ func (r *Report) others() []paxos.Member {
 	return list
 }
 
-// CheckRecoverable returns an error if the member must not continue as a single-member cluster. A nil result
-// means only that no obstacle is visible from this machine.
+// CheckRecoverable returns an error if the member must not continue as a single-member cluster. A
+// nil result means only that no obstacle is visible from this machine.
 func (r *Report) CheckRecoverable() error {
 	m, ok := r.Members.Find(r.Self)
 	switch {

@@ -69,8 +69,8 @@ type Result struct {
 	// Executed is the GTID set of the restored data.
 	Executed *gtid.Set
 	// Events is the number of scheduled events in the restored data; they are all paused. Prepared
-	// is the number of XA transactions that await a commit or rollback. The function IntoTemporaryServer leaves
-	// both fields zero.
+	// is the number of XA transactions that await a commit or rollback. The function
+	// IntoTemporaryServer leaves both fields zero.
 	Events, Prepared int
 }
 
@@ -90,8 +90,8 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	return r.run(ctx, r.createCluster)
 }
 
-// IntoTemporaryServer restores into a temporary server that accepts no clients, and calls the given function with
-// that server. The caller removes the directory afterward.
+// IntoTemporaryServer restores into a temporary server that accepts no clients, and calls the given
+// function with that server. The caller removes the directory afterward.
 func IntoTemporaryServer(ctx context.Context, o Options, use func(context.Context, *mysqld.Server) error) (Result, error) {
 	r := &restorer{o: o, temporary: true}
 	return r.run(ctx, func(ctx context.Context, p *replay, _ *Result) error { return use(ctx, p.server) })

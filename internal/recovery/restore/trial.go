@@ -53,9 +53,10 @@ func (e *MismatchError) Error() string {
 	return "the restored rows differ from the cluster's: " + e.Where
 }
 
-// RunTrial runs a test restore. It restores a cluster as Run does, compares the rows with the expected
-// checksums during the replay, and commits a write on the restored cluster. It returns the number
-// of rows compared, and removes the node's directory. Options.Config must come from TrialConfig.
+// RunTrial runs a test restore. It restores a cluster as Run does, compares the rows with the
+// expected checksums during the replay, and commits a write on the restored cluster. It returns the
+// number of rows compared, and removes the node's directory. Options.Config must come from
+// TrialConfig.
 func RunTrial(ctx context.Context, o Options, t Trial) (rows uint64, err error) {
 	var mu sync.Mutex // serializes the comparisons, because the server may reconnect while a comparison for its previous connection is running
 	o.Adjust = lowestPriority

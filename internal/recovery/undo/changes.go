@@ -31,7 +31,7 @@ type ChangesOptions struct {
 	// IsMaster reports whether this node is the master. Chosen returns the latest log instance that
 	// is known to be chosen.
 	IsMaster func() bool
-	Chosen func() paxos.Instance
+	Chosen   func() paxos.Instance
 }
 
 // Changes searches the log for row changes, and runs undos on the current master. It is safe for

@@ -66,8 +66,8 @@ type Options struct {
 	// Supersede, if set, records that a standby cluster is taking over from this cluster; see
 	// SupersedeStatement.
 	Supersede func(ctx context.Context) error
-	// AwaitCompleteGTIDSet, if set, waits until the server's GTID set has no gaps from batched apply. It is
-	// called before the server's binary log position is derived from that set.
+	// AwaitCompleteGTIDSet, if set, waits until the server's GTID set has no gaps from batched
+	// apply. It is called before the server's binary log position is derived from that set.
 	AwaitCompleteGTIDSet func(ctx context.Context) error
 	// CatchUpTimeout is how long a reader that is ahead of this member waits for the log to catch up.
 	// Zero selects the default.

@@ -60,7 +60,7 @@ type Evidence struct {
 	InEngine  uint64    `json:"in_engine"`
 	BeforeAck uint64    `json:"before_ack"`
 	Bytes     int64     `json:"bytes"` // size of the preserved transactions
-	Truncated       bool      `json:"cut"`   // the preserved transactions were truncated to maxOne bytes
+	Truncated bool      `json:"cut"`   // the preserved transactions were truncated to maxOne bytes
 	Read      string    `json:"read"`  // the shell command that displays the preserved transactions
 }
 

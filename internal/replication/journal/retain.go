@@ -5,8 +5,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// TrimmableThrough returns the instance up to which a server no longer needs the log. The argument is the GTID
-// set that the server has durably executed.
+// TrimmableThrough returns the instance up to which a server no longer needs the log. The argument
+// is the GTID set that the server has durably executed.
 //
 // The result is exact if the server has executed all transactions that the journal has processed.
 // Otherwise it comes from the journal's sparse index, and can be too low by up to the distance
@@ -42,10 +42,10 @@ func (j *Journal) Undecided() paxos.Instance {
 	return j.undecided()
 }
 
-// TrimPoint selects the checkpoint up to which the log may be trimmed, and returns the journal's state
-// there. It selects the newest checkpoint that meets two limits. The parameter through is the last
-// instance that may be removed. The parameter keep is the minimum number of bytes of log values
-// that must remain. TrimPoint returns false if these limits allow no trimming.
+// TrimPoint selects the checkpoint up to which the log may be trimmed, and returns the journal's
+// state there. It selects the newest checkpoint that meets two limits. The parameter through is the
+// last instance that may be removed. The parameter keep is the minimum number of bytes of log
+// values that must remain. TrimPoint returns false if these limits allow no trimming.
 func (j *Journal) TrimPoint(through paxos.Instance, keep uint64) (Base, bool) {
 	first := j.log.First()
 	j.mu.Lock()

@@ -67,7 +67,8 @@ func TestReplicaBacklogIsMeasuredInBytes(t *testing.T) {
 
 func TestTrimPointRespectsPositionAndSizeLimits(t *testing.T) {
 	_, j := retained(t, 5)
-	if b, ok := j.TrimPoint(6, 2*checkpointBytes); !ok || b.Next != 6 || !b.Executed.Equal(upTo(3)) || b.Epoch.Number != 1 || string(b.Members) != `{"cluster":"c"}` {
+	if b, ok := j.TrimPoint(6, 2*checkpointBytes); !ok || b.Next != 6 || !b.Executed.Equal(upTo(3)) || b.Epoch.Number != 1 ||
+		string(b.Members) != `{"cluster":"c"}` {
 		t.Errorf("two transactions kept: %+v, %v", b, ok)
 	}
 	if b, ok := j.TrimPoint(4, 0); !ok || b.Next != 5 {

@@ -38,8 +38,8 @@ type Batches interface {
 	// request. That set may contain only one GTID for each batch that the replica has executed or
 	// received. Attach adds the other GTIDs of those batches to the set.
 	Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error)
-	// ResetRetrievedSet waits until the replica has executed the given GTID set. It then restarts replication,
-	// to discard the state that the replica accumulates for each batch.
+	// ResetRetrievedSet waits until the replica has executed the given GTID set. It then restarts
+	// replication, to discard the state that the replica accumulates for each batch.
 	ResetRetrievedSet(ctx context.Context, executed string) error
 	// Run keeps the replica's gtid_executed complete, until ctx is done. The replica records only
 	// one GTID for each batch of merged transactions, so Run adds the batch's other GTIDs.

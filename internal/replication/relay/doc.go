@@ -7,8 +7,8 @@
 //     sends chosen transactions only.
 //
 // The package does not select the master, start servers or implement consensus: it uses the
-// interfaces journal.Log, Proposer and Validator. Package journal defines which log values are valid
-// and which are void.
+// interfaces journal.Log, Proposer and Validator. Package journal defines which log values are
+// valid and which are void.
 //
 // Invariants:
 //

@@ -40,15 +40,15 @@ type dump struct {
 	file     int
 	clock    binlog.Clock
 	packed   []byte    // buffer for the result of pack
-	sent    *gtid.Set // transactions that the replica has executed or has been sent
+	sent     *gtid.Set // transactions that the replica has executed or has been sent
 
-	serial  rowevent.SerialDetector
-	keyless *rowevent.KeylessRewriter // rewrites row events of tables without a key; writes to dump.omitter, which writes to dump.out
-	omitter *rowevent.ColumnOmitter
+	serial         rowevent.SerialDetector
+	keyless        *rowevent.KeylessRewriter // rewrites row events of tables without a key; writes to dump.omitter, which writes to dump.out
+	omitter        *rowevent.ColumnOmitter
 	sentThroughDDL *gtid.Set // the GTIDs sent up to the latest statement (such as DDL) or XA transaction
-	isDDL bool      // the current transaction is a statement or XA transaction
-	spatial spatialGuard
-	batcher batcher
+	isDDL          bool      // the current transaction is a statement or XA transaction
+	spatial        spatialGuard
+	batcher        batcher
 }
 
 // dump streams the log to one replica until the replica disconnects or is rejected, or ctx is done.

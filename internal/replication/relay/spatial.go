@@ -118,8 +118,8 @@ func (d *dump) showIndexes() error {
 	return failed
 }
 
-// withHeartbeats pauses the binary log dump while it runs a callback, and sends only heartbeats to the
-// replica meanwhile. The callback receives the GTIDs that the replica has executed or has been
+// withHeartbeats pauses the binary log dump while it runs a callback, and sends only heartbeats to
+// the replica meanwhile. The callback receives the GTIDs that the replica has executed or has been
 // sent. The first result is the callback's error. The second result is an error that ends the dump.
 func (d *dump) withHeartbeats(change func(ctx context.Context, executed string) error) (failed, err error) {
 	ctx, cancel := context.WithCancel(d.spatial.ctx)

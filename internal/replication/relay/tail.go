@@ -28,8 +28,8 @@ var (
 	// ErrServerGone means that the server process is unreachable or has been replaced. Its pending
 	// commits are not acknowledged.
 	ErrServerGone = errors.New("server process has exited")
-	// ErrUnsuitableMaster means that the server's configuration could lose commits, or that the server wrote
-	// an event that cannot be replicated.
+	// ErrUnsuitableMaster means that the server's configuration could lose commits, or that the
+	// server wrote an event that cannot be replicated.
 	ErrUnsuitableMaster = errors.New("server cannot be the master")
 	// ErrDiverged means that the server has transactions that are not in the log, or has reused one
 	// of the log's GTIDs for a different transaction. The server must be rebuilt.
@@ -44,8 +44,8 @@ type Proposer interface {
 	Propose(data []byte, done func(i paxos.Instance, err error)) error
 }
 
-// Validator tells the Tail which chosen log values take effect. A value that a deposed master proposed
-// can be chosen and still be ignored. *journal.Journal implements Validator.
+// Validator tells the Tail which chosen log values take effect. A value that a deposed master
+// proposed can be chosen and still be ignored. *journal.Journal implements Validator.
 type Validator interface {
 	// Executed returns all valid transactions in the log so far.
 	Executed() *gtid.Set

@@ -17,10 +17,10 @@ import (
 const (
 	// Schema is the schema for all objects that must be identical on all members.
 	Schema = "plain"
-	// NonASCIISchema is the schema for views, routines, triggers and events with non-ASCII names. If a
-	// client creates such objects in a character set other than UTF-8, MySQL gives them different
-	// names on different members. A drill therefore does not compare the individual objects; it
-	// only checks that the whole schema can be dropped.
+	// NonASCIISchema is the schema for views, routines, triggers and events with non-ASCII names.
+	// If a client creates such objects in a character set other than UTF-8, MySQL gives them
+	// different names on different members. A drill therefore does not compare the individual
+	// objects; it only checks that the whole schema can be dropped.
 	NonASCIISchema = "letters"
 )
 
