@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/cluster/errant"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -82,7 +83,9 @@ func (d *localServer) Start(ctx context.Context, exited func(cause error)) error
 	if d.configure != nil {
 		d.configure(ctx)
 	}
-	if err := d.Server.Start(ctx); err != nil {
+	if err := d.Server.Start(ctx); errors.Is(err, mysqld.ErrNoProgress) || errors.Is(err, install.ErrSeriesChanged) {
+		return control.HarmlessError{Err: err}
+	} else if err != nil {
 		return err
 	}
 	text, err := d.Server.ServerUUID(ctx)
@@ -141,7 +144,7 @@ func (d *localServer) exitCause() error {
 	e, _ := d.LastExit()
 	switch c := d.Crashes(); {
 	case e.Requested && d.xa.killing.Load():
-		return sqladmin.ErrPreparedLost
+		return control.HarmlessError{Err: sqladmin.ErrPreparedLost}
 	case !e.Requested && c.Reason != "":
 		return errors.New(c.Reason)
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
@@ -348,7 +347,7 @@ func (l *loop) exited(run int, cause error) {
 	case l.server.view.State == decide.EngineStopping: // the loop has requested the exit
 	case run != l.server.run:
 		return
-	case errors.Is(cause, sqladmin.ErrPreparedLost): // the agent has killed the server on purpose, so this is not a crash
+	case errors.As(cause, new(HarmlessError)): // the agent has killed the server on purpose, so this is not a crash
 		l.work.abort()
 	default:
 		l.crashed(cause)

@@ -35,6 +35,14 @@ type Journal interface {
 	Wait(ctx context.Context, through paxos.Instance) error
 }
 
+// HarmlessError wraps the cause of a failed start or an exit of the server, if that cause does not
+// indicate damaged data.
+type HarmlessError struct{ Err error }
+
+func (e HarmlessError) Error() string { return e.Err.Error() }
+
+func (e HarmlessError) Unwrap() error { return e.Err }
+
 // Server is the local database server. Its methods block until they are done, except for Kill.
 type Server interface {
 	ServerUUID() gtid.UUID
@@ -43,7 +51,7 @@ type Server interface {
 	Init(ctx context.Context, unverified bool) error
 	// Start starts the server, and returns when the server responds. Unless Start fails, the
 	// callback exited is called once when the process exits for any reason. Its argument is never
-	// nil, and is sqladmin.ErrPreparedLost if the server was killed to restore XA transactions.
+	// nil. It is a HarmlessError if the node has killed the server on purpose.
 	Start(ctx context.Context, exited func(cause error)) error
 	Stop(ctx context.Context) error
 	// Kill kills the server without waiting for it to exit. The callback report is called if the

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/decide"
-	"github.com/phxsql/phxsql/internal/mysql/install"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -165,7 +163,7 @@ func (s *server) replaced() {
 //     members' data.
 //
 // These texts come from mysqld's error log, the operating system and the Go library. The errors of
-// PhxSQL itself are matched by identity instead, in isHarmless.
+// PhxSQL itself are wrapped in a HarmlessError instead.
 var harmless = []string{
 	"signal: killed", "signal: terminated", "context canceled", "deadline exceeded",
 	"no space left on device", "disk is full", "disk full",
@@ -178,7 +176,7 @@ const damagedHeader = "space id in fsp header"
 
 // isHarmless reports whether the cause of an exit or a failed start says nothing against the data.
 func isHarmless(cause error) bool {
-	if errors.Is(cause, mysqld.ErrNoProgress) || errors.Is(cause, install.ErrSeriesChanged) {
+	if errors.As(cause, new(HarmlessError)) {
 		return true
 	}
 	text := strings.ToLower(cause.Error())

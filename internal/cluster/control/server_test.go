@@ -10,17 +10,13 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
-	"github.com/phxsql/phxsql/internal/mysql/install"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
 // A crash that is not caused by the data, for example by a full disk, must not mark the data as
 // damaged.
 func TestOnlyCrashesCausedByDataMarkItAsDamaged(t *testing.T) {
 	causes := map[error]bool{
-		fmt.Errorf("start mysqld: %w", mysqld.ErrNoProgress):     false,
-		fmt.Errorf("start mysqld: %w", install.ErrSeriesChanged): false,
+		fmt.Errorf("start mysqld: %w", HarmlessError{errors.New("no progress")}): false,
 	}
 	for reason, want := range map[string]bool{
 		"exit status 1: [ERROR] [MY-012960] [InnoDB] Cannot create redo log files":                                     true,
@@ -51,7 +47,7 @@ func TestRestartForPreparedTransactionsIsNotCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)
 		settle()
-		for crashes, cause := range []error{sqladmin.ErrPreparedLost, errors.New("signal: killed")} {
+		for crashes, cause := range []error{HarmlessError{errors.New("killed on purpose")}, errors.New("signal: killed")} {
 			w.exitWith(cause)
 			settle()
 			if e := l.last.Load().View.Engine; e.State != decide.EngineRunning || e.Crashes != crashes {
