@@ -82,8 +82,8 @@ func renderAudit(w io.Writer, res api.AuditResult) {
 const (
 	auditProgressEvery = 5 * time.Second
 	// auditResumable is the usual time that a consistency check needs to store its first
-	// checkpoint. If a check fails after this time, the command tells the user that the master will
-	// resume the check from its checkpoint.
+	// checkpoint. If a check runs longer than this and then fails, 'phxsql audit now' tells the
+	// user that the master will resume the check.
 	auditResumable = 15 * time.Second
 )
 

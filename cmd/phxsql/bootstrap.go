@@ -32,8 +32,9 @@ type origin struct {
 	log *slog.Logger
 }
 
-// Check refuses to create a cluster if the backup target holds backups of an earlier cluster. If
-// all disks have been lost, those backups are the only evidence of the earlier cluster.
+// Check returns an error if the nodes must not create a new cluster. In particular, it refuses if
+// backup.target holds backups of an earlier cluster: after the loss of all disks, nothing else
+// shows that the hosts have formed a cluster before.
 func (o origin) Check(ctx context.Context) error {
 	if !o.cfg.Bootstrap.Create {
 		return hint.Add(errors.New("all hosts are empty, and bootstrap.create is false"), "attach the members' disks, or set it to true to start over")

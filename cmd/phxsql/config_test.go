@@ -22,7 +22,8 @@ import (
 )
 
 // 'config check' must reject a misspelled key in engine.options, because a rolling restart would
-// otherwise take the node down. It must not report the ports of a running node as being in use.
+// otherwise take the node down. While the node is running, the command must not complain that the
+// node's ports are in use.
 func TestConfigCheckValidatesOptionsWithMysqld(t *testing.T) {
 	mysqltest.Engine(t)
 	dir := t.TempDir()
@@ -130,8 +131,8 @@ func TestConfigCheckRejectsInvalidEnvironment(t *testing.T) {
 	}
 }
 
-// 'config check' must refuse the same peer addresses that membership.Bind refuses when the node
-// starts.
+// A node refuses to start if its peer address does not match the one recorded in its data directory
+// (see membership.Bind). 'config check' must refuse exactly the same addresses.
 func TestConfigCheckAgreesWithStartupOnPeerAddresses(t *testing.T) {
 	var c config.Config
 	c.Node.ID, c.Node.DataDir = 1, t.TempDir()

@@ -67,8 +67,8 @@ func apiCommand[T any](cmd *cobra.Command, out io.Writer, request func(ctx conte
 	return apiCommandOn(new(target), cmd, out, request, text)
 }
 
-// apiCommandOn is like apiCommand, but stores the connection flags, such as --config and --addr, in
-// t. It is for commands that need to read those flags themselves.
+// apiCommandOn makes cmd send one request to the admin API and print the response. It stores the
+// connection flags, such as --config and --addr, in t, where the caller can read them.
 func apiCommandOn[T any](t *target, cmd *cobra.Command, out io.Writer,
 	request func(ctx context.Context, c *api.Client, args []string) (T, error), text func(io.Writer, T) error) *cobra.Command {
 	var output format
@@ -103,8 +103,8 @@ func operatorName() string {
 	return display.Prefix(name, 200)
 }
 
-// ownerOf returns text for a hint that names the owner of the file that err refers to, such as "
-// (/etc/phxsql belongs to phxsql)". It returns "" if the owner is unknown.
+// ownerOf returns the owner of the file in a permission error, as text to append to a hint:
+// " (/etc/phxsql belongs to phxsql)". It returns "" if the owner is unknown.
 func ownerOf(err error) string {
 	var pe *fs.PathError
 	if !errors.As(err, &pe) {

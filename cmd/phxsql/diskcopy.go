@@ -66,8 +66,8 @@ command changes nothing.`,
 	})
 }
 
-// diskCopyCommand sets up cmd as a command that modifies the data directory of a stopped node. It
-// adds the flags that all such commands share. The given callback performs the modification.
+// diskCopyCommand adds the flags and the run function that 'phxsql fork' and 'phxsql member move'
+// share. Both commands modify the data directory of a stopped node, by calling the function change.
 func diskCopyCommand(io stdio, cmd *cobra.Command, from *string, change func(config.Config) (diskcopy.Result, error)) *cobra.Command {
 	var path string
 	var output format

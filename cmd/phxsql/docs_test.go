@@ -198,8 +198,8 @@ func invocations(line string) [][]string {
 }
 
 // programIndex returns the position of the phxsql program among the words of a shell command, or -1
-// if the command does not run phxsql. The word "phxsql" is skipped if it names the system user or
-// the service.
+// if the command does not run phxsql. For example, "phxsql" is not the program in "sudo -u phxsql
+// ls" or "systemctl stop phxsql".
 func programIndex(words []string) int {
 	for i, word := range words {
 		if program.MatchString(word) && (i == 0 || !slices.Contains([]string{"-u", "--name", "exec"}, words[i-1])) {

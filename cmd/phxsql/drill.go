@@ -85,9 +85,9 @@ could not be run or checked.`
 	return cmd
 }
 
-// drillExit converts the error of a drill to an exit code. It returns nil and an exitError
-// unchanged. Any other error means that the drill could not be run or checked, so drillExit prints
-// it and returns the exit code exitNotRun.
+// drillExit converts the error of a drill to an exit code. If err is nil or already an exitError,
+// drillExit returns it unchanged. Any other error means that the drill could not be run or checked:
+// drillExit prints the error and returns an exitError with the code exitNotRun.
 func drillExit(io stdio, err error) error {
 	var exit *exitError
 	if err == nil || errors.As(err, &exit) {

@@ -141,8 +141,8 @@ func (o *engineOptions) fetch(ctx context.Context, io stdio) error {
 }
 
 // exec runs a program of the MySQL installation, such as mysql. If root finds no installation, exec
-// switches to the service user and searches again. The program then runs as the service user and
-// not as root, because the service user could have replaced the program.
+// switches to the system user that runs the node, and searches again. A program that is found this
+// way must not run as root, because the node's user could have replaced it.
 func (o *engineOptions) exec(ctx context.Context, args []string, io stdio) error {
 	if len(args) == 0 {
 		return hint.Usage("no program is specified", "for example: phxsql engine exec -- mysql --help")

@@ -57,16 +57,18 @@ func printEvents(ctx context.Context, c *api.Client, std stdio, output format, f
 	}
 }
 
-// eventCursor reads events in order. Sequence numbers are valid only within one process, but any
-// request may reach another node or a restarted one. The cursor detects this by reading the last
-// event again.
+// eventCursor reads a node's recent log messages (events) in order. Each node process numbers its
+// events separately, and any request may reach another node or a restarted one. To detect a
+// different process, the cursor requests the last event that it has seen again, and compares the
+// timestamp.
 type eventCursor struct {
 	get  func(api.EventsQuery) (api.EventsResult, error)
 	last telemetry.Event // the last event that next has returned; zero if there is none
 }
 
-// next returns the new events, and waits for up to the given time if there are none. If the
-// responding node does not have the last event, next returns all its events and reports a gap.
+// next returns the events that follow c.last, and waits for up to the given time if there are none.
+// If the responding node does not have c.last, next returns all of that node's events and reports a
+// gap.
 func (c *eventCursor) next(wait time.Duration) (events []telemetry.Event, gap bool, err error) {
 	res, err := c.get(api.EventsQuery{After: c.last.Seq, Wait: wait})
 	if err == nil && c.last.Seq != 0 {

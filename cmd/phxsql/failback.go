@@ -22,9 +22,9 @@ func failbackCommand(io stdio) *cobra.Command {
 	return cmd
 }
 
-// withFormerSource makes cmd connect to the cluster and to the former source server, and then call
-// f with both. The former source server is the server from which the cluster was migrated. The flag
-// --to gives its address.
+// withFormerSource makes cmd open two connections and pass them to f: one to the cluster, and one
+// to the MySQL server from which the cluster was migrated. The flag --to gives that server's
+// address.
 func withFormerSource(cmd *cobra.Command, io stdio, f func(context.Context, *api.Client, *failback.Server) error) *cobra.Command {
 	var t target
 	to := sourceFlags{tls: "preferred"}

@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
-// A token on the command line is visible in the process list for as long as the process runs, and
-// the process of "phxsql join" keeps running as the node. To hide the token, the command
-// immediately re-executes itself, and passes the token through a pipe.
+// 'phxsql join' does not exit, but goes on to run the node, so a token on its command line would
+// stay visible in the process list. To hide the token, the command immediately re-executes itself,
+// and passes the token through a pipe.
 
 // withoutToken replaces "--token TOKEN" in the arguments of a join command with "--token-file
 // PATH". It returns the new arguments and the token. The result found is false if the command is

@@ -15,9 +15,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// maxReplacement is the maximum size in bytes of a replacement statement, which an operator
-// supplies for a transaction that an import cannot apply. The statement must fit in one replicated
-// setting.
+// maxReplacement is the maximum size in bytes of the statement in 'phxsql import replace
+// STATEMENT'. The cluster stores the statement as the value of one cluster-wide setting, so it must
+// fit there.
 const maxReplacement = 40 << 10
 
 // importResumeCommands returns the commands that resume a paused import.

@@ -57,10 +57,9 @@ root runs the node as the service user.`,
 
 func (o *joinOptions) run(ctx context.Context, io stdio) error {
 	if program, err := os.Executable(); err == nil && !o.prepare {
-		// Set the timer slack now, because proc.RaiseTimerSlack does that by re-executing this
-		// command. A later re-execution would repeat the join after the single-use token has been
-		// spent. An error is ignored here: the function serve calls proc.RaiseTimerSlack again and
-		// logs the error.
+		// Raise the Linux timer slack before joining. proc.RaiseTimerSlack re-executes this
+		// command, so a later call would repeat the join after the single-use token has been spent.
+		// Ignore an error: the function serve makes the same call again and logs the error.
 		_ = proc.RaiseTimerSlack(program)
 	}
 	cfg, err := o.Prepare(ctx)

@@ -80,8 +80,8 @@ func TestNotesInStatusDoNotAffectExitCode(t *testing.T) {
 	}
 }
 
-// hung returns the status of a cluster with a follower whose mysqld does not respond. That
-// follower's lag must not be shown as 0.
+// hung returns the status of a cluster with a follower whose mysqld does not respond. 'phxsql
+// status' must not show that follower's lag as 0.
 func hung() Status {
 	st := healthy()
 	st.Members[2].Problems = []api.Problem{{Name: "engine_stalled", Reason: "mysqld has not responded for 28s"}}
@@ -182,7 +182,7 @@ func TestEventsCommandPrintsEvents(t *testing.T) {
 	}
 }
 
-func TestFollowedEventsContinueAtAnotherProcess(t *testing.T) {
+func TestEventsFollowReportsGapWhenNodeChangesOrRestarts(t *testing.T) {
 	var stored []telemetry.Event
 	cursor := eventCursor{get: func(q api.EventsQuery) (api.EventsResult, error) {
 		return api.EventsResult{Events: stored[min(int(q.After), len(stored)):]}, nil
@@ -495,7 +495,7 @@ func TestHelpNamesEveryCommand(t *testing.T) {
 	}
 }
 
-func TestPrintErrorPrintsHintOnSeparateLine(t *testing.T) {
+func TestErrorHintIsPrintedOnSeparateLine(t *testing.T) {
 	for want, err := range map[string]error{
 		"error: no room\n":                     errors.New("no room"),
 		"error: no room\nhint: make some\n":    errors.New("no room (hint: make some)"),

@@ -53,9 +53,9 @@ func printJSON(w io.Writer, v any) error {
 	return e.Encode(v)
 }
 
-// printStream prints each item that produce emits. In JSON format, it prints one object per line. In
-// text format, it calls the function text for each item. Each item is written at once and in one
-// call, so that no character is split; see escaper.
+// printStream prints each item that the function produce emits: as one line of JSON, or in text
+// format by calling the function text. Each item is printed immediately, with a single Write,
+// because an escaper cannot handle a UTF-8 character that is split between two writes.
 func printStream[T any](w io.Writer, f format, text func(io.Writer, T) error, produce func(func(T) error) error) error {
 	if f == formatJSON {
 		text = func(w io.Writer, item T) error { return json.NewEncoder(w).Encode(item) }

@@ -30,10 +30,10 @@ func (p *passwordSource) flags(cmd *cobra.Command) {
 // maxPassword is the maximum length of a password, in bytes.
 const maxPassword = 1024
 
-// read returns the password, or "" if neither --password-file nor --password-stdin is set. If the
-// password comes from a file, even through standard input, surrounding white space is removed,
-// because editors often add it. A password that begins or ends with a space must therefore come
-// from a pipe.
+// read returns the password, or "" if neither --password-file nor --password-stdin is set. It trims
+// white space around a password from a file, because editors often add some. This includes
+// "--password-stdin < FILE". A password that begins or ends with a space must therefore come from a
+// pipe.
 func (p *passwordSource) read(in io.Reader) (string, error) {
 	switch {
 	case p.file != "" && p.stdin:

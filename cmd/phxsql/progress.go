@@ -75,8 +75,9 @@ func lagText(m api.MemberStatus) string {
 	return ", lag " + lag(m)
 }
 
-// progressPrinter prints progress lines. It prints a line as soon as a new step begins. Within a
-// step, it prints only changed lines, at most once per progressPace.
+// progressPrinter prints progress lines without flooding the output. It prints the first line of
+// each step immediately. A further line of the same step is printed only if its text has changed
+// and progressPace has elapsed.
 type progressPrinter struct {
 	w          io.Writer
 	step, line string

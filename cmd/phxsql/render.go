@@ -149,8 +149,8 @@ func flowReason(f api.Flow) string {
 	return fmt.Sprintf("the most up-to-date follower is %s behind", shortTime(time.Duration(f.Lag)))
 }
 
-// retainedForText returns a text that names the binary log readers and members that still need the log.
-// Each member is followed by the reason, such as replication lag.
+// retainedForText lists the binary log readers and members for which a node retains its replicated
+// log, such as "the reader cdc, member 2 (14 transactions behind)".
 func retainedForText(st api.Status, l api.Log) string {
 	var list []string
 	for _, name := range l.RetainedForReaders {

@@ -210,8 +210,9 @@ func parseGTID(text string) (gtid.GTID, error) {
 	return gtid.GTID{}, hint.Usage(fmt.Sprintf("%q is not a single GTID", text), "use UUID:NUMBER, as shown by @@gtid_executed and 'phxsql log dump'")
 }
 
-// node returns the path of the restored node's configuration file. With --dir, it creates that file
-// and a cluster secret, unless an earlier attempt has left the file there.
+// node returns the path of the restored node's configuration file. With --dir, it first creates
+// node.toml and a cluster secret in that directory, unless node.toml is left from an earlier
+// attempt.
 func (o *restoreOptions) node() (string, error) {
 	const choices = "--dir DIR creates a node in a new directory; --config FILE uses an existing node configuration"
 	if o.dir == "" && o.config == "" {

@@ -56,9 +56,9 @@ func (o *statusOptions) run(ctx context.Context, c *api.Client, w io.Writer) err
 // members.
 const unreachableQueryTimeout = 1500 * time.Millisecond
 
-// queryUnreachable returns extra lines for the status of a partitioned node. It asks the other
-// members directly whether they are serving. The command may reach members that the node cannot
-// reach, because the command may use a different network.
+// queryUnreachable asks the other members directly whether they are serving, if the status st comes
+// from a partitioned node. It returns their answers as lines to print. The operator's machine may
+// use a different network than the partitioned node, and so may still reach them.
 func queryUnreachable(ctx context.Context, st api.Status, ask func(context.Context, string) (api.Status, error)) []string {
 	if st.Partition == nil || len(st.Partition.AdminAddrs) == 0 {
 		return nil

@@ -74,8 +74,8 @@ func renderTables(w io.Writer, r api.TableReport) error {
 	return t.Flush()
 }
 
-// nameCell escapes the characters in a name that would end a table cell or a row. Unlike tableCell,
-// it does not remove or truncate text, so different names remain distinguishable.
+// nameCell escapes tabs and line breaks in a MySQL identifier, because they would break the columns
+// of the output. It removes and truncates nothing, so different names remain distinguishable.
 var nameCell = strings.NewReplacer("\n", `\u000a`, "\t", `\u0009`, "\v", `\u000b`, "\f", `\u000c`).Replace
 
 func qualified(n api.TableName) string { return nameCell(n.Schema + "." + n.Table) }

@@ -70,9 +70,9 @@ func TestCommandsAcceptTokenInsteadOfSecret(t *testing.T) {
 	}
 }
 
-// Each role has a standard name and an older name, and commands accept both. Text output shows the
-// standard name. Requests and JSON keep the older name, which earlier releases and existing
-// programs know.
+// Each token role has a display name ("viewer") and an older, stored name ("look"), and commands
+// accept both. Text output shows the display name. Requests and JSON output use the stored name,
+// because earlier releases and existing programs depend on it.
 func TestRolesHaveTwoNames(t *testing.T) {
 	n := &fakeNode{}
 	cfg := node(t, n)

@@ -21,8 +21,9 @@ var release string
 // -ldflags "-X main.version=1.2.3+20261225120000.01234567".
 var version = ""
 
-// buildVersion returns the release, followed by the commit if it is known. The version is for
-// display only: members announce which features they support, and never infer that from a version.
+// buildVersion returns the release number, followed by the Git commit if it is known. The result is
+// for display only: members announce which features they support, and never infer features from a
+// version.
 func buildVersion() string {
 	if version != "" {
 		return version
@@ -37,9 +38,10 @@ func buildVersion() string {
 // pseudoVersion matches the time and hash of the commit in a Go module's pseudo-version.
 var pseudoVersion = regexp.MustCompile(`\b(\d{14})-([0-9a-f]{8})`)
 
-// recordedCommit returns the commit that the Go toolchain has recorded in the build, or "" if there
-// is none. The result has the format of the version suffix that packaging/version prints. For 'go
-// install MODULE@COMMIT', the commit is recorded only as part of a pseudo-version.
+// recordedCommit returns the time and hash of the Git commit that this program was built from, as a
+// version suffix such as "+20261225120000.01234567". The script packaging/version uses the same
+// format. The result is "" if the Go toolchain has recorded no commit. After 'go install
+// MODULE@COMMIT', the commit is found only in the module's pseudo-version.
 func recordedCommit(bi *debug.BuildInfo) string {
 	vcs := map[string]string{}
 	for _, s := range bi.Settings {
