@@ -13,8 +13,9 @@ const (
 	AccessAdmin                  // all requests, including membership changes
 )
 
-// accessRoles lists the two names of each role. The display name is shown to users. The stored name
-// is the only one that releases before 1.0 know. Both names are accepted as input.
+// accessRoles lists the two names of each token role. Users see the display name, such as "viewer".
+// Members store and exchange the stored name, such as "look", because releases before 1.0 know only
+// that name. Both names are accepted as input.
 var accessRoles = map[Access]struct{ name, stored string }{
 	AccessViewer:   {"viewer", "look"},
 	AccessOperator: {"operator", "operate"},

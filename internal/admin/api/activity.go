@@ -139,9 +139,9 @@ type ActiveSession struct {
 	BlockedBy []uint32 `json:"blocked_by,omitempty"`
 	// Blocks is the number of sessions that this session is blocking.
 	Blocks int `json:"blocks,omitempty"`
-	// Suspect is true if this session's transaction might be blocking other sessions. The node
-	// normally identifies the exact blockers; see BlockedBy. It sets Suspect instead when too many
-	// sessions are waiting for locks.
+	// Suspect is true if this session's transaction might be blocking other sessions. It is set
+	// only when too many sessions are waiting for locks for the node to identify the exact blockers
+	// in BlockedBy.
 	Suspect bool `json:"suspect,omitempty"`
 	// Progress is the completed fraction of a running ALTER TABLE, from 0 to 1.
 	Progress *float64 `json:"progress,omitempty"`
@@ -164,8 +164,8 @@ func (q *SessionQuery) check() error { //nolint:unparam // implements queryReque
 }
 
 // RangeQuery selects a time range, either with the fields From and To or with the field Last. The
-// default is the last five minutes. The server fills in From and To before it calls the handler,
-// and clips the range to the period for which data is kept (HistoryLength).
+// default is the last five minutes. Before a handler sees the query, the API server fills in From
+// and To, and clips the range to the last 24 hours (HistoryLength).
 type RangeQuery struct {
 	TimeRange
 	// Last is the length of the range that ends at To.

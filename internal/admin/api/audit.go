@@ -75,8 +75,8 @@ type AuditDivergence struct {
 	// Failed is the reason why some differences cannot be repaired. If it is set, the member must
 	// be rebuilt.
 	Failed string `json:"failed,omitempty"`
-	// Undecided is set if the difference has not been acted on yet. The next consistency check
-	// handles it.
+	// Undecided is set if the member has been neither repaired nor marked for a rebuild yet. The
+	// next consistency check handles the difference.
 	Undecided bool     `json:"undecided,omitempty"`
 	Tables    []string `json:"tables"`
 	// Outvoted is true if this follower and another follower have the same rows, which differ from

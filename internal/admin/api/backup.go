@@ -12,8 +12,8 @@ import (
 // Backup is the status of the member that writes backups; see the settings backup.*.
 type Backup struct {
 	Target string `json:"target"`
-	// Unexamined is true until the member has listed the contents of the backup target. While it is
-	// true, the other fields are not valid.
+	// Unexamined is true until the member has listed the contents of the backup target. Until then,
+	// the fields below are not valid.
 	Unexamined bool `json:"unexamined,omitempty"`
 	// Timeline is present if backups are written to a timeline other than the first.
 	Timeline *BackupTimeline `json:"timeline,omitempty"`
@@ -43,7 +43,8 @@ type Backup struct {
 }
 
 // BackupTimeline identifies one continuous series of a cluster's backups in a backup target. A new
-// timeline begins when the cluster's current log cannot be appended to the archived log.
+// timeline begins when the cluster's replicated log cannot be appended to the part that is already
+// archived there.
 type BackupTimeline struct {
 	// ID is CLUSTER.NUMBER, which selects the timeline for a restore.
 	ID string `json:"id"`
@@ -67,8 +68,9 @@ type BackupVerification struct {
 }
 
 // BackupRestorable reports whether the latest backup can be restored: backups are running, the end
-// of the archived log is restorable, and the last test restore has not failed. The result known is
-// false if no live member reports either a restorable point in time or a failure.
+// of the archived log is restorable, and the last test restore has not failed. The second result is
+// false if the answer is unknown, because no live member reports a restorable point in time or a
+// failure.
 func (s *Status) BackupRestorable() (restorable, known bool) {
 	for _, m := range s.Members {
 		b := m.Backup
@@ -159,8 +161,8 @@ type BackupCluster struct {
 	FullBackups int           `json:"copies"`
 	// LongTerm lists the daily, weekly and monthly full backups that are older than Ranges.
 	LongTerm []LongTermBackup `json:"long_term,omitempty"`
-	// Unrestorable has the same meaning as Backup.Unrestorable. Defects describes the missing and
-	// damaged objects.
+	// Unrestorable is the reason why the latest point in time cannot be restored; empty if it can.
+	// Defects describes the missing and damaged objects.
 	Unrestorable string   `json:"unrestorable,omitempty"`
 	Defects      []string `json:"defects,omitempty"`
 	// CopyBytes and LogBytes are the sizes of the full backups and of the archived log.

@@ -56,9 +56,8 @@ type Client struct {
 // the first reachable address. No connection is opened before the first request.
 func NewClient(addrs []string, t *tls.Config) *Client { return NewClientWithOverrides(addrs, t, nil) }
 
-// NewClientWithOverrides is like NewClient, but also takes a map from addresses to TLS
-// configurations. An address in the map uses its own configuration instead of the default
-// configuration t.
+// NewClientWithOverrides returns a client that uses a different TLS configuration for some members.
+// The parameter own maps their addresses to their configurations. All other addresses use t.
 func NewClientWithOverrides(addrs []string, t *tls.Config, own map[string]*tls.Config) *Client {
 	c := &Client{addrs: addrs, timeout: responseTimeout, http: newHTTP(t), byAddr: map[string]*http.Client{}}
 	for addr, t := range own {
@@ -100,8 +99,8 @@ func (c *Client) Close() {
 	}
 }
 
-// Status returns the cluster status. The method lets code that only reads the status accept either
-// a Client or a local node.
+// Status returns the cluster status by calling GetStatus. It is a method so that a Client and a
+// local node can satisfy the same interface.
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	return GetStatus.Call(ctx, c)
 }

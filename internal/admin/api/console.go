@@ -18,8 +18,9 @@ type CallerInfo struct {
 }
 
 // ForBrowsers extends a ServerTLS configuration to support browsers, which cannot verify the node's
-// Ed25519 certificate. A client that does not offer Ed25519 signatures gets the certificate of the
-// MySQL client ports instead, taken from ports. Such a client can authenticate only with a token.
+// Ed25519 certificate. The parameter ports is the TLS configuration of the MySQL client ports. A
+// client that does not offer Ed25519 signatures is shown the certificate from ports, and can
+// authenticate only with a token.
 func ForBrowsers(cfg, ports *tls.Config) *tls.Config {
 	members := cfg.GetConfigForClient
 	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -35,8 +36,8 @@ func ForBrowsers(cfg, ports *tls.Config) *tls.Config {
 // Addresses returns the addresses that a client tries, in order.
 func Addresses(c *Client) []string { return slices.Clone(c.addrs) }
 
-// Forward sends another client's request to the first reachable address, and returns the response
-// unchanged. body is encoded as JSON, unless it is nil.
+// Forward relays a request, such as one from a browser, to the first reachable address in addrs. It
+// returns the response unchanged. body is encoded as JSON, unless it is nil.
 func Forward(ctx context.Context, c *Client, addrs []string, method string, u *url.URL, body any) (*http.Response, error) {
 	other := *c
 	other.addrs = addrs

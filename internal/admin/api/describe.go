@@ -10,10 +10,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Describer converts log entries to readable form. It also marks void entries: those that a deposed
-// master wrote, and that therefore have no effect. An entry is void if its epoch differs from the
-// latest epoch that began before it in the log. A Describer must therefore receive the entries in
-// order and without gaps. The zero Describer has seen no epoch yet.
+// Describer converts entries of the replicated log to readable form. It also marks void entries,
+// which have no effect because a deposed master wrote them. For example, an entry of epoch 1 is
+// void if it follows the entry that begins epoch 2. A Describer must therefore receive the entries
+// in order and without gaps. The zero Describer has seen no epoch yet.
 type Describer struct {
 	epoch uint64
 	begun bool // the start of an epoch has been seen

@@ -35,8 +35,8 @@ type Discovery struct {
 	FormerFile string `json:"trace,omitempty"`
 	// Empty is true if the node has no ID, and no record of having belonged to a cluster.
 	Empty bool `json:"empty,omitempty"`
-	// ID is the node's ID, or 0 if the node has not chosen an ID yet. Log is the identity of the
-	// node's log.
+	// ID is the node's ID, or 0 if the node has not chosen an ID yet. Log is the unique identifier
+	// of the node's write-ahead log on disk.
 	ID  paxos.NodeID `json:"id,omitempty"`
 	Log string       `json:"log,omitempty"`
 	// Cluster is the cluster that the node belongs to or is joining.

@@ -55,9 +55,9 @@ type Endpoint[Request, Response any] struct{ typedRoute[Request] }
 // Resource is a GET route without parameters that returns a Response as JSON.
 type Resource[Response any] struct{ Endpoint[None, Response] }
 
-// Stream is a GET route that returns one JSON object per line. Each object has exactly one field.
-// For an item of the stream, the field's name is Route.ItemField. In the last object, the field's
-// name is "end", or "error" if the stream failed.
+// Stream is a GET route that returns one JSON object per line. Each item is sent as {"NAME": item},
+// where NAME is Route.ItemField. The last line is {"end": true}, or {"error": ...} if the stream
+// failed.
 type Stream[Request, Item any] struct{ typedRoute[Request] }
 
 // None is the empty request type, for routes without parameters.

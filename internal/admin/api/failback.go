@@ -5,15 +5,15 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// FormerSource describes the server that the cluster was migrated from. During a failback, that
-// server replicates from the cluster, and the cluster uses this description to send a binary log
-// that the server can apply.
+// FormerSource describes the MySQL server that the cluster was migrated from. During a failback,
+// that server replicates from the cluster. The cluster needs this description to send the binary
+// log in a form that the server can apply.
 type FormerSource struct {
 	UUID    string `json:"uuid"`    // the server's server_uuid
 	Version string `json:"version"` // the server's version, as VERSION() returns it
 	GTIDs   bool   `json:"gtids"`   // true if the server has gtid_mode=ON
-	// NativeHash is the mysql_native_password hash with which the former source logs in to the
-	// failback account. If it is empty, the account's own authentication plugin is used.
+	// NativeHash is the mysql_native_password hash for the replication account that the server uses
+	// to log in to the cluster. If it is empty, the account's own authentication plugin is used.
 	NativeHash []byte `json:"native_hash,omitempty"`
 	// By is the caller's self-reported identity, for the settings history.
 	By string `json:"by,omitempty"`

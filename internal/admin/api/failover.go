@@ -108,8 +108,8 @@ func (o *Operation) String() string {
 	return what + " (" + strings.Join(facts, ", ") + ")"
 }
 
-// Backlog describes the chosen transactions that a member must still apply before it could accept
-// writes as the master.
+// Backlog describes the transactions that are committed in the replicated log, but that a member
+// has not applied yet. The member must apply them before it can accept writes as the master.
 type Backlog struct {
 	Cause        Cause    `json:"cause"`
 	Transactions uint64   `json:"transactions"`
@@ -147,8 +147,8 @@ func (b *Backlog) String() string {
 
 // Failover estimates how long writes would be unavailable if the master were lost now.
 type Failover struct {
-	// Estimate is the lease duration plus the time that the best candidate (see Member) needs to
-	// apply its backlog. It is absent if no failover is possible.
+	// Estimate is the duration of the master's lease, plus the time that the member that would be
+	// ready first needs to apply its backlog. It is absent if no failover is possible.
 	Estimate *Estimate `json:"estimate,omitempty"`
 	Cause    Cause     `json:"cause"`
 	// Member is the candidate that would be ready first. See that member's MemberStatus.Backlog for
@@ -163,9 +163,9 @@ type Outage struct {
 	Seconds *Seconds `json:"seconds,omitempty"`
 	// Leader is the member that was elected to be the next master; 0 if there is none yet.
 	Leader paxos.NodeID `json:"leader,omitempty"`
-	// LeaseHolder is a member that still holds the lease, but has failed or is stepping down. No
-	// other member can be elected until the holder transfers leadership or its lease expires. Older
-	// releases omit this field.
+	// LeaseHolder is a member that still holds the leader's lease, but has failed or is stepping
+	// down. No other member can be elected until the holder transfers leadership or the lease
+	// expires. Older releases omit this field.
 	LeaseHolder paxos.NodeID `json:"lease_holder,omitempty"`
 }
 

@@ -29,16 +29,16 @@ type FollowStart struct {
 	// TLS is the TLS mode if CA is not set: preferred (the default), true, skip-verify or false.
 	TLS string `json:"tls,omitempty"`
 	// GTIDs is the set of transactions that the cluster already has, if the source uses GTIDs.
-	// Otherwise File and Position are the start of the first missing transaction.
+	// Otherwise File and Position locate the first missing transaction in the source's binary log.
 	GTIDs    string `json:"gtids,omitempty"`
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
 	// Include and Exclude select databases and tables, by patterns such as db or db.table*.
 	Include []string `json:"include,omitempty"`
 	Exclude []string `json:"exclude,omitempty"`
-	// Back is true if the request reverses an earlier cut-over: this cluster once handed over to
-	// another cluster, and now replicates from it. GTIDs then holds the other cluster's GTID set as
-	// of that cut-over. This cluster must have no transactions outside that set.
+	// Back is true for 'phxsql import back': another cluster has taken over from this one in an
+	// earlier cut-over, and now becomes the source. GTIDs then holds the other cluster's GTID set
+	// as of that cut-over. All of this cluster's transactions must be in that set.
 	Back bool `json:"back,omitempty"`
 	// By is the caller's self-reported identity.
 	By string `json:"by,omitempty"`
@@ -68,10 +68,10 @@ type FollowStatus struct {
 	Position uint64 `json:"position,omitempty"`
 	// Transactions is the number of transactions received since the leader began to replicate.
 	Transactions uint64 `json:"transactions"`
-	// Lag is how far the data on the leader's server is behind the source.
+	// Lag is how far the data in the leader's mysqld is behind the source.
 	Lag Seconds `json:"lag_seconds"`
-	// Unapplied is the number of transactions in the log that the leader's server has not applied
-	// yet.
+	// Unapplied is the number of transactions in the cluster's replicated log that the leader's
+	// mysqld has not applied yet.
 	Unapplied uint64 `json:"unapplied,omitempty"`
 	// Paused describes the transaction that the cluster cannot apply, while the import is paused.
 	// An operator must retry, skip or replace that transaction.
@@ -149,8 +149,8 @@ func (r *FollowResume) logAttrs() []any {
 
 // FollowCompared is the result of comparing the leader's rows with the source server's.
 type FollowCompared struct {
-	// Rows is the number of rows compared in the current pass, and RowsTotal is the estimated
-	// total. Tables is the number of tables that are finished.
+	// Rows is the number of rows that the running comparison has checked, and RowsTotal is the
+	// estimated total. Tables is the number of tables that are finished.
 	Rows      int64 `json:"rows"`
 	RowsTotal int64 `json:"about"`
 	Tables    int64 `json:"tables"`
@@ -158,8 +158,8 @@ type FollowCompared struct {
 	Done time.Time `json:"done,omitzero"`
 	// Differ has one sentence for each chunk of rows that differs from the source's.
 	Differ []string `json:"differ,omitempty"`
-	// Differences describes the same chunks as Differ, but keeps the row keys in a separate field.
-	// Earlier releases send only Differ.
+	// Differences describes each chunk of rows that differs, with the row keys in a separate field
+	// so that they can be redacted. Earlier releases send only Differ.
 	Differences []RowDifference `json:"differences,omitempty"`
 	// Skipped are tables that cannot be compared, with reasons.
 	Skipped []rowdata.Message `json:"skipped,omitempty"`
@@ -190,9 +190,9 @@ func (c *FollowCompared) SetDifferences(list []RowDifference) {
 	}
 }
 
-// AllDifferences returns a copy of Differences. If the status comes from an earlier release, which
-// sends only Differ, it converts each sentence of Differ to a RowDifference. The whole sentence
-// goes into Keys and is thus treated as row data, because row keys can appear anywhere in it.
+// AllDifferences returns a copy of Differences. An earlier release sends only Differ, so
+// AllDifferences then converts each sentence of Differ to a RowDifference. Row keys can appear
+// anywhere in the sentence, so all of it goes into the field Keys, which is subject to redaction.
 func (c *FollowCompared) AllDifferences() []RowDifference {
 	list := append([]RowDifference(nil), c.Differences...)
 	for _, text := range c.Differ[min(len(list), len(c.Differ)):] {
@@ -233,9 +233,9 @@ type FollowResult struct {
 	// At is when writes stopped, and Pause is how long they were stopped.
 	At    time.Time `json:"at"`
 	Pause Seconds   `json:"pause_seconds,omitempty"`
-	// Source is the source server. File and Position mark the end of the imported transactions in
-	// the cluster's binary log. The source server can replicate from the cluster, starting at that
-	// position.
+	// Source is the address of the source server. File and Position are the end of the imported
+	// transactions in the cluster's own binary log. For a failback, the source server can replicate
+	// from the cluster, starting at that position.
 	Source   string `json:"source"`
 	File     string `json:"file"`
 	Position uint64 `json:"position"`

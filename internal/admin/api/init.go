@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// userPattern matches valid names of client accounts. MySQL's limit is 32 characters. A matching
-// name can still belong to an internal account; the function reserved checks that.
+// userPattern matches valid names of client accounts. MySQL's limit is 32 characters. The pattern
+// also matches reserved names such as root, which are rejected separately.
 var userPattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]{0,31}$`)
 
 // minPassword is the minimum length of a client account's password.

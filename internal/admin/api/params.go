@@ -28,7 +28,7 @@ func paramsOf(req any) []param {
 
 // paramNames returns the names of a request's query parameters. It also parses a dummy value for
 // each parameter, so that an unsupported field type causes a panic as soon as the route is
-// declared. This overwrites the fields of req, so req must be a throwaway value.
+// declared. The dummy values overwrite the fields of req, so the caller must not use req afterward.
 func paramNames(req any) (names []string) {
 	for _, p := range paramsOf(req) {
 		p.parse([]string{"0"})

@@ -10,9 +10,8 @@ import (
 )
 
 // Partition reports that a node cannot reach a majority of the voters, or cannot reach the leader
-// that the other members follow. The cause is either a network partition or the failure of those
-// members. The node then does not know which member is the master, or what state the unreachable
-// members are in.
+// that the other members follow. Either the network is partitioned, or the unreachable members have
+// failed. The node then knows neither their state nor which member is the master.
 type Partition struct {
 	// Since is when the node last heard from a majority or from the leader, by the node's own
 	// clock. It is absent if the node has had no such contact since it started.

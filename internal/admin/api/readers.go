@@ -33,8 +33,9 @@ type Reader struct {
 // Session returns the identifier of the reader's session, MEMBER:ID, as used on the command line.
 func (r Reader) Session() string { return fmt.Sprintf("%d:%d", r.Server, r.ID) }
 
-// KeptReader describes a registered binary log reader. The log is retained for such a reader even
-// while it is disconnected. Members exchange this state in their periodic status announcements.
+// KeptReader describes a binary log reader that was registered with 'phxsql readers keep'. The
+// members retain the replicated log for the reader even while it is disconnected. They exchange
+// KeptReader values in their periodic status announcements.
 type KeptReader struct {
 	// Name identifies the reader by its name or its account, as shown in a ReaderList.
 	Name string `json:"name"`
@@ -43,8 +44,8 @@ type KeptReader struct {
 	// Connection is a number that increases with each new connection of the reader. It is 0 if the
 	// reader has never connected.
 	Connection int64 `json:"connection,omitempty"`
-	// Through is the position of the last log entry that was completely sent to the reader. File
-	// and Position are the corresponding binary log position.
+	// Through is the position, in the replicated log, of the last entry that was completely sent to
+	// the reader. File and Position are the corresponding binary log position.
 	Through  paxos.Instance `json:"through,omitempty"`
 	File     string         `json:"file,omitempty"`
 	Position uint64         `json:"position,omitempty"`

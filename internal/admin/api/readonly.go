@@ -35,9 +35,9 @@ type ReadOnlyResult struct {
 	// File and Position are the end of the last transaction in the cluster's binary log.
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
-	// DisabledEvents lists the scheduled events that are disabled on the master. In a failback, the
-	// former source server needs this list to enable all other events, because its replicated event
-	// definitions do not show which events were enabled.
+	// DisabledEvents lists the scheduled events that are disabled on the master. A failback enables
+	// all other scheduled events on the former source server. That server cannot tell by itself
+	// which ones to enable, because MySQL disables every replicated event on a replica.
 	DisabledEvents []EventName `json:"disabled_events,omitempty"`
 }
 

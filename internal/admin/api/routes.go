@@ -49,8 +49,8 @@ var (
 	// works on a node that belongs to no cluster yet.
 	GetStatus = resource[Status]("/v1/status", AccessViewer, statusTimeout,
 		Route{Summary: "The node's view of the cluster", Console: true})
-	// GetEvents returns the node's events that follow a given sequence number. If there are no such
-	// events, it can wait for the next event.
+	// GetEvents returns the node's recent log messages (events) that follow a given sequence
+	// number. If there are none, it can wait for the next one.
 	GetEvents = get[EventsQuery, EventsResult]("/v1/events", AccessViewer, noTimeout,
 		Route{Summary: "The node's events"})
 	// GetWhy returns the cluster's history as far as the node knows it.
@@ -148,8 +148,8 @@ var (
 	SetReadOnly = post[ReadOnlyRequest, ReadOnlyResult]("/v1/read-only", AccessOperator, changeTimeout,
 		Route{Summary: "Turn read-only mode on or off", LogMessage: "read-only mode requested"})
 	// RunAudit compares the rows and accounts of all members once. The request has no timeout,
-	// because its duration depends on the amount of data. Each round of the comparison has its own
-	// timeout.
+	// because its duration depends on the amount of data. The comparison proceeds in rounds, and
+	// each round has its own timeout.
 	RunAudit = post[AuditRequest, AuditResult]("/v1/audit", AccessOperator, noTimeout,
 		Route{Summary: "Run a consistency check", LogMessage: "audit requested", OptionalBody: true})
 )
@@ -258,8 +258,8 @@ var (
 	GetFollowStatus = resource[FollowStatus]("/v1/follow", AccessViewer, statusTimeout,
 		Route{Summary: "The state of an import"})
 	// CheckFollow tests whether the leader can read the current end of a source server's binary
-	// log. It changes nothing. The result uses only the field Problem, which is set if the test
-	// fails.
+	// log. It changes nothing. If the test fails, FollowStatus.Problem says why. The other fields
+	// of the result are unused.
 	CheckFollow = post[FollowCheck, FollowStatus]("/v1/follow/check", AccessAdmin, changeTimeout,
 		Route{Summary: "Test the leader's connection to a source server", LogMessage: "import check requested"})
 	// StartFollow starts replication from a source server. It returns once the leader is reading
@@ -276,8 +276,8 @@ var (
 	// AbortFollow stops replication and leaves the source server unchanged.
 	AbortFollow = post[FollowAbort, FollowStatus]("/v1/follow/abort", AccessAdmin, 10*time.Minute,
 		Route{Summary: "End an import", LogMessage: "import abort requested"})
-	// SetFormerSource updates the stored description of the server that the cluster was migrated
-	// from. It returns the result of the earlier cut-over.
+	// SetFormerSource prepares a failback: it updates the stored description of the server that the
+	// cluster was migrated from. It returns the result of the cut-over that ended the migration.
 	SetFormerSource = post[FormerSource, FollowResult]("/v1/failback", AccessAdmin, changeTimeout,
 		Route{Summary: "Describe the former source server for a failback", LogMessage: "failback requested"})
 )

@@ -20,8 +20,8 @@ type Rule struct {
 	// literals, which are not stored. If the text ends with three dots, the rule matches every
 	// statement that begins with the text before the dots.
 	Statement string `json:"statement,omitempty"`
-	// Digest is the statement digest from which Statement was taken. If a request omits Statement,
-	// the digest selects a statement from TopSQL, and can be abbreviated.
+	// Digest is MySQL's digest of Statement. A request may give a digest, or a prefix of one,
+	// instead of Statement. The text is then taken from the statistics that 'phxsql top' shows.
 	Digest string `json:"digest,omitempty"`
 	// User is the user name of the session's account, and Database is the session's default database.
 	User     string `json:"user,omitempty"`

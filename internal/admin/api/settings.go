@@ -77,8 +77,8 @@ const MaxBy = 200
 // privileges.
 var accountSettings = []string{"init_connect", "mandatory_roles", "activate_all_roles_on_login", "activate_mandatory_roles"}
 
-// role returns the access level that the request needs. Changing an option in accountSettings
-// requires AccessAdmin.
+// role returns the access level that the request needs. Changing a mysqld option such as
+// init_connect or mandatory_roles requires AccessAdmin; see accountSettings.
 func (r *SettingsRequest) role() Access {
 	for _, key := range slices.Concat(slices.Collect(maps.Keys(r.Set)), r.Unset) {
 		name, isOption := strings.CutPrefix(strings.ToLower(key), "mysqld.")

@@ -47,8 +47,8 @@ type StatementDetail struct {
 // upper bound of a histogram bucket, and exceeds the exact value by at most 26%. The exception is
 // the first bucket: all durations up to 10 µs are reported as 10 µs.
 type Percentiles struct {
-	// Executions is the number of measured executions. A member measures only the statements that
-	// currently take the most time.
+	// Executions is the number of executions on which the percentiles are based. A member records
+	// histograms only for the statements that currently take the most time.
 	Executions uint64  `json:"executions"`
 	P50        float64 `json:"p50_seconds"`
 	P95        float64 `json:"p95_seconds"`

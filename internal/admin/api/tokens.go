@@ -99,13 +99,13 @@ func (r *RevokeRequest) logAttrs() []any {
 // RedeemRequest exchanges a join token for the cluster secret.
 type RedeemRequest struct {
 	Token string `json:"token"`
-	// For describes the node that wants to join. If the cluster would refuse that node, the token
-	// is not used up. This field is sent as query parameters, which older releases ignore.
+	// For describes the node that wants to join. It lets the cluster refuse the node without using
+	// up the token. This field is sent as query parameters, which older releases ignore.
 	For *AddRequest `json:"-"`
 }
 
 // params returns the query parameters, which describe the joining node. It allocates r.For to hold
-// their values. If the query has no node ID, check later resets r.For to nil.
+// their values. If the query has no node ID, the method check later resets r.For to nil.
 func (r *RedeemRequest) params() []param {
 	if r.For == nil {
 		r.For = &AddRequest{}

@@ -118,8 +118,8 @@ type MemberStatus struct {
 	Epoch uint64 `json:"epoch"`
 	Lease Lease  `json:"lease"`
 	Log   Log    `json:"log"`
-	// LagTransactions is the number of transactions that are chosen but not yet applied by the
-	// member's mysqld.
+	// LagTransactions is the number of transactions that are committed in the replicated log, but
+	// not yet applied by the member's mysqld.
 	LagTransactions uint64 `json:"lag_transactions"`
 	// LagSeconds is the age of the oldest transaction that is not yet applied; 0 if all are
 	// applied.
@@ -129,8 +129,8 @@ type MemberStatus struct {
 	Backlog *Backlog `json:"backlog,omitempty"`
 	// ConcurrentAlter is an ALTER TABLE that the member runs at the same time as the master.
 	ConcurrentAlter *Operation `json:"concurrent_alter,omitempty"`
-	// Commit is the 95th percentile of the master's wait for a quorum during the last second. It is
-	// 0 on other members, and if there were no commits.
+	// Commit is the time that the master's commits waited for a quorum during the last second, as
+	// the 95th percentile. It is 0 on other members, and if there were no commits.
 	Commit Seconds `json:"commit_seconds,omitempty"`
 	// Load is the member's current load. Older releases omit it.
 	Load *Load `json:"load,omitempty"`
@@ -203,8 +203,8 @@ type Log struct {
 	// transaction. Both are absent while they are unknown.
 	Limit int64     `json:"limit,omitempty"`
 	Since time.Time `json:"since,omitzero"`
-	// Durable is the log position through which the member's mysqld has made all transactions
-	// durable. The member no longer needs the log up to that position.
+	// Durable is the position in the replicated log through which the member's mysqld has made all
+	// transactions durable. The member itself no longer needs the entries up to that position.
 	Durable paxos.Instance `json:"held"`
 	// RetainedFor lists the other members for which this member retains the log.
 	RetainedFor []paxos.NodeID `json:"held_by,omitempty"`
@@ -227,16 +227,16 @@ type Engine struct {
 }
 
 // Flow describes how a master throttles commits so that another member can keep up. That member is
-// either the follower with the least lag, or a member that is catching up after receiving new data.
-// See the setting flow.max_lag.
+// either the follower with the least lag, or a member that is catching up after a rebuild of its
+// data. See the setting flow.max_lag.
 type Flow struct {
 	// Lag is the lowest replication lag among the followers that could become the master.
 	Lag Seconds `json:"lag_seconds"`
 	// Rate is the master's write limit in bytes per second; 0 is no limit.
 	Rate int64 `json:"rate"`
-	// For is the member that the master is waiting for, if that member is catching up after
-	// receiving new data. For is 0 in the ordinary case, in which the master waits for the follower
-	// with the least lag.
+	// For is set if the master throttles commits for a member that is catching up after a rebuild
+	// of its data. It is that member's ID. For is 0 in the ordinary case, in which the master waits
+	// for the follower with the least lag.
 	For paxos.NodeID `json:"for,omitempty"`
 	// Waited is the total time for which throttling has delayed commits since the node started.
 	Waited Seconds `json:"waited_seconds"`

@@ -15,8 +15,8 @@ func (q *WhyQuery) check() error    { return nil }
 type WhyResult struct {
 	// Failovers are the failover reports, one for each change of master, oldest first.
 	Failovers []events.FailoverReport `json:"accounts"`
-	// Events lists all events that the node knows, oldest first. Events that are not in the
-	// replicated log yet have no log position, and come last.
+	// Events is the cluster's history as far as the node knows it, oldest event first. Events that
+	// are not in the replicated log yet have no log position, and come last.
 	Events []events.Event `json:"events"`
 	// OtherEvents lists the events that are not part of any failover report.
 	OtherEvents []events.Event `json:"beside"`
