@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// maxActions is the capacity of the queue for the action log. If the queue is full, further actions
-// appear only in the node's regular log.
+// maxActions is the maximum number of records that wait to be written to the action log. Further
+// records are dropped, and reported as errors in the node's diagnostic log.
 const maxActions = 1000
 
 // Action is one line of the action log, which records who changed the cluster.
@@ -59,9 +59,9 @@ func addDetail(ctx context.Context, pairs ...any) {
 	}
 }
 
-// withActionLog wraps next so that each request is added to the action log when it ends. Read-only
-// requests are omitted. Unauthenticated requests are also omitted, because they could fill the
-// disk; they appear in the node's regular log.
+// withActionLog wraps next so that each request is added to the action log when the request ends.
+// Read-only requests are omitted. Unauthenticated requests are also omitted, because anyone could
+// fill the disk with them; they appear only in the node's diagnostic log.
 func (s *Server) withActionLog(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if s.o.Actions == nil || r.Method == http.MethodGet || r.URL.Path == api.OpenClone.Path {
@@ -88,8 +88,8 @@ func (s *Server) withActionLog(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// Record adds an action to the action log without blocking. The server records its own requests;
-// Record is exported for changes that arrive in another way.
+// Record adds an action to the action log without blocking. The Server records admin API requests
+// itself. Other packages call Record for changes that do not go through the admin API.
 func (s *Server) Record(a *Action) {
 	if s.o.Actions == nil {
 		return

@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// events returns the events after a sequence number. If there are no such events yet, it waits for
-// the next event.
+// events serves api.GetEvents. It returns the node's log messages whose sequence number is above
+// q.After. If there are none yet, it waits up to q.Wait for the next one.
 func (s *Server) events(ctx context.Context, q api.EventsQuery) (api.EventsResult, error) {
 	none := api.EventsResult{Events: []telemetry.Event{}, Last: q.After}
 	if s.o.Events == nil {

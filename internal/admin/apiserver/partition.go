@@ -35,8 +35,8 @@ func (s *Server) explainPartition(r *http.Request, e *api.Error) {
 	}
 }
 
-// HandleWhy serves api.GetWhy. The function newest must return the node's n most recent events,
-// oldest first, or all events if n is 0.
+// HandleWhy serves api.GetWhy. The function newest must return the n most recent events of the
+// cluster's history, oldest first, or all events if n is 0.
 func HandleWhy(newest func(n int) []events.Event) Handler {
 	return Handler{api.GetWhy.Route, func(s *Server, w http.ResponseWriter, r *http.Request) {
 		call(s, w, r, api.GetWhy, func(ctx context.Context, q api.WhyQuery) (api.WhyResult, error) {

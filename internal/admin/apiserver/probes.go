@@ -64,9 +64,9 @@ func withinLag(m api.MemberStatus, limit time.Duration) bool {
 
 func (*Server) live(w http.ResponseWriter, r *http.Request) { writeProbe(w, r, "") }
 
-// HandleReadiness serves api.GetReadiness. The function notReady must return "" if the node is
-// ready: it serves clients, and another member may be restarted. Otherwise notReady returns the
-// reason, which even unauthenticated callers can see.
+// HandleReadiness serves api.GetReadiness. A node is ready if it serves clients and a scheduler may
+// safely restart another member. The function notReady must return the reason why the node is not
+// ready, or "" if it is ready. Even unauthenticated callers can see the reason.
 func HandleReadiness(notReady func(context.Context) string) Handler {
 	return Handler{api.GetReadiness.Route, func(_ *Server, w http.ResponseWriter, r *http.Request) { writeProbe(w, r, notReady(r.Context())) }}
 }

@@ -48,9 +48,9 @@ type Options struct {
 	// TLS is called once for each Serve; see api.ServerTLS. If it is nil, the server uses no TLS and
 	// refuses all routes that require authentication.
 	TLS func() *tls.Config
-	// VerifyCertificate is called for each request with a client certificate. It rejects the
-	// certificates of former members, even though they are derived from the cluster secret. If it
-	// is nil, this check is skipped.
+	// VerifyCertificate is called for each request with a client certificate. It must reject the
+	// certificates of former members, which pass the TLS handshake because they are derived from
+	// the cluster secret. If it is nil, this check is skipped.
 	VerifyCertificate func(*tls.ConnectionState) error
 	// VerifyToken returns the owner of a token, or an error that explains why the token is refused.
 	// If it is nil, all tokens are refused.

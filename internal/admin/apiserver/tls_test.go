@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// Commands read the secret files each time they run. During a rotation of the cluster secret, the
-// files may be one step ahead of or behind the secret that a node uses. The commands must still
-// succeed. In this test, "o" is the old secret and "n" is the new one.
+// phxsql commands must keep working during a rotation of the cluster secret. A command reads the
+// secret files each time it runs, so it may be one step of the rotation ahead of or behind the
+// node. In this test, "o" is the old secret and "n" is the new one.
 func TestCommandsWorkDuringSecretRotation(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, first, second string) *identity.Secret {
