@@ -28,8 +28,8 @@ const (
 )
 
 // fixedAtInit lists the mysqld options that must be the same on all members, and that cannot change
-// after the data directory is initialized. A member whose value differs cannot adopt the cluster's
-// value.
+// after the data directory is initialized. A member keeps its own value of these options, even if
+// the cluster's value differs.
 var fixedAtInit = map[string]bool{"lower_case_table_names": true, "innodb_page_size": true}
 
 // OptionsFixedAtInit returns the common options that cannot be changed after the data directory is
@@ -52,9 +52,9 @@ func (c *Config) Common() Common {
 	return own
 }
 
-// WithCommon returns a copy of the configuration in which the cluster's values of the common
-// options replace the values from the file. Options that are fixed at initialization keep their
-// local values.
+// WithCommon applies the cluster's values of the options that must be the same on all members, such
+// as sql_mode. It returns a copy of the configuration in which they replace the values from the
+// file. Options that are fixed at initialization, such as innodb_page_size, are not replaced.
 func (c Config) WithCommon(common Common) Config {
 	if common == nil {
 		return c
@@ -78,9 +78,9 @@ func (c Config) WithCommon(common Common) Config {
 func OptionKey(name string) string { return optionPrefix + name }
 
 // optionKey extracts the name of the mysqld option from a key such as engine.options.sql_mode. The
-// result ok reports whether the key names an option that can be set cluster-wide. It is false if
-// the name is not in its canonical spelling, or if the option is machine-specific or fixed at
-// initialization.
+// result ok reports whether the option can be set cluster-wide under this key. It is false for a
+// noncanonical spelling (SQL-mode), a machine-specific option (init_file), and an option that is
+// fixed at initialization (innodb_page_size).
 func optionKey(key string) (option string, ok bool) {
 	name, found := strings.CutPrefix(key, optionPrefix)
 	if !found {
@@ -90,8 +90,8 @@ func optionKey(key string) (option string, ok bool) {
 	return canonical, canonical == name && !fixedAtInit[name] && (common || !isMachineSpecific(name))
 }
 
-// machineSpecific matches the names of options that apply to one machine only. "file" and "dir" must
-// be whole words, because names such as innodb_open_files and innodb_max_dirty_pages_pct contain them.
+// machineSpecific matches the names of options that apply to one machine only. "file" and "dir"
+// match only as whole words, so that innodb_open_files and innodb_max_dirty_pages_pct do not match.
 var machineSpecific = regexp.MustCompile(`_(file|filename|dir|directory|directories)(_|$)|tmpdir|_path|_home|ssl_|report_|` +
 	`plugin|keyring|component|large_pages|memlock|numa`)
 

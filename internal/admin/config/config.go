@@ -60,8 +60,8 @@ type Backup struct {
 	// Time is the time of day at which full backups run, as "HH:MM" or "HH:MM ZONE". Empty means
 	// any time.
 	Time string `toml:"time" scope:"cluster"`
-	// Member is the ID or name of the member that should write the backups. The choice applies only
-	// while that member is a follower.
+	// Member is the ID or name of the member that should write the backups. The setting applies
+	// only while that member is a follower.
 	Member string `toml:"member" scope:"cluster"`
 	// StagingDir is the directory for the temporary files of full backups and test restores. Empty
 	// means the data directory.
@@ -77,14 +77,14 @@ type Backup struct {
 // Audit configures the consistency check, which compares the rows of all members.
 type Audit struct {
 	Enabled bool `toml:"enabled" scope:"cluster"`
-	// Interval is the time between two passes over all tables, counted from the end of the previous
-	// pass, or from when the node became the master.
+	// Interval is the time between two consistency checks. It is counted from the end of the
+	// previous check, or from when the node became the master.
 	Interval Duration `toml:"interval" scope:"cluster"`
 	// Rate is the number of rows per second that each member reads during a check. The rate can
 	// rise up to MaxRate.
 	Rate int `toml:"rate" scope:"cluster"`
-	// VerifyRate is the number of rows per second at which a member's new data is compared with the
-	// master's, before the member serves reads. The value configured on the master applies.
+	// VerifyRate is the number of rows per second at which a new or rebuilt member is compared with
+	// the master, before that member serves reads. The value configured on the master applies.
 	VerifyRate int `toml:"prove_rate" scope:"cluster"`
 	// MaxRate is the upper limit, in rows per second, to which Rate and VerifyRate rise
 	// automatically. They rise only while commits are not slowed down.
@@ -186,9 +186,9 @@ type Copy struct {
 	// cloning increases the master's commit latency, the rate is reduced, to as little as a
 	// sixteenth of this value.
 	Rate Size `toml:"rate" scope:"cluster"`
-	// ReplayRate is the assumed speed at which a new member applies the log, in bytes per second.
-	// It is used until the real speed has been measured. The node uses the speed to decide whether
-	// cloning is faster than replaying the log.
+	// ReplayRate helps a new member to decide whether cloning is faster than replaying the
+	// replicated log. It is the assumed replay speed in bytes per second, and is used until the
+	// real speed has been measured.
 	ReplayRate Size `toml:"replay_rate"`
 }
 
@@ -205,8 +205,8 @@ type Health struct {
 type Log struct {
 	// Keep is how much of the log is kept even if no member needs it any more.
 	Keep Size `toml:"keep" scope:"cluster"`
-	// KeepFor is how long the log is retained if space allows. Empty selects the default; see
-	// Period.
+	// KeepFor is how long log entries are retained if space allows. Empty selects the default,
+	// normally 24 hours; see Log.Period.
 	KeepFor string `toml:"keep_for" scope:"cluster"`
 	// Limit is the maximum size of the log that is retained for lagging members. If it is 0, the
 	// limit is derived from the size of the volume. Entries beyond the limit are purged once a
@@ -343,8 +343,8 @@ func Load(path string) (Config, error) {
 	return load(path, nil, 0)
 }
 
-// load reads a configuration file and applies environment variables to it. If there is no file, the
-// default buffer pool size is derived from the memory limit.
+// load reads a configuration file and applies environment variables to it. If path is empty, there
+// is no file, and the default buffer pool size is derived from memory, the process's memory limit.
 func load(path string, environ []string, memory Size) (Config, error) {
 	var text string
 	var err error

@@ -85,8 +85,9 @@ func splitVariable(name string, tables map[string]reflect.Value) (section, key s
 	return section, key
 }
 
-// typed converts the text of an environment variable to the TOML type of a field. If the conversion
-// fails, it returns the text unchanged, and the binder then reports the type error.
+// typed converts the text of an environment variable to the TOML type of a field, such as "true" to
+// a bool. If the conversion fails, typed returns the text unchanged. The type error is then
+// reported when the value is assigned to the field.
 func typed(text string, field reflect.Value) any {
 	if !field.IsValid() {
 		return text

@@ -43,10 +43,10 @@ func PortHolder(port string) string {
 	return ""
 }
 
-// listeningInodes searches a /proc/net table for the sockets that listen on the given port. It adds
-// each socket to the given set, in the format of the links in /proc/PID/fd. The table's columns
-// are: number, local address, remote address, state (0A is LISTEN), queues, timer, retransmits,
-// user, timeout, inode.
+// listeningInodes searches the contents of /proc/net/tcp or /proc/net/tcp6 for the sockets that
+// listen on the given port. It adds each one to the set into as "socket:[INODE]", which is how the
+// links in /proc/PID/fd name a socket. The file's columns are: number, local address, remote
+// address, state (0A is LISTEN), queues, timer, retransmits, user, timeout, inode.
 func listeningInodes(table []byte, port uint16, into map[string]bool) {
 	suffix := fmt.Sprintf(":%04X", port)
 	for line := range strings.Lines(string(table)) {

@@ -8,9 +8,9 @@ import (
 // DefaultLogKeep is the default of Log.Keep.
 const DefaultLogKeep Size = 256 << 20
 
-// Period returns how long the log is retained if space allows. That is KeepFor, if it is set.
-// Otherwise the period is 24 hours, or 0 if Keep is below DefaultLogKeep, because an operator who
-// lowers that size wants a short log.
+// Period returns how long entries of the replicated log are retained if space allows: log.keep_for,
+// or 24 hours by default. The default is 0 if log.keep is below DefaultLogKeep, because an operator
+// who lowers log.keep wants a short log.
 func (l Log) Period() time.Duration {
 	if l.KeepFor == "" && l.Keep >= DefaultLogKeep {
 		return 24 * time.Hour

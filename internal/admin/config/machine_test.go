@@ -56,8 +56,8 @@ func TestCheckMachinePassesWithoutSideEffects(t *testing.T) {
 	}
 }
 
-// The check before a restart must detect an invalid second cluster secret, because the node would
-// not start with that secret.
+// During a rotation of the cluster secret, a node has a second secret file. The configuration check
+// before a restart must detect if that file is invalid, because the node would not start.
 func TestSecondSecretIsRejectedIfTooShort(t *testing.T) {
 	c, _ := machine(t)
 	if err := os.WriteFile(c.Cluster.SecretFile+identity.SecondSuffix, []byte("short"), 0o600); err != nil {

@@ -28,9 +28,10 @@ const (
 	ForwardMaster = "master" // as with ForwardStale, and also while the node is the master
 )
 
-// minMaxStaleness is the lowest allowed value of ReadPort.MaxStaleness. It keeps healthy followers
-// from forwarding their sessions to other members. Forwarding starts when the staleness reaches
-// half of MaxStaleness, and even a healthy follower measures up to about 1.5 seconds.
+// minMaxStaleness is the lowest allowed value of ReadPort.MaxStaleness. With a lower value, even
+// healthy followers could forward their sessions to other members: forwarding starts when the
+// data's staleness reaches half of MaxStaleness, and a healthy follower measures a staleness of up
+// to about 1.5 seconds.
 const minMaxStaleness = 5 * time.Second
 
 func (r *ReadPort) check(k *checker) {

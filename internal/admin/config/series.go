@@ -12,15 +12,16 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// When mysqld starts on data from an earlier MySQL series, it upgrades the data irreversibly. Each
-// node therefore records the latest series that it may run, and only an explicit upgrade changes
-// that record.
+// When mysqld starts on data from an earlier MySQL release series, such as 9.7 on data from 8.4, it
+// upgrades the data irreversibly. Each node therefore stores the latest series that it may run in a
+// file. Only an explicit upgrade changes that file.
 
 // seriesFile is the file in the data directory that records which MySQL series the node may run.
 const seriesFile = "mysql-series"
 
-// Series returns the latest MySQL series that the node may run. That is the recorded series or the
-// series of the node's data, whichever is later. The result is empty for a node that has never run.
+// Series returns the latest MySQL series that the node may run. That is the series recorded in
+// seriesFile, or the series that last opened the node's data, whichever is later. The result is
+// empty for a node that has never run.
 func (c *Config) Series() string {
 	recorded, data := c.recordedSeries(), install.Series(c.dataRelease())
 	if recorded == "" || install.NewerSeries(data, recorded) {
@@ -52,8 +53,8 @@ func (c *Config) RecordSeries(series string) error {
 	return nil
 }
 
-// ChooseSeries is like RecordSeries, for a node that belongs to no cluster yet. It returns an error
-// if the node's data was already initialized with a later series.
+// ChooseSeries durably records the MySQL series for a node that belongs to no cluster yet. It
+// returns an error if the node's data was already initialized with a later series.
 func (c *Config) ChooseSeries(series string) error {
 	if release := c.dataRelease(); install.NewerSeries(release, series) {
 		return hint.Add(fmt.Errorf("use MySQL %s: the node was already started with %s", series, release),

@@ -24,8 +24,8 @@ const MaxConnectionsKey = "engine.max_connections"
 // MaxTransactionRowsKey is the key of Flow.MaxTransactionRows.
 const MaxTransactionRowsKey = "flow.max_transaction_rows"
 
-// minTransactionRows is the lowest allowed value of Flow.MaxTransactionRows. An import and a
-// partial restore use smaller transactions than this, so the limit never refuses them.
+// minTransactionRows is the lowest allowed value of Flow.MaxTransactionRows. Imports and restores
+// of a table or database write fewer rows per transaction, so the limit never refuses them.
 const minTransactionRows = 100_000
 
 // shared maps each cluster-wide key to the index path of its field in Config.
@@ -68,7 +68,7 @@ func (c *Config) SharedValue(key string) string {
 
 // Overlay returns a copy of the configuration in which the cluster-wide values replace the node's
 // own values. The error is of type Faults, and lists all invalid keys, values and combinations.
-// Even with an error, the returned configuration has all values that could be parsed.
+// Even with an error, every value that could be parsed is applied to the result.
 func (c Config) Overlay(values map[string]string) (Config, error) {
 	k := &checker{bad: map[string]bool{}}
 	for _, key := range slices.Sorted(maps.Keys(values)) {

@@ -24,8 +24,9 @@ type ClientTLS struct {
 	Options map[string]string
 }
 
-// ClientTLSOf splits the client TLS configuration between the proxy and mysqld. The proxy takes
-// over mysqld's TLS options only if it can implement all of them.
+// ClientTLSOf decides whether the proxy or mysqld terminates the clients' TLS connections. The
+// proxy does, and takes over options such as ssl_cert from engine.options, unless there is a TLS
+// option that it cannot implement.
 func ClientTLSOf(c *Config) ClientTLS {
 	options, _ := mysqld.SplitSecureTransport(c.Engine.Options)
 	t := ClientTLS{Cert: c.Proxy.TLSCert, Key: c.Proxy.TLSKey, ClientCA: c.Proxy.TLSClientCA, Options: maps.Clone(options)}
@@ -51,8 +52,8 @@ func ClientTLSOf(c *Config) ClientTLS {
 	return t
 }
 
-// Passthrough describes what clients lose if mysqld terminates TLS. The second result is false if the
-// proxy terminates TLS.
+// Passthrough returns a warning about the features that clients lose if mysqld, rather than the
+// proxy, terminates TLS. The second result reports whether the warning applies.
 func (t ClientTLS) Passthrough() (Fault, bool) {
 	return Fault{
 		Key: optionPrefix + t.ServerOption,
