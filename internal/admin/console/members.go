@@ -10,8 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// members selects the member to which the gateway forwards requests. It keeps using the same member
-// for as long as that member responds and can reach a quorum.
+// members tracks the admin addresses of the cluster's members, and selects the one to which the
+// gateway forwards requests. The selection stays the same for as long as that member responds and
+// can reach a quorum.
 type members struct {
 	client *api.Client
 
