@@ -18,8 +18,9 @@ type Buffer struct {
 	ids     map[string]paxos.Instance
 }
 
-// Add records an event and reports whether the Buffer changed. If the event has a log position, it
-// comes from the replicated log, and replaces any pending copy of the same event.
+// Add records an event and reports whether the Buffer changed. An event can arrive twice: first as
+// pending, with Instance 0, and later from the replicated log, with its log position. The second
+// arrival replaces the first.
 func (b *Buffer) Add(e Event) bool {
 	if b.ids == nil {
 		b.ids = map[string]paxos.Instance{}
@@ -54,8 +55,8 @@ func (b *Buffer) trim(list *[]Event) {
 // Pending returns the events that are not in the log yet, oldest first.
 func (b *Buffer) Pending() []Event { return slices.Clone(b.pending) }
 
-// Newest returns the n most recent events, or all events if n is 0. The oldest event comes first,
-// and pending events come last.
+// Newest returns the n most recent events, or all events if n is 0. The oldest event comes first.
+// Events that are not in the replicated log yet come last.
 func (b *Buffer) Newest(n int) []Event {
 	all := slices.Concat(b.list, b.pending)
 	if n > 0 && len(all) > n {

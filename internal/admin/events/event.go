@@ -29,7 +29,7 @@ const (
 	MasterStarted Kind = "began"
 	// FirstCommit: the first client transaction of an epoch was chosen.
 	FirstCommit Kind = "first_commit"
-	// MasterEnded: a master reports that it stopped serving clients. If its server hung, Event.Took
+	// MasterEnded: a master reports that it stopped serving clients. If its mysqld hung, Event.Took
 	// is the duration of the hang.
 	MasterEnded Kind = "ended"
 	// MasterResumed: a master resumed serving clients in the same epoch. Event.Took is how long it
@@ -53,8 +53,8 @@ const (
 	// Audited: a consistency check ran. Diverged: a member's rows differ.
 	Audited  Kind = "audited"
 	Diverged Kind = "diverged"
-	// AuditInterrupted: a consistency check stopped at a position from which it can resume.
-	// Event.Reason says why.
+	// AuditInterrupted: a consistency check stopped before it had compared all tables, and can be
+	// resumed from a checkpoint. Event.Reason says why it stopped.
 	AuditInterrupted Kind = "audit_interrupted"
 	// Repaired: rows on the member Event.Peer differed from the master's, and were replaced with
 	// the master's rows.
@@ -75,8 +75,8 @@ const (
 	StatementSkipped Kind = "left_out"
 	// TrialRestoreRan: a test restore of the latest backup ran. Reason describes the defect, if any.
 	TrialRestoreRan Kind = "backup_tried"
-	// BackupTimeline: a new series of backups (a timeline) began, because the cluster's current log
-	// could not be appended to the archived log.
+	// BackupTimeline: a new series of backups (a timeline) began, because the replicated log could
+	// not be appended to the part that was already archived.
 	BackupTimeline Kind = "backup_timeline"
 	// SessionsMoved: a node's client sessions migrated to the new master of Event.Epoch, or were
 	// closed.
@@ -123,17 +123,17 @@ type Phase struct {
 type Discard struct {
 	Count uint64 `json:"count"`
 	// GTIDs is the set of rolled-back transactions, truncated if it is very long. Chosen is the
-	// number of other transactions in the same binary log. Those transactions were kept, because
-	// they are committed in the replicated log.
+	// number of transactions in the node's binary log that were kept, because they are committed in
+	// the replicated log.
 	GTIDs  string `json:"gtids"`
 	Chosen uint64 `json:"chosen"`
-	// Through is the last log position that the node knew when it compared its binary log with the
-	// replicated log.
+	// Through is the last position in the replicated log that the node knew of when it checked
+	// which transactions of its binary log are committed.
 	Through paxos.Instance `json:"through"`
 	// InEngine and BeforeAck are safety checks, and must be 0. A nonzero value means that a
 	// rolled-back transaction may have been acknowledged to its client.
 	//
-	// InEngine counts the rolled-back transactions that the server's data still contains. It is
+	// InEngine counts the rolled-back transactions that are still present in mysqld's data. It is
 	// valid only if EngineKnown is set. BeforeAck counts the rolled-back transactions that precede
 	// the last acknowledged binary log position. It is valid only if AckKnown is set.
 	InEngine    uint64 `json:"in_engine"`
@@ -185,12 +185,13 @@ type Event struct {
 	Audit   *Audit        `json:"audit,omitempty"`
 	// Sessions holds the numbers of migrated and closed client sessions, in a SessionsMoved event.
 	Sessions *SessionOutcomes `json:"sessions,omitempty"`
-	// LastEpoch is used in MasterStarted events. It is the last epoch in which this node saw a
-	// master accept writes. If LastEpoch is set, Took covers the whole outage since those writes
-	// stopped. Otherwise Took covers only this node's election and promotion.
+	// LastEpoch is used in MasterStarted events. It is the last epoch in which the new master saw
+	// any master accept writes. If LastEpoch is set, Took covers the whole outage since those
+	// writes stopped. Otherwise Took covers only the new master's election and promotion.
 	LastEpoch uint64 `json:"last_epoch,omitempty"`
-	// Applied is used in Rebuilt events whose cause is CauseDiverged. The node had applied the log
-	// at least through this position when its replication stopped. It is 0 if unknown.
+	// Applied is used in Rebuilt events whose cause is CauseDiverged. When replication on the node
+	// stopped, its mysqld had applied the replicated log at least through this position. It is 0 if
+	// unknown.
 	Applied paxos.Instance `json:"applied,omitempty"`
 	// LastAlive is used in MasterRestarted events. It is the last time at which the node's previous
 	// process was known to be running.
@@ -210,8 +211,8 @@ const (
 	maxList      = 32
 )
 
-// ID returns the ID of the n-th event that a node has reported since its start. The parameter boot
-// identifies that start.
+// ID returns the ID of the n-th event that a node's current process has reported. The parameter
+// boot distinguishes that process from the node's earlier processes.
 func ID(node paxos.NodeID, boot string, n uint64) string {
 	return strconv.FormatUint(uint64(node), 10) + "-" + display.Clip(boot, 32) + "-" + strconv.FormatUint(n, 10)
 }

@@ -81,9 +81,10 @@ func FailoverReports(list []Event) (reports []FailoverReport, rest []Event) {
 	return reports, rest
 }
 
-// buildReport builds the report for the MasterStarted event began. The parameter previous is the
-// preceding MasterStarted event. The report draws on the events from the previous master's epoch up
-// to the new epoch, and their IDs are added to used.
+// buildReport builds the report for one change of master. began is the new master's MasterStarted
+// event, and previous is the preceding MasterStarted event. The report includes events from list
+// whose epoch lies between those two epochs, inclusive. buildReport adds the IDs of the included
+// events to the set used.
 func buildReport(began, previous Event, list []Event, used map[string]bool) FailoverReport {
 	began = correctPreviousMaster(began, previous)
 	a := FailoverReport{
@@ -122,10 +123,10 @@ func buildReport(began, previous Event, list []Event, used map[string]bool) Fail
 	return a
 }
 
-// correctPreviousMaster corrects a MasterStarted event whose node never observed the previous master.
-// The event's Peer field should name the previous master, but then names an earlier master, or a
-// leader that may never have accepted writes. The correct node is taken from previous, the
-// preceding MasterStarted event.
+// correctPreviousMaster returns the MasterStarted event began with the right previous master in its
+// Peer field. If the new master never observed its predecessor, it has reported an earlier master,
+// or a leader that may never have accepted writes. The real predecessor is the node of previous,
+// the preceding MasterStarted event.
 func correctPreviousMaster(began, previous Event) Event {
 	if began.LastEpoch >= previous.Epoch || began.Peer == 0 {
 		return began
@@ -162,8 +163,8 @@ func (a *FailoverReport) useMeasuredOutage(oldReport Event) {
 		}
 	}
 	// If the phases add up to more than the outage, drop their earliest part. This happens when a
-	// master of an earlier release is re-elected. Such a master starts timing when another node's
-	// leadership ends, which can be before the outage begins.
+	// master that runs an earlier PhxSQL release is re-elected. Those releases start timing the
+	// phases when another node's leadership ends, which can be before the outage begins.
 	if total(a.Phases) > a.Took+aliveInterval {
 		a.Phases = lastPhases(a.Phases, a.Took)
 	}
@@ -173,7 +174,8 @@ func (a *FailoverReport) useMeasuredOutage(oldReport Event) {
 	a.OutageStart = a.At.Add(-a.Took)
 }
 
-// inferOutage estimates the outage by comparing timestamps from the clocks of two machines. It is
+// inferOutage estimates the outage as the time from the old master's last activity until the new
+// master began to serve. The two timestamps come from different machines' clocks. This estimate is
 // used if the new master has measured only its own promotion, as happens after a restart or with an
 // older release.
 func (a *FailoverReport) inferOutage(oldReport Event) {
@@ -189,8 +191,8 @@ func (a *FailoverReport) inferOutage(oldReport Event) {
 	}
 	// Drop the phase "detected" (the wait for the old lease to expire) if no such wait took place.
 	// During a transfer of leadership, the old leader can appear unresponsive to its successor,
-	// which then records that phase by mistake. The old master's timestamp reveals the mistake: the
-	// outage is too short to contain the phase.
+	// which then records the phase by mistake. In that case, the time since the old master stopped
+	// serving (gap) is too short to contain the phase.
 	if oldReport.Kind == MasterEnded && len(a.Phases) > 0 && a.Phases[0].Name == phaseDetected && gap < a.Took-a.Phases[0].Took/2 {
 		a.Took, a.Phases = a.Took-a.Phases[0].Took, a.Phases[1:]
 	}
