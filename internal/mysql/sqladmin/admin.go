@@ -4,8 +4,8 @@
 // tables. It does not start the server: package mysqld does, and provides a Supervisor. The caller
 // decides when to run each operation; this package has no access to the replicated log.
 //
-// Its writes never enter the binary log, except for those of Events, TimeZones, Scratch and
-// Binlog.ExecuteEmpty, as documented there.
+// The changes that this package makes are not written to the binary log. The exceptions are Events,
+// TimeZones, Scratch and Binlog.ExecuteEmpty.
 package sqladmin
 
 import (
@@ -44,8 +44,8 @@ type Config struct {
 	ServerID        uint32
 	// PerformanceSchema is set if the Performance Schema is enabled.
 	PerformanceSchema bool
-	// OwnsDigests is set if the agent is allowed to truncate the Performance Schema's table of
-	// statement digests.
+	// OwnsDigests is set if the agent may truncate
+	// performance_schema.events_statements_summary_by_digest.
 	OwnsDigests bool
 	// EventScheduler is set if scheduled events run on a master.
 	EventScheduler bool
@@ -87,8 +87,8 @@ func (p *ServerProcess) running() bool {
 	}
 }
 
-// lifecycle extends Supervisor. It remembers which server process, if any, may be executing an
-// ALTER TABLE that must not commit yet (see HeldAlter).
+// lifecycle extends Supervisor. It remembers which server process, if any, may be executing a
+// HeldAlter: an ALTER TABLE that this follower runs before the master has committed it.
 type lifecycle struct {
 	Supervisor
 	held atomic.Pointer[ServerProcess]
@@ -160,9 +160,9 @@ func (s *Admin) ResetProcessState() {
 	s.FullText.record = nil
 }
 
-// Recover prepares a newly started server to become a master or a follower. It cleans up after
-// operations that an earlier server process left unfinished, and installs missing SQL functions.
-// The caller holds Supervisor.Work.
+// Recover prepares a newly started server to become a master or a follower. It removes leftover
+// replication channels, makes hidden indexes visible, rebuilds damaged FULLTEXT indexes, and
+// installs missing SQL functions such as MD5(). The caller holds Supervisor.Work.
 func (s *Admin) Recover(ctx context.Context) error {
 	if err := errors.Join(s.Replica.removeLeftovers(ctx), s.Spatial.showAtStart(ctx), s.FullText.RecoverAtStart(ctx)); err != nil {
 		return err

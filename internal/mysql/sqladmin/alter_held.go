@@ -33,11 +33,11 @@ var ErrNotReplicating = errors.New("the server is not replicating")
 // HeldAlter is an ALTER TABLE that a follower executes while the master is still executing it. It
 // cannot commit until it is released.
 //
-// A replication channel executes the statement, because an applier is exempt from super_read_only
-// and commits a GTID atomically with DDL. A separate session blocks the commit: it has read the
-// table in an open transaction, so the ALTER cannot get the exclusive metadata lock that it needs
-// to commit. That session must outlive the statement, which Close guarantees. The methods are not
-// safe for concurrent use.
+// The ALTER TABLE runs in its own replication channel, because a replication applier is exempt from
+// super_read_only, and commits a GTID atomically with DDL. To block the commit, a separate session
+// holds a shared metadata lock on the table, so the ALTER cannot get the exclusive lock that it
+// needs. Close guarantees that the blocking session outlives an ALTER that is rolled back. The
+// methods are not safe for concurrent use.
 type HeldAlter struct {
 	tableLocker
 	life    *lifecycle
@@ -45,11 +45,12 @@ type HeldAlter struct {
 	holder  *holder // nil once released
 }
 
-// Hold starts an ALTER TABLE that is kept from committing; see HeldAlter. It locks the given table,
-// and makes the server replicate one transaction from src. That transaction must be an ALTER TABLE
-// of the locked table. Hold returns ErrBusy while the server's accounts or rows are being changed,
-// while the server may be cloned, and while another HeldAlter or an Exclude is in effect. After
-// success, the caller must call Close.
+// Hold starts an ALTER TABLE on this follower, and keeps it from committing; see HeldAlter. It
+// locks the given table, and makes the server replicate one transaction from src. That transaction
+// must be an ALTER TABLE of the locked table. After success, the caller must call Close.
+//
+// Hold returns ErrBusy while the agent is changing accounts or rows on this server, while other
+// nodes may clone the server, and while another HeldAlter or a call of Exclude is in effect.
 func (a *Alters) Hold(ctx context.Context, schema, table string, src Source) (*HeldAlter, error) {
 	if st, err := a.replica.Status(ctx); err != nil || !st.SQL {
 		return nil, cmp.Or(err, ErrNotReplicating)
@@ -65,8 +66,8 @@ func (a *Alters) Hold(ctx context.Context, schema, table string, src Source) (*H
 	}
 	h := &HeldAlter{tableLocker: tableLocker{&Client{cfg: a.cfg, db: db}, schema, table}, life: a.life, process: p}
 	if h.holder, err = h.lock(ctx, "GRANTED"); err == nil {
-		// Ignore cancellation: an abandoned statement could start the channel after Close has
-		// removed it.
+		// Ignore cancellation. The server would still execute a canceled START REPLICA, and might
+		// start the channel after Close has removed it.
 		err = h.client.startChannel(context.WithoutCancel(ctx), AlterChannel, src)
 	}
 	if err != nil {
@@ -158,11 +159,12 @@ func (h *HeldAlter) State(ctx context.Context) (AlterState, error) {
 // from committing. Such an ALTER locks its table exclusively twice: to prepare, and to commit. It
 // must already be waiting for the first lock.
 //
-// To do so, PassPreparation swaps the session that blocks the ALTER. A new session requests a
-// shared lock, which queues behind the ALTER's request, and the old session is closed. The ALTER
-// then gets its first exclusive lock, prepares, and downgrades the lock. At that point the new
-// session gets its shared lock, which blocks the second exclusive lock. Do not use PassPreparation
-// for a statement that needs only one exclusive lock, because that statement would commit.
+// To do so, PassPreparation replaces the session whose shared metadata lock blocks the ALTER. A new
+// session requests a shared lock, which queues behind the ALTER's request, and the old session is
+// closed. The ALTER then gets its first exclusive lock, prepares, and downgrades the lock. At that
+// point the new session gets its shared lock, which blocks the second exclusive lock. Do not use
+// PassPreparation for a statement that needs only one exclusive lock, because that statement would
+// commit.
 func (h *HeldAlter) PassPreparation(ctx context.Context) error {
 	next, err := h.lock(ctx, "PENDING")
 	if err != nil {

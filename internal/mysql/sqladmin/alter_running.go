@@ -45,8 +45,8 @@ const (
 	LockExclusive  = "EXCLUSIVE"
 )
 
-// InPlace reports whether the lock belongs to an in-place ALTER TABLE that is doing its main work.
-// Such an ALTER locks its table exclusively only before and after that phase.
+// InPlace reports whether the lock belongs to an ALTER TABLE with ALGORITHM=INPLACE that is in its
+// execution phase. Such an ALTER locks its table exclusively only before and after that phase.
 func (l TableLock) InPlace() bool {
 	return l.Type != LockExclusive && (l.State == "altering table" || strings.HasPrefix(l.State, "alter table ("))
 }
@@ -122,8 +122,8 @@ func executionOf(variables map[string]string) (*queryevent.Execution, error) {
 	if err = errors.Join(append(errs, err)...); err != nil {
 		return nil, fmt.Errorf("read session variables: %w", err)
 	}
-	// Support only the default locale, en_US. A binary log event identifies a locale by its number,
-	// and SQL does not expose these numbers.
+	// Support only the default value of lc_time_names, en_US. A Query event in the binary log
+	// identifies the locale by a number, which no SQL statement returns.
 	if locale := variables["lc_time_names"]; locale != "en_US" {
 		return nil, fmt.Errorf("read session variables: lc_time_names is %s", locale)
 	}

@@ -23,21 +23,21 @@ var DDLVariables = []string{
 	"innodb_ft_user_stopword_table", "max_sort_length", "old_alter_table", "restrict_fk_on_non_standard_key", "sql_quote_show_create",
 }
 
-// ReadThreads names another session variable that MySQL does not log; see DDLVariables. It affects
-// only DDL that assigns values to existing rows, such as adding an AUTO_INCREMENT column.
+// ReadThreads is the name of a session variable that MySQL does not write to the binary log. It
+// affects only DDL that assigns values to existing rows, such as adding an AUTO_INCREMENT column.
 const ReadThreads = "innodb_parallel_read_threads"
 
 // ApplierVariables sets the session variables of the replication applier. An applier thread copies
 // the global variables when it starts. ApplierVariables therefore changes the global variables,
 // restarts the applier, and then restores the global variables.
 //
-// InnoDB's variables are an exception, because a thread copies them only when it first uses them.
-// Their global values therefore stay changed until the applier next stops or restarts. These
-// variables do not affect the results of queries.
+// The innodb_* variables are an exception, because a thread copies them on first use rather than at
+// its start. Their global values therefore stay changed until the applier next stops or restarts.
+// Clients inherit these values, but the values do not affect query results.
 type ApplierVariables struct {
 	// Interrupt, if set, aborts a running HeldAlter, that is, an ALTER TABLE that this follower has
-	// started before the master has committed it. That statement runs with the global values of the
-	// variables, so Use calls Interrupt when the applier needs other values.
+	// started before the master has committed it. A HeldAlter runs with the global values of the
+	// session variables, so the Use method calls Interrupt when the applier needs other values.
 	Interrupt func()
 
 	replica  *Replica
@@ -98,8 +98,8 @@ func (v *ApplierVariables) restart(ctx context.Context, values map[string]string
 		return v.startLocked(ctx, values, v.startApplier)
 	}
 	failed := start()
-	// A timeout means that the node has stalled. Retry, because the applier would otherwise stay
-	// stopped.
+	// Retry once after a timeout, which means that the node has stalled. The applier would
+	// otherwise stay stopped.
 	if errors.Is(failed, context.DeadlineExceeded) {
 		if failed = v.replica.stopApplier(ctx); failed == nil {
 			failed = start()
@@ -182,9 +182,10 @@ func (v *ApplierVariables) endClientsAfter(ctx context.Context, newest uint64) e
 	return errors.Join(err, v.replica.sessions.end(ctx, ids))
 }
 
-// closeTables flushes the table cache, so that generated columns are not computed with stale
-// session variables. An open table keeps some variables, such as div_precision_increment, from the
-// session that opened it. All sessions then use those values for as long as the table is cached.
+// closeTables runs FLUSH TABLES, so that generated columns are not computed with stale session
+// variables. A table in the table cache keeps some variables, such as div_precision_increment, from
+// the session that opened it. All other sessions then compute its generated columns with those
+// values.
 func (v *ApplierVariables) closeTables(ctx context.Context) error {
 	conn, end, err := v.replica.Session(ctx)
 	if err != nil {
@@ -266,8 +267,9 @@ func (v *ApplierVariables) setGlobal(ctx context.Context, name, text string) err
 	return v.replica.Exec(ctx, "set "+name, "SET GLOBAL "+name+" = ?", value)
 }
 
-// readVariables returns the values of the named variables. The query must select names and values;
-// readVariables completes it with "IN (names)". If names is nil, it returns all variables.
+// readVariables returns the values of the named variables. The query must select a name and a
+// value, and end in an incomplete condition, as in "SHOW GLOBAL VARIABLES WHERE Variable_name".
+// readVariables appends "IN (...)" with the names. If names is nil, it returns all variables.
 func readVariables(ctx context.Context, db *sql.DB, query string, names []string) (map[string]string, error) {
 	values := map[string]string{}
 	condition := " IN ('" + strings.Join(names, "', '") + "')"

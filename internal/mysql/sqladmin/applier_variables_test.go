@@ -9,8 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-// While the global variables temporarily have the applier's values, the agent logs in and a client
-// opens a table. Neither the agent's session nor the cached table may keep those values afterward.
+// To give the applier its session variables, ApplierVariables briefly changes the global variables.
+// During that time, the agent logs in and a client opens a table. Neither the agent's session nor
+// the cached table may keep the temporary values afterward.
 func TestApplierVariablesDoNotLeakToOtherSessions(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})

@@ -19,8 +19,8 @@ const LockTolerance = waitStep
 // that table is read while workers exit.
 const coordinators = "performance_schema.replication_applier_status_by_coordinator"
 
-// Applier is a replication thread that executes a transaction. Without the Performance Schema,
-// Channel is empty and no progress is reported.
+// Applier is a replication thread that executes a transaction. If the Performance Schema is
+// disabled, Channel is empty, and Completed and Estimated are zero.
 type Applier struct {
 	Session uint64
 	Channel string
@@ -110,8 +110,9 @@ const errUnknownDatabase = 1049
 // either case, the caller should not clear super_read_only, because setting it again would block
 // until the applier finishes.
 //
-// A statement that ran long on the source is detected as soon as the applier starts it. This works
-// because the process list counts an applier's time from the statement's start on the source.
+// A statement that ran long on the source is detected as soon as the applier starts it. For an
+// applier thread, the Time column of the process list counts from the statement's start on the
+// source.
 func (r *Replica) ApplierBusy(ctx context.Context) (bool, error) {
 	ids, err := r.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isApplierSession+
 		" AND ("+waitsForLock+" OR time > 1 AND state NOT LIKE 'Waiting%' AND state NOT LIKE 'Replica has%')")

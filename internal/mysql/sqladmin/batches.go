@@ -14,7 +14,7 @@ import (
 
 const (
 	// storeEvery is the interval at which the GTIDs of committed batches are added to
-	// gtid_executed, unless a caller is waiting for them.
+	// gtid_executed. They are added sooner if a caller is waiting for them.
 	storeEvery = 250 * time.Millisecond
 	// stalledAfter is how long the applier may go without committing a batch before it is checked
 	// for deadlocks and errors. It is shorter than the one second that a worker sleeps after a
@@ -23,9 +23,8 @@ const (
 	// serialFor is how long the replica applies batches one at a time, rather than in parallel,
 	// after a deadlock among its worker threads.
 	serialFor = 10 * time.Minute
-	// settledFor is how long the replica keeps applying transactions singly, rather than in
-	// batches, after Settle returns. Batches leave temporary gaps in gtid_executed, so this pause
-	// lets a client read that variable without gaps.
+	// settledFor is how long batching stays suspended after Batches.Settle returns. Batches leave
+	// temporary gaps in gtid_executed, so this pause lets a client read that variable without gaps.
 	settledFor = 250 * time.Millisecond
 )
 
@@ -41,13 +40,13 @@ type Batches struct {
 // Ledger returns the record of pending batches, whose GTIDs are not all in gtid_executed yet.
 func (b *Batches) Ledger() *batch.Ledger { return &b.replica.batches }
 
-// Attach registers a new connection of the replica to its source, and completes the GTID set that
-// the replica has announced on that connection. The replica knows each batch only by the GTID of
-// its last transaction. For each batch that the replica has executed or received, Attach adds the
-// other GTIDs to the set, so that those transactions are not sent again.
+// Attach registers a new connection of the replica to its source, and keeps the source from sending
+// transactions twice. The parameter announced is the GTID set from the replica's
+// COM_BINLOG_DUMP_GTID. For each batch that the replica has executed or received, that set may have
+// only the GTID of the last transaction. Attach adds the GTIDs of the other transactions to it.
 func (b *Batches) Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error) {
-	// The replica may have announced its set before the latest update of gtid_executed. Read that
-	// variable again, and block further updates meanwhile.
+	// The replica may have sent its GTID set before the agent last added GTIDs to gtid_executed.
+	// Read gtid_executed again, and block further additions meanwhile.
 	b.storing.Lock()
 	defer b.storing.Unlock()
 	executed, _, err := b.replica.executed(ctx)
@@ -129,11 +128,12 @@ func (b *Batches) step(ctx context.Context) error {
 }
 
 // noteDeadlocks checks whether the applier has retried a transaction, which indicates a deadlock
-// among its workers. If so, batches are applied one at a time for a while.
+// among its workers. If so, batches are applied one at a time, rather than in parallel, for the
+// duration serialFor.
 //
 // Workers can deadlock because the master ignores the gap locks of unique indexes when it decides
-// which transactions may be applied in parallel. These locks conflict far more often between
-// batches than between single transactions.
+// which transactions may be applied in parallel. Gap locks conflict far more often between batches
+// than between single transactions.
 func (b *Batches) noteDeadlocks(ctx context.Context) error {
 	before := b.retries
 	err := b.replica.QueryRow(ctx, "count retried transactions",
@@ -203,8 +203,8 @@ func (b *Batches) Drain(ctx context.Context) (drained bool, err error) {
 	return true, nil
 }
 
-// gtidMessageRules are rules for the error log filter. The server logs two messages for each change
-// of gtid_purged, and the rules drop both.
+// gtidMessageRules is the value for dragnet.log_error_filter_rules. It drops the two messages that
+// the server writes to its error log for each change of gtid_purged.
 const gtidMessageRules = "IF err_code == 10916 THEN drop. IF err_code == 10917 THEN drop."
 
 // SilenceGTIDMessages keeps the messages about changes of gtid_purged out of the error log. These

@@ -17,7 +17,8 @@ type binlogPosition struct {
 }
 
 // recordReadOnlyPosition records where the binary log ends at the moment when the server has become
-// read-only. The FindHarmless method starts its search there, because the earlier part may be long.
+// read-only. FindHarmless searches only from that position on, because reading the whole binary log
+// could take long.
 func (b *Binlog) recordReadOnlyPosition(ctx context.Context) error {
 	row, err := table.FirstRecord(ctx, b.db, "SHOW BINARY LOG STATUS")
 	if err != nil {

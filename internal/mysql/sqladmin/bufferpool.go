@@ -42,10 +42,10 @@ type BufferPool struct{ *Client }
 // BufferPool returns the server's buffer pool.
 func (s *Admin) BufferPool() BufferPool { return BufferPool{s.Client} }
 
-// Available reports whether the caller may use Save and Load. It returns false if the user has
-// disabled innodb_buffer_pool_load_at_startup or changed innodb_buffer_pool_filename. It also
-// returns false while the server is loading its list of cached pages or is being cloned, because
-// Save and Load overwrite that list.
+// Available reports whether the caller may use Save and Load, both of which overwrite the file
+// ib_buffer_pool. It returns false if the user has disabled innodb_buffer_pool_load_at_startup or
+// changed innodb_buffer_pool_filename. It also returns false while the server is loading pages from
+// that file, and during a clone.
 func (b BufferPool) Available(ctx context.Context) (bool, error) {
 	var available bool
 	err := b.QueryRow(ctx, "check the buffer pool options",
@@ -109,9 +109,9 @@ func (b BufferPool) Save(ctx context.Context) (PageSet, error) {
 	return readPageList(list, spaces)
 }
 
-// Load warms up the buffer pool with the given working set, which describes the data that a server
-// has cached. The server also loads the same pages after its next start. The pages enter the old
-// end of the LRU list, so they do not displace pages that are in frequent use.
+// Load warms up the buffer pool with the given working set, which describes the data that another
+// member has cached. This server also loads the same pages after its next start. The pages enter
+// the old end of the LRU list, so they do not displace pages that are in frequent use.
 func (b BufferPool) Load(ctx context.Context, set WorkingSet) error {
 	spaces, err := b.tablespaces(ctx)
 	if err != nil {

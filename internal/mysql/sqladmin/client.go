@@ -133,8 +133,8 @@ func (c *Client) Ping(ctx context.Context) error {
 }
 
 // GTIDExecuted returns the set of transactions committed in the storage engine, in MySQL's text
-// form without whitespace. It includes the GTIDs of committed batches, even if they have not been
-// added to gtid_executed yet.
+// form without whitespace. If the replica has committed several transactions as one batch, the set
+// includes all of their GTIDs, even those that are not in gtid_executed yet.
 func (c *Client) GTIDExecuted(ctx context.Context) (string, error) {
 	set, _, err := c.executed(ctx)
 	if err != nil {
@@ -189,8 +189,9 @@ func (s *Admin) Flush(ctx context.Context) (executed string, err error) {
 	return executed, nil
 }
 
-// flush makes committed changes durable. It is needed for changes that bypassed the binary log:
-// they are not in the replicated log, so nothing could restore them after a power failure.
+// flush makes committed changes durable, by syncing InnoDB's redo log. Changes that were made with
+// sql_log_bin = 0 need this: they are not in the replicated log, so nothing could restore them
+// after a power failure.
 func (c *Client) flush(ctx context.Context) error {
 	return c.Exec(ctx, "flush the engine's log", "FLUSH LOCAL ENGINE LOGS")
 }

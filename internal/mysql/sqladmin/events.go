@@ -17,7 +17,8 @@ import (
 // Scheduled events run only on the master. Two mechanisms ensure this:
 //
 // First, the event scheduler is off whenever the server starts. Events.Enable turns it on, and
-// Events.Disable turns it off. Switching the scheduler changes no event and logs nothing.
+// Events.Disable turns it off. Setting event_scheduler changes no scheduled event, and writes
+// nothing to the binary log.
 //
 // Second, a replica stores every replicated event with the status REPLICA_SIDE_DISABLED. After a
 // promotion, Enable restores the original status with an ALTER EVENT that is written to the binary
@@ -25,13 +26,14 @@ import (
 // event becomes REPLICA_SIDE_DISABLED. No event is ever changed without logging the change.
 //
 // A replica cannot distinguish disabled from enabled events, because both arrive as
-// REPLICA_SIDE_DISABLED. The caller of Enable must supply that information.
+// REPLICA_SIDE_DISABLED. The caller of Enable must therefore say which scheduled events were
+// disabled on the source.
 
 // ErrReadOnly is returned for an attempt to write on a server that is not the master.
 var ErrReadOnly = errors.New("mysqld is read-only")
 
-// Event is a scheduled event. It includes the event's session settings, because ALTER EVENT
-// overwrites them with the settings of the session that executes it.
+// Event is a scheduled event. It includes the sql_mode, time zone and character sets that are
+// stored with the event, because ALTER EVENT overwrites them with those of the current session.
 type Event struct {
 	Schema, Name string
 	Status       string // ENABLED, DISABLED, or a replica-side status
@@ -55,10 +57,10 @@ func (e Event) replicated() bool {
 type Events struct{ *Client }
 
 // Enable lets scheduled events run on this server, which must be the writable master. The agent
-// must be connected to the server as its semi-sync replica. Enable restores the status of each
-// event that arrived by replication, with an ALTER EVENT that is logged and waits for its
-// acknowledgement. The callback selects the events that must stay disabled. Enable can be called
-// repeatedly.
+// must be connected to the server as its semi-sync replica. Enable runs ALTER EVENT for each
+// scheduled event with the status REPLICA_SIDE_DISABLED. That statement is written to the binary
+// log, and waits for a semi-sync acknowledgement. The callback returns true for the events that
+// must stay disabled. Enable can be called repeatedly.
 //
 // An event whose scheduled time has passed is left unchanged. If an event cannot be altered, the
 // error names it, and the other events still run. If the configuration disables the scheduler, the
@@ -90,9 +92,9 @@ func (e *Events) restoreStatus(ctx context.Context, disabled func(schema, name s
 	if err != nil {
 		return err
 	}
-	// Select the events to alter. Besides the replicated events, these include any event that has
-	// the status DISABLED although the callback does not report it as disabled. This can happen
-	// after an upgrade. Running ALTER EVENT ... DISABLE for such an event records its status in the
+	// Select the scheduled events to alter: those with the status REPLICA_SIDE_DISABLED, and those
+	// that are DISABLED on this server although the callback reports them as enabled. The second
+	// case can occur after an upgrade. ALTER EVENT ... DISABLE then records the status in the
 	// replicated log.
 	events = slices.DeleteFunc(events, func(e Event) bool { return !e.replicated() && (e.Status != "DISABLED" || disabled(e.Schema, e.Name)) })
 	err = AlterEvents(ctx, conn, events, func(e Event) bool { return e.replicated() && !disabled(e.Schema, e.Name) })

@@ -38,9 +38,9 @@ type PlanRow struct {
 // by a unique key, and it locks no row. If that cannot be guaranteed, Explain returns an error of
 // the type Unexplainable. Other errors can quote the statement.
 //
-// The sample is untrusted text from a client, and a plain EXPLAIN can execute its subqueries and
-// functions. Explain therefore never sends the sample as a statement. It builds a SELECT from the
-// sample's tokens after checking them, and verifies that this SELECT uses only base tables.
+// The statement is untrusted text, and a plain EXPLAIN can execute its subqueries and functions.
+// Explain therefore never sends the client's text for execution. It checks the statement's tokens,
+// builds a SELECT from them, and verifies that this SELECT uses only base tables.
 func (s *Sessions) Explain(ctx context.Context, x Sample) (plan Plan, err error) {
 	query, converted, err := selectOf(x)
 	if err != nil {
@@ -120,13 +120,13 @@ func explainOn(ctx context.Context, conn *sql.Conn, x Sample, query string) ([]P
 const errDigestParse, errDigestParseSilent = 3676, 3677
 
 // lockBaseTables acquires the metadata locks that a query needs, without evaluating the query. The
-// locks are held until the transaction ends, so no table can be replaced with a view. It fails
-// unless all locked objects are InnoDB tables of clients.
+// locks are held until the transaction ends, so no table can be replaced with a view.
+// lockBaseTables fails unless all locked objects are InnoDB tables outside the system schemas.
 //
 // The server first opens and locks all tables, views and stored functions of a statement, and only
-// then resolves its query blocks, one at a time. lockBaseTables therefore explains "SELECT ... USE
-// INDEX (none) UNION ALL (query)". The invalid index hint makes the statement fail before the given
-// query is resolved, but the locks remain.
+// then resolves its query blocks, one at a time. lockBaseTables therefore runs EXPLAIN on "SELECT
+// ... USE INDEX (none) UNION ALL (query)". The invalid index hint makes the statement fail before
+// the given query is resolved, but the locks remain.
 func lockBaseTables(ctx context.Context, conn *sql.Conn, explain, query string) error {
 	const first = "setup_actors"
 	_, err := conn.ExecContext(ctx, explain+"SELECT 1 FROM performance_schema."+first+" USE INDEX (none) UNION ALL ("+query+")")

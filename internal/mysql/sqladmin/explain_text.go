@@ -20,9 +20,9 @@ const (
 	errMisread   = Unexplainable("the sample depends on the sql_mode or the character set of its session")
 )
 
-// beforeParenthesis lists the words that may precede an opening parenthesis in a statement that is
-// explained. They are keywords, and built-in functions that have no side effect and do not wait.
-// The restriction is needed because even EXPLAIN evaluates a function whose arguments are constant.
+// beforeParenthesis lists the words that may precede "(" in a statement that is passed to EXPLAIN.
+// They are keywords, and built-in functions that have no side effect and do not wait. Other
+// functions are refused, because even EXPLAIN evaluates a function whose arguments are constant.
 // The list also omits functions that multiply the length of a string, such as HEX, because nested
 // calls of them could build a huge value.
 var beforeParenthesis = strings.Fields(`all and as between by case distinct div else from having in index interval join key like mod not of on
@@ -120,8 +120,9 @@ func sampleTokens(x Sample) (tokens sqltext.Tokens, err error) {
 }
 
 // checkTokens returns an error if the tokens contain anything that the optimizer might execute. The
-// error includes a function's name only if that name also appears in the digest text (normalized).
-// Otherwise the name might be part of a misparsed literal, which the error must not reveal.
+// error includes a function's name only if that name also appears in the parameter normalized,
+// which is the statement's DIGEST_TEXT and has no literals. Otherwise the name might be part of a
+// misparsed literal, which the error must not reveal.
 func checkTokens(tokens sqltext.Tokens, normalized string) error {
 	depth := 0
 	for i, t := range tokens {

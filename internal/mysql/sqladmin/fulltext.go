@@ -22,10 +22,10 @@ import (
 )
 
 const (
-	// fullTextName is the name of the file that holds the fullTextRecord. The file is in the data
-	// directory, but a clone does not include it.
+	// fullTextName is the name of the file that records which tables had intact FULLTEXT indexes at
+	// the server's last start. The file is in the data directory, but a clone does not include it.
 	fullTextName = "phxsql_fulltext.json"
-	// minRebuildSize is a lower bound, in bytes, on the size with which a table counts toward
+	// minRebuildSize is the size in bytes with which a smaller table counts toward
 	// Config.FullTextRebuildLimit. Even a small table is costly to rebuild, because each rebuild
 	// creates a dozen files.
 	minRebuildSize = 1 << 20
@@ -124,8 +124,8 @@ func (f *FullTextIndexes) RecoverAtStart(ctx context.Context) error {
 	f.unrepaired = unrepaired
 	f.mu.Unlock()
 	f.record = record
-	// If the record cannot be written, for example because the disk is full, remove the old one.
-	// The next start then rebuilds all tables with FULLTEXT indexes.
+	// If the list of intact tables cannot be saved, for example because the disk is full, remove
+	// the outdated file. The next start then rebuilds all tables with FULLTEXT indexes.
 	if f.store() != nil {
 		if err := datadir.Remove(f.recordPath()); err != nil {
 			return err
@@ -134,8 +134,9 @@ func (f *FullTextIndexes) RecoverAtStart(ctx context.Context) error {
 	return nil
 }
 
-// StoppedCleanly records that the server has shut down normally. Such a shutdown writes the index
-// caches to disk, so no rebuild is needed. The caller holds Supervisor.Work.
+// StoppedCleanly records that the server has shut down normally. A normal shutdown writes InnoDB's
+// FULLTEXT index caches to disk, so the next start need not rebuild the indexes. The caller holds
+// Supervisor.Work.
 func (f *FullTextIndexes) StoppedCleanly() {
 	if f.record != nil {
 		f.record.Clean = true

@@ -2,10 +2,10 @@ package sqladmin
 
 import "context"
 
-// DropRevokedGrantOptions makes the server reload the grant tables if its privilege cache has a
-// GRANT OPTION that the tables lack. After REVOKE GRANT OPTION ON *.*, MySQL keeps that option in
-// the cache for dynamic privileges, until the next reload. The method reloads only when necessary,
-// because a reload can change which of two overlapping schema patterns applies.
+// DropRevokedGrantOptions runs FLUSH PRIVILEGES if the server's privilege cache has a GRANT OPTION
+// that mysql.global_grants lacks. After REVOKE GRANT OPTION ON *.*, MySQL keeps the option cached
+// for dynamic privileges. The method avoids a needless FLUSH PRIVILEGES, because reloading can
+// change which of two overlapping schema patterns applies to an account.
 func (c *Client) DropRevokedGrantOptions(ctx context.Context) error {
 	const query = `SELECT EXISTS (SELECT 1 FROM information_schema.user_privileges cached JOIN mysql.global_grants g
 		ON CAST(cached.grantee AS BINARY) = CAST(CONCAT('''', g.user, '''@''', g.host, '''') AS BINARY)

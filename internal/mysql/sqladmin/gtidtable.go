@@ -14,7 +14,8 @@ import (
 
 // GTIDTable protects mysql.gtid_executed on a writable server. MySQL lets an account with global
 // privileges change that table, and does not log the change. After a restart, the server would then
-// skip or repeat transactions. The set in memory is not affected, so the table can be restored.
+// skip or repeat transactions. The variable @@gtid_executed is kept in memory and is not affected,
+// so the table can be restored from it.
 type GTIDTable struct {
 	*Client
 	life  *lifecycle
@@ -49,8 +50,8 @@ func (g *GTIDTable) Release() {
 func (g *GTIDTable) protected() bool { return g.pid != 0 && g.pid == g.life.PID() }
 
 // Changed reports whether mysql.gtid_executed has lost a GTID, or has one that the server has not
-// executed. It checks only between Protect and Release, and only the process for which Protect was
-// called. Otherwise it returns false.
+// executed. It checks the table only from a call of Protect until Release or a server restart, and
+// returns false at other times.
 func (g *GTIDTable) Changed(ctx context.Context) (bool, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -72,9 +73,9 @@ func (g *GTIDTable) Changed(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// Restore repairs mysql.gtid_executed, by replacing its rows with the GTID set in the server's
-// memory. It acts only between Protect and Release, and only on the process for which Protect was
-// called. The caller must prevent a change of the server's role meanwhile.
+// Restore repairs the table mysql.gtid_executed, by replacing its rows with the value of
+// @@gtid_executed. It acts only from a call of Protect until Release or a server restart. The
+// caller must prevent a change of the server's role meanwhile.
 func (g *GTIDTable) Restore(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -101,10 +102,10 @@ func parseOwned(owned string) (*gtid.Set, error) {
 	return gtid.ParseSet(ownerIDs.ReplaceAllString(separated, ""))
 }
 
-// inMemory returns the executed GTIDs, and those of the transactions that are being committed. Both
-// are needed, because InnoDB can write a GTID to mysql.gtid_executed shortly before the server
-// counts it as executed. The two sets together include every GTID that the server had written to
-// that table before the call.
+// inMemory returns the executed GTIDs (@@gtid_executed), and the GTIDs of the transactions that are
+// being committed (@@gtid_owned). Both are needed, because InnoDB can write a GTID to
+// mysql.gtid_executed shortly before the server counts it as executed. The two sets together
+// include every GTID that the server had written to that table before the call.
 func (g *GTIDTable) inMemory(ctx context.Context) (executed, committing *gtid.Set, err error) {
 	var owned string
 	if err := g.QueryRow(ctx, "read gtid_owned", "SELECT @@GLOBAL.gtid_owned", &owned); err != nil {

@@ -25,19 +25,18 @@ const (
 )
 
 // ErrBlocked means that Inspect has stopped waiting for a query that is blocked by a lock, because
-// waiting could cause a deadlock. For example, most queries and all logins need the lock on the
-// privilege cache. An account statement holds that lock until the node acknowledges its commit, and
-// the node may need the query's result before it can do so.
+// waiting could cause a deadlock. For example, most queries and all logins need the ACL cache lock.
+// A statement such as GRANT holds that lock until the agent sends the semi-sync acknowledgement for
+// its commit. The agent may in turn need the query's result before it can send the acknowledgement.
 var ErrBlocked = errors.New("the server cannot be inspected now")
 
 // Inspector examines the sessions and tables of a master. It has its own connections, and needs the
 // Performance Schema.
 type Inspector struct {
 	*Client
-	// monitor is a dedicated connection on which Inspector.waits checks whether the inspector's
-	// queries are waiting for a lock. Nothing else may use it. If a query blocked on this
-	// connection, the check could not open another one, because the lock on the privilege cache
-	// also blocks logins.
+	// monitor is a connection that is reserved for checking whether the inspector's queries are
+	// waiting for a lock. If another query used it and blocked, the check could not open a new
+	// connection, because the ACL cache lock also blocks logins.
 	monitor *sql.DB
 	blocked atomic.Int32 // number of abandoned inspections that still wait for a lock
 }
@@ -73,9 +72,9 @@ func (i *Inspector) Connect(ctx context.Context) error {
 	return i.Ping(ctx)
 }
 
-// Inspect calls f and returns the result of f. The function must query the server through the
-// inspector. If f has to wait for a lock, Inspect returns ErrBlocked, and f keeps running until the
-// lock is free.
+// Inspect runs queries without the risk of waiting indefinitely for a lock. It calls f, which must
+// query the server through i, and returns the result. If f has to wait for a lock, Inspect returns
+// ErrBlocked, and f keeps running until the lock is free.
 func Inspect[T any](ctx context.Context, i *Inspector, f func(context.Context) (T, error)) (result T, err error) {
 	if i.blocked.Load() > 0 && i.waits(ctx) {
 		return result, ErrBlocked
@@ -106,9 +105,9 @@ func Inspect[T any](ctx context.Context, i *Inspector, f func(context.Context) (
 	}
 }
 
-// waits reports whether a session of the agent is blocked by the privilege cache lock or by FLUSH
-// TABLES. It uses SHOW PROCESSLIST, because neither of these blocks that statement. It also reports
-// true if the query fails.
+// waits reports whether a session of the agent is waiting for the ACL cache lock or for FLUSH
+// TABLES. It uses SHOW PROCESSLIST, which waits for neither. It also reports true if SHOW
+// PROCESSLIST fails.
 func (i *Inspector) waits(ctx context.Context) (waits bool) {
 	ctx, cancel := context.WithTimeout(ctx, inspectionTimeout)
 	defer cancel()
@@ -137,10 +136,9 @@ func (i *Inspector) SessionVariables(ctx context.Context, connection uint32, nam
 // is given.
 //
 // The query has a short time limit and is retried, because it can cause a deadlock that the server
-// does not detect. The cycle has three parts. The query holds mutexes that the inspected thread
-// needs to commit. The query also waits for the privilege cache, which an account statement such as
-// GRANT locks until it has committed. That commit in turn is queued behind the commit of the
-// inspected thread.
+// does not detect. The inspected thread cannot commit, because the query holds mutexes that it
+// needs. The query waits for the ACL cache lock, which a statement such as GRANT holds until it has
+// committed. The commit of the GRANT is queued behind the commit of the inspected thread.
 func threadVariables(ctx context.Context, db *sql.DB, thread uint64, names ...string) (map[string]string, error) {
 	const minLimit, maxLimit = 50 * time.Millisecond, 400 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
@@ -168,7 +166,8 @@ func (i *Inspector) Activity(ctx context.Context, connection uint32) (schema, st
 	err = i.db.QueryRowContext(ctx, "SELECT COALESCE(db, ''), COALESCE(info, '') FROM information_schema.processlist WHERE id = ?", connection).
 		Scan(&schema, &statement)
 	// This query fails while any statement has a character outside utf8mb3. Fall back to SHOW FULL
-	// PROCESSLIST, because the fallback of table.Inspect would truncate the statement.
+	// PROCESSLIST. The function table.Inspect also works around this error, but would truncate the
+	// statement.
 	if wire.HasCode(err, wire.CodeCannotConvert) {
 		var sessions []map[string]string
 		sessions, err = table.Records[map[string]string](ctx, i.db, "SHOW FULL PROCESSLIST")
@@ -232,10 +231,10 @@ func (i *Inspector) objectTexts(ctx context.Context, query string) (list []Objec
 }
 
 // StoredExpressions returns the expressions of stored generated columns, functional indexes and
-// check constraints. These can refer to virtual columns, so the result includes the virtual columns
-// of each table that has a check constraint or an index on a generated column. If the parameter
-// virtual is true, it includes all virtual columns. Quotes in the expressions are escaped with a
-// backslash.
+// check constraints. Those expressions can refer to virtual columns, so the result includes the
+// virtual columns of each table that has a check constraint or an index on a generated column. If
+// the parameter virtual is true, it includes all virtual columns. Quotes in the expressions are
+// escaped with a backslash.
 func (i *Inspector) StoredExpressions(ctx context.Context, virtual bool) ([]ObjectText, error) {
 	return i.objectTexts(ctx, `SELECT table_schema, table_name, generation_expression FROM information_schema.columns
 		WHERE generation_expression <> '' AND (`+strconv.FormatBool(virtual)+` OR extra LIKE '%STORED%' OR (table_schema, table_name) IN

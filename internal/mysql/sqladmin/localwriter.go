@@ -30,8 +30,8 @@ const acceptDefinitions = "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', innodb_
 // write calls f with a connection that bypasses the binary log and super_read_only. The caller must
 // ensure that there are no other writers meanwhile.
 func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err error) {
-	// Refuse while a HeldAlter is running, because that ALTER TABLE would block the statement that
-	// sets super_read_only again.
+	// Refuse while this follower runs an ALTER TABLE that must not commit yet (a HeldAlter). That
+	// statement would block the SET GLOBAL super_read_only = ON at the end of the write.
 	if w.life.altering() {
 		return ErrBusy
 	}
@@ -60,9 +60,9 @@ func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err e
 	return w.flush(ctx)
 }
 
-// clearSuperReadOnly clears super_read_only. It waits for the result even if ctx ends, because the
-// server could execute an abandoned statement after restoreReadOnly. Call restoreReadOnly even
-// after an error, because the statement may have taken effect.
+// clearSuperReadOnly clears super_read_only. It waits for the result even if ctx ends. Otherwise
+// the server might execute the statement late, after the caller has set super_read_only again. Call
+// restoreReadOnly even after an error, because the statement may have taken effect.
 func clearSuperReadOnly(ctx context.Context, conn *sql.Conn) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()

@@ -47,8 +47,8 @@ type Contention struct {
 	// Unattributed means that Blockers were not looked up, because more than MaxRowWaits
 	// transactions are waiting.
 	Unattributed bool
-	// Approximate is set if the server could not list its transactions. In that case, Transactions
-	// is empty, and Waits can omit row lock waits or their blockers.
+	// Approximate is set if information_schema.INNODB_TRX could not be read. In that case,
+	// Transactions is empty, and Waits can omit row lock waits or their blockers.
 	Approximate bool
 }
 

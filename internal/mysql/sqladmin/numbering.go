@@ -10,10 +10,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// ScratchSchema and ScratchPrefix determine the names of scratch tables (see Scratch). These tables
-// exist only on the master, in a schema that clients cannot change. Followers do not have them, so
-// their binary log events must be rewritten to name the client's table before they are proposed to
-// the replicated log.
+// ScratchSchema and ScratchPrefix determine the names of scratch tables, through which the master
+// writes a client table's rows to the binary log (see Scratch). Scratch tables exist only on the
+// master, in a schema that clients cannot change. The agent must therefore rewrite their binary log
+// events to name the client's table, before it proposes the events to the replicated log.
 const (
 	ScratchSchema = "mysql"
 	ScratchPrefix = "phxsql_scratch_"
@@ -146,10 +146,10 @@ func (h *TableHold) HasRows(ctx context.Context, n int) (has bool, err error) {
 }
 
 // Scratch is a helper table with which the master writes the rows and the AUTO_INCREMENT counter of
-// a client's table to the binary log. Followers need both to assign the same values as the master
-// when ALTER TABLE adds an AUTO_INCREMENT column. A TableHold keeps that ALTER from committing
-// meanwhile. The scratch table has the same column types as the client's table, but no generated
-// columns and no indexes.
+// a client's table to the binary log. When ALTER TABLE adds an AUTO_INCREMENT column, followers
+// need the rows and the counter to assign the same values as the master. A shared metadata lock
+// (TableHold) keeps the ALTER from committing meanwhile. The scratch table has the same column
+// types as the client's table, but no generated columns and no indexes.
 type Scratch struct {
 	hold       *TableHold
 	layout     Layout
@@ -185,8 +185,8 @@ func (h *TableHold) NewScratch(ctx context.Context, name string, l Layout) (*Scr
 // and LogRows.
 func (s *Scratch) Connections() []uint32 { return []uint32{s.connection, uint32(s.hold.connection)} }
 
-// LogCounter writes the AUTO_INCREMENT counter of the locked table (see TableHold) to the binary
-// log. It does so by setting the scratch table's counter to that value with ALTER TABLE.
+// LogCounter writes the AUTO_INCREMENT counter of the client's table to the binary log. It does so
+// by setting the scratch table's counter to that value with ALTER TABLE.
 func (s *Scratch) LogCounter(ctx context.Context) error {
 	var counter uint64
 	err := table.Exec(ctx, s.hold.conn, "SET information_schema_stats_expiry = 0")
@@ -203,13 +203,14 @@ func (s *Scratch) LogCounter(ctx context.Context) error {
 	return nil
 }
 
-// LogRows writes the rows of the locked table (see TableHold) to the binary log, by inserting them
-// into the scratch table. Followers must delete the rows and insert them again in the master's
-// order. LogRows therefore inserts them twice: rowevent.Reinsertion turns the first copy into
-// deletions and the second into insertions. Committing these inserts ends the TableHold.
+// LogRows writes the rows of the client's table to the binary log, by inserting them into the
+// scratch table. Followers must delete the rows and insert them again in the master's order.
+// LogRows therefore runs the INSERT twice: rowevent.Reinsertion turns the row events of the first
+// INSERT into deletions, and those of the second into insertions. The final COMMIT releases the
+// metadata lock that blocks the client's ALTER TABLE.
 //
-// The rows stay locked until that commit. Otherwise, other sessions could change them if the DDL
-// statement that the TableHold blocks were to fail.
+// The rows stay locked until that COMMIT. Otherwise, other sessions could change them if the ALTER
+// TABLE failed.
 func (s *Scratch) LogRows(ctx context.Context) error {
 	insert := "INSERT INTO " + s.name + " SELECT " + strings.Join(s.layout.values, ", ") + " FROM " + s.hold.name().Quoted() + " USE INDEX () FOR SHARE"
 	err := table.Exec(ctx, s.hold.conn,

@@ -48,8 +48,8 @@ func (p PasswordPolicy) statement() string {
 	return "SET " + strings.Join(assignments, ", ")
 }
 
-// AcceptAnyPassword returns the statements with which an init file suspends the password policy, if
-// the component is installed.
+// AcceptAnyPassword returns statements for the server's init_file. If the component
+// validate_password is installed, they configure it to accept every password.
 func AcceptAnyPassword() []string {
 	return []string{
 		"SET @phxsql = IF(EXISTS (SELECT 1 FROM performance_schema.global_variables WHERE variable_name = '" + passwordPrefix + "length'), " +

@@ -14,14 +14,14 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// pendingName is the file with the pending statements of a repair; see SaveCleanup. It is in the
-// data directory, because it applies only to that data.
+// pendingName is the file that stores the cleanup statements of an unfinished repair; see
+// SaveCleanup. The file is in the data directory, because the statements apply only to that data.
 const pendingName = "phxsql_repair.json"
 
 func (c Config) pending() string { return filepath.Join(c.DataDir, pendingName) }
 
-// SaveCleanup is a function with which a repair durably stores cleanup statements, such as those
-// that recreate the triggers that it drops temporarily. If the repair fails, the statements are
+// SaveCleanup is a function with which a repair durably stores cleanup statements, such as CREATE
+// TRIGGER for a trigger that the repair drops temporarily. If the repair fails, the statements are
 // executed immediately. If the server or the agent exits during the repair, they are executed after
 // the server's next start; see Repairs.Finish. A successful repair must clear the statements, by
 // passing an empty list.
@@ -128,8 +128,9 @@ func (r *Repairs) executePending(ctx context.Context, conn *sql.Conn) error {
 	return r.savePending(nil)
 }
 
-// Finish executes the pending statements of a repair that was interrupted when the server or the
-// agent exited. Call it after Start, before the server gets a role.
+// Finish executes the cleanup statements (see SaveCleanup) of a repair that was interrupted when
+// the server or the agent exited. Call it after the server has started, and before it becomes a
+// master or a follower.
 func (r *Repairs) Finish(ctx context.Context) error {
 	if _, err := os.Stat(r.cfg.pending()); errors.Is(err, os.ErrNotExist) {
 		return nil

@@ -12,9 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-// A repair on a replica bypasses the binary log and super_read_only. If the repair fails, its
-// pending statements are still executed. If the server is killed during the repair, they are
-// executed after the next start.
+// A repair on a replica bypasses the binary log and super_read_only. If the repair fails, the
+// cleanup statements that it has saved are still executed. If the server is killed during the
+// repair, they are executed after the next start.
 func TestInterruptedRepairExecutesPendingStatements(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)

@@ -49,9 +49,9 @@ type Replica struct {
 // It replaces any earlier replication configuration.
 //
 // With the option GTID_ONLY, the GTID set determines where replication resumes. The applier
-// therefore need not update the position tables in each transaction, which saves a third of its
-// work. GTID_ONLY needs REQUIRE_ROW_FORMAT, which is safe because client accounts cannot change the
-// binary log format.
+// therefore need not update the replication metadata repositories in each transaction, which saves
+// a third of its work. GTID_ONLY needs REQUIRE_ROW_FORMAT, which is safe because client accounts
+// cannot change the binary log format.
 func (r *Replica) Start(ctx context.Context, src Source) error {
 	if err := r.Stop(ctx, true); err != nil {
 		return err
@@ -128,9 +128,9 @@ func (r *Replica) SetCredentials(ctx context.Context, src Source) error {
 	return r.Exec(ctx, "start the receiver", "START REPLICA IO_THREAD USER = ? PASSWORD = ? FOR CHANNEL ''", src.User, src.Password)
 }
 
-// removeLeftovers resets all replication channels of a newly started server if it finds leftovers:
-// the channel of an interrupted HeldAlter, or replication credentials that earlier releases stored
-// in a table.
+// removeLeftovers runs RESET REPLICA ALL on a newly started server in two cases. Either an
+// interrupted HeldAlter has left its replication channel behind, or an earlier PhxSQL release has
+// stored the replication credentials in mysql.slave_master_info.
 func (r *Replica) removeLeftovers(ctx context.Context) error {
 	var n int
 	err := r.QueryRow(ctx, "read the replication channels",
@@ -258,7 +258,7 @@ func (r *Replica) status(ctx context.Context) (ReplicaStatus, error) {
 // workerError returns the error message of the worker that stopped a replication channel. If there
 // is no such message, it returns the coordinator's message, which does not name the failed
 // statement. The query works even if the Performance Schema is disabled, because the server always
-// fills the table of workers.
+// fills replication_applier_status_by_worker.
 func (c *Client) workerError(ctx context.Context, channel, coordinator string) (message string) {
 	err := c.db.QueryRowContext(ctx, `SELECT LAST_ERROR_MESSAGE FROM performance_schema.replication_applier_status_by_worker
 		WHERE CHANNEL_NAME = ? AND LAST_ERROR_NUMBER <> 0 ORDER BY LAST_ERROR_TIMESTAMP LIMIT 1`, channel).Scan(&message)

@@ -99,8 +99,8 @@ func checkNoStoredCredentials(t *testing.T, s *Server, secrets ...string) {
 	}
 }
 
-// Earlier releases stored the replication credentials in a table. Starting the server must remove
-// these credentials.
+// Earlier PhxSQL releases stored the replication credentials in mysql.slave_master_info. Starting
+// the server must remove these credentials.
 func TestStartRemovesStoredReplicationCredentials(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})

@@ -13,8 +13,8 @@ import (
 // sessionDefaults keeps the applier's variable values out of the agent's own sessions.
 // ApplierVariables temporarily sets global variables to the applier's values, and this type holds
 // the original values meanwhile. An agent session that begins during that time is reset to the
-// original values. Otherwise it would keep the applier's values, and pass them on to each table
-// that it opens.
+// original values. Otherwise the session would keep the applier's values, and the tables that it
+// opens would compute their generated columns with them.
 type sessionDefaults struct {
 	mu     sync.Mutex
 	values map[string]string // original values of the most recently changed variables
@@ -34,10 +34,10 @@ func (d *sessionDefaults) displace(values map[string]string) (restored func()) {
 	}
 }
 
-// since returns the global variables that had the applier's temporary values while a session was
-// logging in, with their original values. The session must reset these variables. The argument is
-// the time at which the login began. The result is nil if the global variables had already been
-// restored at that time.
+// since returns the variables that a new session must reset, with their original values. The
+// argument is the time at which the session began to log in. If ApplierVariables had already
+// restored the global variables by then, the session has inherited no temporary values, and the
+// result is nil.
 func (d *sessionDefaults) since(began time.Time) map[string]string {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Inventory describes the state of an idle session, such as its locks, user variables and prepared
-// statements, as far as another connection can see it. Members exchange inventories as JSON; see
+// Inventory lists what an idle session holds, such as locks, user variables and prepared
+// statements, as far as the Performance Schema shows it. Members exchange inventories as JSON; see
 // docs/internals/proxy.md.
 type Inventory struct {
 	UserLock       string   `json:"user_lock,omitempty"` // name of one of the session's GET_LOCK locks
@@ -31,9 +31,9 @@ var ErrNotInstrumented = errors.New("the Performance Schema is disabled or incom
 // owner, name and text. The owner is a thread ID, or a connection ID for a temporary table. Only
 // InnoDB's temporary tables are listed, because clients cannot create any others.
 //
-// The query returns no session rows unless it sees its own metadata locks, which proves that such
-// locks are instrumented. The query avoids joins, because each index lookup in these Performance
-// Schema tables is a full scan.
+// The query returns rows of the kind "session" only if it sees its own metadata locks, which proves
+// that metadata locks are instrumented. The query avoids joins, because each index lookup in these
+// Performance Schema tables is a full scan.
 const inventoryQuery = `
 	SELECT _binary'session', thread_id, CAST(processlist_id AS BINARY), _binary'' FROM performance_schema.threads
 		WHERE instrumented = 'YES' AND type = 'FOREGROUND' AND processlist_id IS NOT NULL

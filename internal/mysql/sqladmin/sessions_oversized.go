@@ -24,9 +24,10 @@ func (c *Client) innodbStatus(ctx context.Context) (status string, err error) {
 	return status, err
 }
 
-// Oversized returns the connections of the clients and scheduled events whose transactions have changed more
-// than the given number of rows. It omits those that are committing, and DDL that changes only the data
-// dictionary. It reads SHOW ENGINE INNODB STATUS, because INNODB_TRX can be stale or unreadable.
+// Oversized returns the connections of the clients and scheduled events whose transactions have
+// changed more than the given number of rows. It omits connections that are committing, and those
+// that run DDL that changes only the data dictionary. It reads SHOW ENGINE INNODB STATUS, because
+// INNODB_TRX can be stale or unreadable.
 func (s *Sessions) Oversized(ctx context.Context, rows int) ([]uint32, error) {
 	status, err := s.innodbStatus(ctx)
 	if err != nil {
@@ -44,8 +45,8 @@ func (s *Sessions) Oversized(ctx context.Context, rows int) ([]uint32, error) {
 		var client bool
 		var state, statement string
 		err := row.Scan(&id, &client, &state, &statement)
-		// The InnoDB status includes the text of running statements. If such a text itself looks
-		// like one of the status's transaction entries, the status cannot be parsed reliably, so
+		// SHOW ENGINE INNODB STATUS includes the text of running statements. If a statement
+		// contains text such as "MySQL thread id 7,", the output cannot be parsed reliably, so
 		// report no session.
 		if listedTransaction.MatchString(statement) {
 			quoted = true
@@ -64,9 +65,9 @@ func (s *Sessions) Oversized(ctx context.Context, rows int) ([]uint32, error) {
 }
 
 // transactionsAbove parses the output of SHOW ENGINE INNODB STATUS, and returns the connections
-// that have more than the given number of undo log records. The output quotes statements, whose
-// text can imitate the entry of a connection. If a connection appears several times, the lowest
-// number therefore counts.
+// that have more than the given number of undo log records. The output includes the text of running
+// statements, which can imitate the lines that describe another connection. If a connection appears
+// several times, its lowest number of records therefore counts.
 func transactionsAbove(status string, records int) map[uint32]bool {
 	_, list, complete := strings.Cut(status, transactionsHeading)
 	if !complete { // the server omits the beginning of a list that is too long

@@ -32,14 +32,14 @@ const (
 // with error 1032. The applier skips invisible indexes, so the SPATIAL indexes are hidden, on this
 // server only, while changes to such a table are applied.
 //
-// Each hidden index is recorded in the table's SECONDARY_ENGINE_ATTRIBUTE, so the record survives a
-// crash and is part of any clone or backup. Starting the server and stopping replication both make
-// hidden indexes visible, so a master never has a hidden index.
+// The names of the hidden indexes are stored in the table's SECONDARY_ENGINE_ATTRIBUTE, so they
+// survive a crash and are part of any clone or backup. Starting the server and stopping replication
+// both make hidden indexes visible, so a master never has a hidden index.
 type SpatialIndexes struct {
 	server *Admin
 	// Interrupt aborts a running HeldAlter, that is, an ALTER TABLE that this follower has started
 	// before the master has committed it. Indexes cannot be changed while such a statement is
-	// running. It is optional, and must be set before replication starts.
+	// running. The field is optional, and must be set before replication starts.
 	Interrupt func()
 
 	mu     sync.Mutex   // held during each index change, so that Replica.Stop waits for it
@@ -201,8 +201,8 @@ func (s *SpatialIndexes) hide(ctx context.Context, name table.Name, indexes []st
 	if !slices.Contains(s.tables, name) {
 		s.tables = append(s.tables, name)
 	}
-	// Set the flag before changing any index. A caller that cancels ctx and then calls Hidden
-	// either sees the flag, or has canceled early enough to prevent the change.
+	// Set s.hidden before changing any index. If a caller cancels ctx and then calls Hidden, either
+	// Hidden returns true, or the cancellation came early enough to prevent the change.
 	s.hidden.Store(true)
 	if st, err := s.server.Replica.Status(ctx); err != nil || !st.IO && !st.SQL {
 		return err // hide nothing if replication has stopped, because the server may become the master at any time
@@ -234,9 +234,9 @@ func (s *SpatialIndexes) show(ctx context.Context) error {
 	return nil
 }
 
-// restore makes a table's hidden indexes visible again. The given record lists them. It ignores
-// listed indexes that the table lacks, because the record can be outdated or edited if the table
-// was loaded from a dump of a follower.
+// restore makes a table's hidden indexes visible again. The parameter record lists them, as read
+// from the table's SECONDARY_ENGINE_ATTRIBUTE. Listed indexes that the table lacks are ignored: if
+// the table was loaded from a dump of a follower, the list can be outdated or edited.
 func (s *SpatialIndexes) restore(ctx context.Context, name table.Name, record hiddenRecord) error {
 	parts, err := table.Records[map[string]string](ctx, s.server.db, "SHOW INDEX FROM "+name.Quoted())
 	if err != nil {
@@ -283,9 +283,9 @@ func setAttribute(value string) string { return "SECONDARY_ENGINE_ATTRIBUTE = " 
 
 // alter applies changes to a table on this server only, with a separate ALTER TABLE for each. MySQL
 // 8.4 would rebuild the table if one statement changed both an index and
-// SECONDARY_ENGINE_ATTRIBUTE. As a safeguard, the statements use LOCK = NONE, with which a rebuild
-// of a table with a SPATIAL index fails. Cancellation of ctx is ignored, because an abandoned
-// statement could commit later.
+// SECONDARY_ENGINE_ATTRIBUTE. As a safeguard, the statements use LOCK = NONE, so they fail instead
+// of rebuilding a table with a SPATIAL index. Cancellation of ctx is ignored, because the server
+// could still commit a canceled statement later.
 func (s *SpatialIndexes) alter(ctx context.Context, name table.Name, changes ...string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), indexChangeTimeout)
 	defer cancel()

@@ -16,8 +16,9 @@ var ErrNoDigests = errors.New("statement digests are disabled: see engine.perfor
 // larger.
 const maxDigests = 20_000
 
-// PreparedDigest is the placeholder digest of the extra row that sums all prepared statements. The
-// row exists for MySQL 8, which has no digests for these statements.
+// PreparedDigest is the placeholder digest of a row that Sessions.Digests adds, with the totals of
+// all prepared statements. The row is needed on MySQL 8, which records no digests for prepared
+// statements.
 const PreparedDigest = "prepared"
 
 // OwnSchema is the default database of the agent's sessions that access client tables. MySQL
@@ -130,8 +131,9 @@ func (s *Sessions) Sample(ctx context.Context, schema, digest string) (Sample, e
 	return x, err
 }
 
-// ResetDigests empties the digest table, because a full table records no new statements. It does
-// nothing unless Config.OwnsDigests is set, because other tools may rely on the table's sums.
+// ResetDigests truncates events_statements_summary_by_digest, because a full table records no new
+// statements. It does nothing unless Config.OwnsDigests is set, because other tools may rely on the
+// table's sums.
 func (s *Sessions) ResetDigests(ctx context.Context) error {
 	if !s.cfg.OwnsDigests {
 		return nil

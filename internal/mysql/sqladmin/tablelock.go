@@ -43,9 +43,10 @@ func (h *holder) close() {
 	reconnect.Discard(h.conn)
 }
 
-// lock requests a shared metadata lock in a new session. It returns when the Performance Schema
-// shows the request with the given status. An empty status matches any status. The session has no
-// read view, so it does not delay InnoDB's purge.
+// lock requests a shared metadata lock in a new session. It returns when
+// performance_schema.metadata_locks shows the request with the given LOCK_STATUS, which is GRANTED
+// or PENDING. An empty status matches both. The session has no read view, so it does not delay
+// InnoDB's purge.
 func (h *tableLocker) lock(ctx context.Context, status string) (*holder, error) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()

@@ -16,9 +16,10 @@ type TableRows struct {
 // Keyless returns the tables that have no key and at least minRows rows, largest first. A key here
 // is a primary key, or a unique key on NOT NULL columns.
 //
-// InnoDB gives exactly these tables a hidden clustered index, and the query reads the persistent
-// statistics of that index. Unlike information_schema.TABLES, the query opens no table, so a
-// client's metadata lock cannot block it. The result omits tables with STATS_PERSISTENT=0.
+// InnoDB gives exactly these tables the hidden clustered index GEN_CLUST_INDEX, and the query reads
+// the persistent statistics of that index. Unlike information_schema.TABLES, the query opens no
+// table, so a client's metadata lock cannot block it. The result omits tables with
+// STATS_PERSISTENT=0.
 func (t *Tables) Keyless(ctx context.Context, minRows uint64) ([]TableRows, error) {
 	list, err := collectRows(ctx, t.db, `SELECT /*+ SET_VAR(lock_wait_timeout = 1) */
 			s.database_name, SUBSTRING_INDEX(s.table_name, '#p#', 1) AS name, SUM(s.n_rows) AS total

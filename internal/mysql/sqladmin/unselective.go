@@ -21,11 +21,11 @@ const (
 	moreSelective = 10
 )
 
-// HideUnselective speeds up a server that must apply its backlog before promotion. To find a row in
-// a table without a key, the applier searches the table's first index, however many rows match
-// there. HideUnselective therefore examines the tables that the applier is changing. If a later
-// index is much more selective, it makes the indexes before that one invisible. Stopping
-// replication makes them visible again.
+// HideUnselective speeds up a replica that must apply its backlog before promotion. To find a row
+// in a table without a primary key, the applier searches the table's first index, however many rows
+// match there. HideUnselective examines the tables that the applier is changing. If, for example, a
+// table's third index is much more selective than its first, HideUnselective makes the first two
+// invisible. Stopping replication makes them visible again.
 //
 // Indexes are hidden only if the given callback returns true. The callback must return false while
 // the backlog contains anything that depends on table definitions, such as DDL.

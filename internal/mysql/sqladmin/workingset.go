@@ -21,9 +21,10 @@ const MaxRangeBytes = 16 << 20
 // the file to convert them to key ranges.
 const smallBitmap = 8
 
-// WorkingSet describes a server's cached data to other members. It uses key ranges, which identify
-// the same rows on every member. Pages without a key range are listed by page number, which
-// identifies the same rows only in cloned data.
+// WorkingSet describes the contents of a server's buffer pool to other members. It uses ranges of
+// index keys, which identify the same rows on every member. Pages that cannot be converted to a key
+// range are listed by page number. A page number identifies the same rows only on a clone of this
+// server.
 type WorkingSet struct {
 	Pages  PageSet
 	Ranges map[string][]innodb.IndexRanges // by tablespace name

@@ -30,9 +30,9 @@ var ErrPreparedLost = errors.New("prepared XA transactions were rolled back; mys
 // back.
 //
 // Second, if prepared transactions have different format IDs in their XIDs, crash recovery can roll
-// some of them back but keep their GTIDs; see binlog.PreparedFile. ReconcilePrepared removes these
-// GTIDs, so that the server receives the transactions again, like any restarted replica. The
-// removal takes effect only at the next start, so ReconcilePrepared kills the server.
+// some of them back but keep their GTIDs; see binlog.PreparedFile. ReconcilePrepared deletes these
+// GTIDs from mysql.gtid_executed, so that replication delivers the transactions again. The server
+// reads that table only at startup, so ReconcilePrepared then kills the server.
 func (s *Admin) ReconcilePrepared(ctx context.Context, logged map[string]gtid.GTID) error {
 	prepared, err := s.Prepared(ctx)
 	if err != nil {

@@ -31,9 +31,9 @@ func (i *Inspector) LocksRows(ctx context.Context, connection uint32, name table
 
 // MayHavePrepared reports whether a prepared XA transaction might have written to a table. A
 // transaction that has written to a table holds a SHARED_WRITE metadata lock on it, but the server
-// does not show which of these locks belong to prepared transactions. The caller therefore passes
-// the number of such locks whose owners it knows. The result is true if the table has more locks
-// than that, and at least one XA transaction is prepared.
+// does not show which of these locks belong to prepared transactions. The caller therefore passes,
+// as the last argument, the number of SHARED_WRITE locks whose owners it knows. The result is true
+// if the table has more locks than that, and at least one XA transaction is prepared.
 func (i *Inspector) MayHavePrepared(ctx context.Context, name table.Name, known int) (bool, error) {
 	prepared, err := table.Records[map[string]string](ctx, i.db, "XA RECOVER")
 	if err != nil || len(prepared) == 0 {
