@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// keepBinlog passes the newest binary log to Config.KeepBinlog before resetBinlog removes the file.
-// All unacknowledged transactions are in that file, because the server rotates its binary log only
-// when no commit is waiting.
+// keepBinlog passes the path of the newest binary log file to the callback Config.KeepBinlog,
+// before the server's start removes the file. All transactions without a semi-sync acknowledgement
+// are in that file, because the server rotates its binary log only when no commit is waiting.
 func (s *Server) keepBinlog(data string) {
 	if s.cfg.KeepBinlog == nil {
 		return

@@ -16,8 +16,8 @@ import (
 // binary log, and rolls back every unacknowledged transaction.
 //
 // The steps are ordered so that resetBinlog can safely be repeated after a crash at any point. No
-// sync is needed: the next server reads the files through the same page cache, and every start
-// calls this function first.
+// fsync is needed: mysqld reads the files through the same page cache, and after a power failure
+// the next start calls resetBinlog again.
 func resetBinlog(data, serverVersion string, serverID uint32, now time.Time) error {
 	return replaceBinlog(data, binlog.RestartFile(serverVersion, serverID, now))
 }

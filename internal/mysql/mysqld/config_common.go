@@ -146,9 +146,10 @@ func (o *Options) SetClusterWide(options map[string]string) {
 	o.forAll = maps.Clone(options)
 }
 
-// Pin overrides the StartupOptions for all later server starts, so that a replica can use the same
-// values as the master whose transactions it applies. The given values take precedence over those
-// from Configure and SetClusterWide. Passing nil removes the override.
+// Pin overrides the system time zone and the full-text token sizes (the StartupOptions) for all
+// later server starts. A replica can then use the same values as the master whose transactions it
+// applies. The given values take precedence over those from Configure and SetClusterWide. Passing
+// nil removes the override.
 func (o *Options) Pin(s Startup) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -162,8 +163,8 @@ func (o *Options) Running() Startup {
 	return o.applied.startup()
 }
 
-// outdated reports whether the desired StartupOptions differ from those with which the server was
-// last started.
+// outdated reports whether the server was last started with a system time zone or full-text token
+// sizes (the StartupOptions) that differ from the desired ones.
 func (o *Options) outdated() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -211,8 +212,8 @@ func (o *Options) configured() Config {
 	return c
 }
 
-// withCommon merges this node's options with the cluster's. It takes the options that must be equal
-// on all members (see CommonOption) from the second argument, and all other options from the first.
+// withCommon merges this node's options with the cluster's. The options that must be equal on all
+// members (see CommonOption) come from the second argument, and all other options from the first.
 // The node's own options must be kept, because they include options that the agent adds, such as
 // the server certificate.
 func withCommon(own, others map[string]string) map[string]string {
@@ -231,9 +232,9 @@ func withCommon(own, others map[string]string) map[string]string {
 }
 
 // setAfterStart returns the options that are left out of the option file, because the server cannot
-// start with them. Apply sets them on the running server instead. One is a named time zone; see
-// namedZone. The other is transaction_read_only, with which the clone plugin would fail to create
-// its tables.
+// start with them. Apply sets them on the running server instead. One is default_time_zone if it
+// names a zone such as Europe/Paris, which fails while the time zone tables are empty. The other is
+// transaction_read_only, with which the clone plugin would fail to create its tables.
 func setAfterStart(options map[string]string) []string {
 	return []string{namedZone(options), "transaction_read_only"}
 }
@@ -289,9 +290,9 @@ const PasswordPolicyOption = "validate_password"
 
 // Apply changes the running server to the desired settings: the options from Configure and
 // SetClusterWide, the connection limit and the password policy. It returns the names of the options
-// that the server rejected, and whether a restart would put any of them into effect. The
-// StartupOptions are listed as rejected if they differ, but never count as a reason to restart: a
-// replica must keep the same values of these options as its source.
+// that the server rejected, and whether a restart would put any of them into effect. A changed
+// system time zone or full-text token size is listed as rejected, but is never a reason to restart,
+// because a replica must keep the same values as its source.
 func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err error) {
 	o.applying.Lock()
 	defer o.applying.Unlock()
@@ -342,10 +343,10 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 	return left, restart, err
 }
 
-// assignmentOrder returns the options that must be assigned to get from one set of options to
-// another, in the order of assignment. Assigning either character_set_server or collation_server
-// changes both. If either differs, those of the two that the target sets are therefore assigned
-// last, with the collation after the character set.
+// assignmentOrder returns the options that differ between two sets of options, in the order in
+// which SET GLOBAL must assign them. Assigning either character_set_server or collation_server
+// changes both. If either differs, character_set_server and collation_server therefore come last,
+// in that order. This applies only to those of the two that the new set of options contains.
 func assignmentOrder(from, to map[string]string) []string {
 	const charset, collation = "character_set_server", "collation_server"
 	names := sqladmin.ChangedOptions(from, to)
@@ -370,9 +371,9 @@ var ErrEmptyValue = errors.New("the option cannot be empty")
 // Try checks whether Apply could set an option to a value, and returns the server's error if not.
 // If the parameter set is false, it checks the option's default instead.
 //
-// Try changes nothing. It sends one SET statement with the real assignment, followed by an
-// assignment that always fails. The server checks all assignments in order before it makes any, so
-// an error about the second one shows that the first one is valid.
+// Try changes nothing. It sends "SET GLOBAL name = value, SESSION sql_notes = 'phxsql_invalid'",
+// whose second assignment always fails. The server checks all assignments in order before it makes
+// any, so an error about sql_notes shows that the first assignment is valid.
 func (o *Options) Try(ctx context.Context, name, value string, set bool) error {
 	const invalid = "phxsql_invalid"
 	if set && value == "" && !textOptions[name] {

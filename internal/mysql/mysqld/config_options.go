@@ -222,9 +222,10 @@ func CheckOption(name, value string) error {
 }
 
 // refusedCacheLimit is the refusal for the options that limit the size of the binary log caches.
-// Such a limit is harmful in two cases. If only a transaction's commit event exceeds it, MySQL
-// rolls the transaction back but reports success. If a statement exceeds it and has also created a
-// temporary table, MySQL logs an incident event, which stops every follower.
+// These limits are harmful in two cases. If a transaction fits in the cache except for its final
+// commit event, MySQL rolls the transaction back but reports success. If a statement exceeds the
+// limit and has also created a temporary table, MySQL logs an Incident event, which stops every
+// follower.
 var refusedCacheLimit = refusal{
 	"at this limit, MySQL can lose an acknowledged commit or stop all followers, so the node does not apply it",
 	"remove it, and set flow.max_transaction_rows",
@@ -238,8 +239,8 @@ func withoutCacheLimits(options map[string]string) map[string]string {
 	return options
 }
 
-// harmfulOptions are options that users may not add to a configuration. A configuration that
-// already contains one of them is still accepted.
+// harmfulOptions are options that users may not add to a configuration. If an existing
+// configuration already has one of them, the node still starts.
 var harmfulOptions = map[string]refusal{
 	"binlog_space_limit":      {"Percona Server would purge binary logs that the node still reads", "remove it; log.limit bounds the replicated log"},
 	"proxy_protocol_networks": {"Percona Server would reject connections that the node forwards without a PROXY header", "use proxy.trusted_proxies"},

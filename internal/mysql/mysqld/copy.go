@@ -24,13 +24,13 @@ import (
 //
 //	data.copy without marker   incomplete clone; removed by Open or the next Fetch
 //	data.copy with marker      complete clone
-//	data.old                   the previous data; removed by Prove
+//	data.old                   the previous data; removed by Data.MarkVerified
 //	data.refused               a rejected clone, kept unless the next clone needs the space
 //	data.drop                  data being deleted; only this directory can be partly deleted
 //
-// The marker is the file phxsql.json. The replacement takes two renames: data to data.old, then
-// data.copy to data. A crash between them leaves no data directory; Open then completes the
-// replacement.
+// The marker is the file phxsql.json, which is written once the clone is durable. The replacement
+// takes two renames: data to data.old, then data.copy to data. A crash between the renames leaves
+// no data directory; Open then completes the replacement.
 
 // copyReserve is the disk space that must remain free in addition to the clone.
 const copyReserve = 128 << 20
@@ -91,8 +91,9 @@ func (c *Clones) Fetch(ctx context.Context, d Donor) (err error) {
 		return err
 	}
 	// Make all plugins available in plugin_dir during the clone, because the server checks that it
-	// could load each of the donor's plugins. They are normally hidden to keep clients from
-	// installing them. No client can do that now, because the server is read-only.
+	// could load each of the donor's plugins. Normally, plugin_dir omits the plugins so that
+	// clients cannot install them. No client can run INSTALL PLUGIN now, because the server is
+	// read-only.
 	if _, err := c.life.plugins.open(ctx); err != nil {
 		return err
 	}
@@ -198,9 +199,9 @@ func (c Config) checkFreeSpace(bytes int64) error {
 	return nil
 }
 
-// complete makes a clone durable, and writes the clone's marker file. Before that, it copies the
-// local keyring configuration and the local TLS and RSA keys into the clone. The keys must stay the
-// same, because clients might have pinned them.
+// complete makes a clone durable, and then writes the file phxsql.json, which marks the clone as
+// complete. Before that, it copies the local keyring configuration and the local TLS and RSA keys
+// into the clone. The keys must stay the same, because clients might have pinned them.
 func (c *Clones) complete(dir string) error {
 	if err := c.cfg.copyKeys(dir); err != nil {
 		return err

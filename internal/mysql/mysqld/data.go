@@ -13,8 +13,9 @@ type Data struct{ cfg Config }
 // Initialized reports whether a data directory created by this package exists.
 func (d *Data) Initialized() bool { return d.cfg.checkData() == nil }
 
-// Damaged returns an error if the data directory exists, but lacks a valid marker file that
-// identifies it as created by this package. It returns nil if the directory is intact or missing.
+// Damaged returns an error if the data directory exists, but its file phxsql.json is missing or
+// invalid. This package writes that file to every data directory that it creates. Damaged returns
+// nil if the directory is intact or missing.
 func (d *Data) Damaged() error {
 	err := d.cfg.checkData()
 	if errors.Is(err, ErrNotInitialized) {

@@ -13,15 +13,15 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// If the server cannot run on its data, the data is set aside and replaced with an empty data
-// directory. The replicated log or a clone then fills the new directory. Before the replacement,
-// the server must start successfully on the new directory, which confirms that the data is at fault
-// rather than the machine.
+// If the server cannot run on its data, the data directory is renamed to data.old and replaced with
+// an empty data directory. The replicated log or a clone then fills the new directory. Before the
+// replacement, the server must start successfully on the new directory, which confirms that the
+// data is at fault rather than the machine.
 //
 // Replacement data is unverified until MarkVerified is called. The original data is never discarded
-// in favor of unverified data. If the unverified data must be replaced too, it is removed and the
-// original stays in data.old. If it was found to be wrong, it is instead moved to data.refused for
-// inspection. That directory holds only the most recently rejected data.
+// in favor of unverified data. If the unverified data must be replaced too, the original therefore
+// stays in data.old. The unverified data is deleted, unless it was found to be wrong: then it is
+// moved to data.refused for inspection. That directory holds only the most recently rejected data.
 
 // freshSize is the disk space needed for a new data directory and a trial start on it.
 const freshSize = 256 << 20
@@ -117,10 +117,10 @@ func (c Config) replaceData(from string, keep bool) error {
 	return syncTree(data)
 }
 
-// vacate makes room for replaced data, by removing the existing directory with the given name.
-// Normally it deletes the directory, even if the directory holds a rejected clone. The exception is
-// a data.old that is marked as retained for inspection. That directory is renamed instead, because
-// its data differed from the master's data and might be the only copy of some rows.
+// vacate removes data.old or data.refused, so that the current data directory can be renamed to
+// that name. Normally it deletes the directory. The exception is a data.old that is retained for
+// inspection (see keepName). That directory is renamed to data.old.TIME, because its data differed
+// from the master's and might be the only copy of some rows.
 func (c Config) vacate(name string) error {
 	if _, err := os.Stat(filepath.Join(c.path(name), keepName)); name != dataOldName || errors.Is(err, fs.ErrNotExist) {
 		return c.discard(name)

@@ -82,8 +82,8 @@ func TestDamagedDataIsSetAside(t *testing.T) {
 	}
 }
 
-// Data without a marker file counts as damaged if this package has used the directory before.
-// Otherwise Open rejects the data.
+// A data directory without the file phxsql.json counts as damaged if agent.secret shows that this
+// package has run a server here before. Otherwise Open rejects the data directory.
 func TestDataDirWithoutMarkerFileCountsAsDamaged(t *testing.T) {
 	cfg := Config{Dir: t.TempDir(), ServerID: 7, Install: mysqltest.Engine(t)}
 	data := filepath.Join(cfg.Dir, dataName)

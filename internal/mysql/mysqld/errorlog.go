@@ -50,8 +50,9 @@ func pickErrors(text string) string {
 	var all, marked []string
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
-		// Skip the errors of the replication channel that runs a sqladmin.HeldAlter. They are
-		// expected whenever that ALTER TABLE is rolled back.
+		// Skip the errors of the replication channel through which a follower runs an ALTER TABLE
+		// before the master has committed it. Errors are expected there whenever the ALTER is
+		// rolled back.
 		if line == "" || strings.Contains(line, "'"+sqladmin.AlterChannel+"'") {
 			continue
 		}

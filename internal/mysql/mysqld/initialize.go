@@ -27,8 +27,8 @@ var (
 	ErrNotInitialized = errors.New("there is no data directory yet")
 )
 
-// marker is the content of the marker file, which identifies a data directory as created by this
-// package.
+// marker is the content of the marker file phxsql.json, which identifies a data directory as
+// created by this package.
 type marker struct {
 	Format  int    `json:"format"` // format version, currently 1
 	Engine  string `json:"engine"` // release that created the directory

@@ -63,8 +63,8 @@ func onOff(b bool) string {
 	return "OFF"
 }
 
-// initOptionFile returns the minimal option file for initializing a data directory. Initialization
-// aborts on plugin options, and must not write a binary log.
+// initOptionFile returns the minimal option file for mysqld --initialize, which aborts on plugin
+// options, and must not write a binary log.
 func (c Config) initOptionFile() string {
 	var f optionFile
 	f.set("datadir", c.path(dataNewName))
@@ -128,9 +128,9 @@ func (c Config) writeDefaults(f *optionFile) {
 	// files. In a power failure, a disk that caches writes could tear both a page and its
 	// doublewrite copy.
 	f.set("innodb_flush_method", "fsync")
-	// Disable the low-water mark for dirty pages. With the default of 10%, InnoDB writes each page
-	// after every few changes, which delays the syncs of the replicated log on the same disk. The
-	// redo log size still limits the number of dirty pages.
+	// Disable early flushing of dirty pages. With the default low-water mark of 10%, InnoDB writes
+	// each page after every few changes, which delays the syncs of the replicated log on the same
+	// disk. The redo log size still limits the number of dirty pages.
 	f.set("innodb_max_dirty_pages_pct_lwm", 0)
 	// A master tracks the last transaction that changed each row, so that followers know which
 	// transactions they can apply in parallel. Keep this history small: MySQL's default of millions
@@ -220,8 +220,8 @@ func (c Config) replication(f *optionFile) {
 	f.set("innodb_flush_log_at_trx_commit", flush)
 }
 
-// maxBinlogSize returns the size at which binary logs and relay logs are rotated. Only whole files
-// are purged, so they must be small on a small volume.
+// maxBinlogSize returns the size at which binary logs and relay logs are rotated. The size is lower
+// on a small volume, because only whole files can be purged.
 func (c Config) maxBinlogSize() int64 {
 	const least, most = 16 << 20, 256 << 20
 	if c.VolumeSize == 0 {

@@ -1,6 +1,6 @@
 package mysqld
 
-// MarkData durably writes the marker file to a data directory that was created outside this
-// package. The directory must come from a server of the configured MySQL version. Open accepts the
-// marked directory once it is moved to the server's data path.
+// MarkData makes Open accept a data directory that was created outside this package, by durably
+// writing the file phxsql.json to it. The directory must come from a server of the configured MySQL
+// version. The caller then moves it to DIR/data (see the package comment).
 func (c Config) MarkData(dir string) error { return c.writeMarker(dir, false) }

@@ -82,9 +82,9 @@ func open(cfg Config) (*Server, error) {
 	}
 	err := cfg.checkData()
 	if errors.Is(err, ErrForeignData) && cfg.hasSecret() {
-		// The data directory lacks a valid marker file. This package has run a server here before,
-		// so the data must be damaged rather than someone else's. Data.Damaged reports the damage,
-		// and no server is started on this data.
+		// The data directory lacks a valid phxsql.json. The file agent.secret shows that this
+		// package has run a server here before, so the data must be damaged rather than someone
+		// else's. Data.Damaged reports the damage, and no server is started on this data.
 		cfg.Logger.Error("data directory is damaged", telemetry.KeyError, err)
 	} else if err != nil && !errors.Is(err, ErrNotInitialized) {
 		return nil, err
@@ -308,8 +308,8 @@ func (s *Server) syncData(ctx context.Context) error {
 	}
 }
 
-// prepareFiles removes the stale socket and the files of SET PERSIST. It then writes the init file,
-// which creates the agent's accounts, and the option file.
+// prepareFiles removes the stale socket, and the mysqld-auto.cnf that SET PERSIST writes. It then
+// writes my.cnf and the init file, which creates the agent's accounts.
 func (s *Server) prepareFiles() error {
 	if err := s.cfg.clearSocket(); err != nil {
 		return err

@@ -51,15 +51,16 @@ func (s *Server) Shutdown(ctx context.Context) error {
 }
 
 // prepareShutdown returns the context that limits the duration of the shutdown. A read-only server
-// may continue for as long as it makes progress. Any other server gets only unfencedGrace.
+// may continue for as long as it makes progress. Any other server gets only a few seconds
+// (unfencedGrace), because it may have commits that wait for a semi-sync acknowledgement.
 func (s *Server) prepareShutdown(ctx context.Context, p *process) (context.Context, context.CancelFunc) {
 	if fenced, err := s.ReadOnly(ctx); err != nil || !fenced {
 		return context.WithTimeout(ctx, unfencedGrace)
 	}
 	settle, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	// Batched apply leaves temporary gaps in gtid_executed. Fill them now, because the next start
-	// may run an earlier PhxSQL release that cannot.
+	// Applying several transactions as one batch leaves temporary gaps in gtid_executed. Fill the
+	// gaps now, because the next start may run an earlier PhxSQL release that cannot fill them.
 	_ = s.Batches.Settle(settle)
 	s.Sessions.EndDumps(ctx)
 	return withProgressTimeout(ctx, shutdownStallTimeout, func() resourceUsage { return usageOf(p.pid) })

@@ -27,8 +27,8 @@ type supervisor struct {
 	ready   bool       // whether the current process has responded to a query
 	crashes Crashes
 	closed  bool
-	// recorded is closed once the exit of the last watched process is reflected in crashes. It is
-	// nil before the first start.
+	// recorded is closed once the most recently started server has exited, and the field crashes
+	// has been updated. It is nil before the first start.
 	recorded chan struct{}
 }
 

@@ -14,8 +14,9 @@ const (
 	// maxPause limits the restart delay, so the server restarts within this time once the cause of
 	// its crashes is removed.
 	maxPause = 30 * time.Second
-	// recordTimeout limits the wait for a crash to be recorded. Recording reads the error log, whose
-	// disk may be hung. After the timeout, the exit is reported without that record.
+	// recordTimeout limits the wait for a crash to be recorded. Recording reads the error log,
+	// whose disk may be hung. After the timeout, LastExit returns although Crashes may not include
+	// the crash yet.
 	recordTimeout = 2 * time.Second
 )
 

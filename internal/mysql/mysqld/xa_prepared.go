@@ -24,15 +24,17 @@ import (
 // replication can still write to it.
 var errNotQuiesced = errors.New("the server is writable or replicating")
 
-// AdoptPrepared restarts the server with a binary log that lists the server's prepared XA
-// transactions. The server must be read-only, with replication stopped. After an error, the server
-// might be stopped.
+// AdoptPrepared is called before a promotion, so that the XA COMMIT or XA ROLLBACK of the server's
+// prepared XA transactions will be logged. It restarts the server with a binary log that lists
+// these transactions. The server must be read-only, with replication stopped. After an error, the
+// server might be stopped.
 //
 // The restart discards the current binary log. If inspect is not nil, it is called before that,
 // with the GTID set that the restarted server will have.
 //
-// The restart also puts the desired StartupOptions into effect. If the server already has them and no
-// transaction is prepared, AdoptPrepared does nothing.
+// The restart also puts the desired system time zone and full-text token sizes (the StartupOptions)
+// into effect. If the server already has those values and no transaction is prepared, AdoptPrepared
+// does nothing.
 func (s *Server) AdoptPrepared(ctx context.Context, inspect func(executed *gtid.Set)) (restarted bool, err error) {
 	s.Options.Pin(nil)
 	list, err := s.Prepared(ctx)
