@@ -23,10 +23,10 @@ type Agents struct {
 	files      Files
 
 	twoPasswords atomic.Bool // true while the server accepts both the old and the new passwords; see Rotate
-	// copies is non-nil while other nodes may clone this server through the account CopyUser. It
-	// holds the function that resumes batched apply (see package batch). Batching is suspended
-	// meanwhile, because a member with an earlier PhxSQL release cannot recover the full GTID set
-	// from a clone that contains a batch.
+	// copies is non-nil while other nodes may clone this server through the account CopyUser.
+	// During that time, the server does not apply transactions in batches (see package batch),
+	// because a member with an earlier PhxSQL release cannot recover the full GTID set from a clone
+	// that contains a batch. The field points to the function that resumes batching.
 	copies atomic.Pointer[func()]
 
 	mu     sync.Mutex
@@ -79,11 +79,12 @@ func (a *Agents) Password() string {
 //
 // Nothing is written to the binary log. On a replica, Rotate must clear super_read_only briefly,
 // while read_only stays set. A client that manages to write during that time can never commit,
-// because no semi-sync acknowledgement arrives. Its waiting commit prevents super_read_only from
-// being set again. The server is then killed, and its next start rolls the write back.
+// because no semi-sync acknowledgement arrives. The waiting commit blocks SET GLOBAL
+// super_read_only = ON. Rotate then kills the server, and the next start rolls the write back.
 //
-// This protection has two conditions, which the caller must ensure. The agent must not be connected
-// to the server as its semi-sync replica, and the server must keep its role during the call.
+// The caller must ensure two conditions, so that no such write can commit. The agent must not be
+// connected to the server as its semi-sync replica, and the server must not be promoted or demoted
+// during the call.
 func (a *Agents) Rotate(ctx context.Context, secret string) error {
 	if len(secret) != SecretSize || !isHex(secret) {
 		return fmt.Errorf("rotate passwords: the new password is malformed")
@@ -166,9 +167,9 @@ func (a *Agents) AllowCopies(ctx context.Context, on bool) error {
 }
 
 // setLocked locks or unlocks CopyUser by updating mysql.user directly. It is used only while a
-// client holds the backup lock, which blocks ALTER USER but not cloning. ALTER USER is preferred,
-// because a direct update requires FLUSH PRIVILEGES. That statement clears the authentication
-// cache, which forces all clients to do a full authentication again.
+// client holds the backup lock (LOCK INSTANCE FOR BACKUP), which blocks ALTER USER but not cloning.
+// ALTER USER is preferred, because a direct update requires FLUSH PRIVILEGES. That statement clears
+// the authentication cache, which forces all clients to do a full authentication again.
 func setLocked(ctx context.Context, conn *sql.Conn, locked bool) error {
 	flag := "N"
 	if locked {

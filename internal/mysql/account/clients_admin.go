@@ -55,9 +55,9 @@ func (a *Clients) MakeAdmin(ctx context.Context, user, host string) error {
 	return a.restrict(ctx, user, host)
 }
 
-// RenewAdmins updates the administrator accounts that an earlier release created, so that they have
-// the same privileges as a new administrator. It recognizes these accounts by their partial revokes
-// on the mysql schema. It writes to the binary log.
+// RenewAdmins updates the administrator accounts that an earlier PhxSQL release created, so that
+// they have the same privileges as a new administrator. It recognizes these accounts by their
+// partial revokes on the mysql schema. It writes to the binary log.
 func (a *Clients) RenewAdmins(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, sqladmin.QueryTimeout)
 	defer cancel()

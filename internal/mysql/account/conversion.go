@@ -16,11 +16,11 @@ import (
 // Earlier PhxSQL releases run mysqld with partial_revokes=ON. The "conversion" in this package
 // turns the variable off for a whole cluster, and adapts the existing grants.
 //
-// The variable changes the effect of GRANT and REVOKE, so every server must apply a statement with
-// the value that its master had. The value therefore depends only on the position in the replicated
-// log. It is ON at the beginning of every log, and OFF from the ALTER USER statement that sets the
-// account attribute rewrite.ConversionAttribute. Followers, restores and standby clusters all get
-// the right value in two ways:
+// partial_revokes changes the effect of GRANT and REVOKE, so every server must apply a statement
+// with the value that the master had. The value therefore depends only on the position in the
+// replicated log. It is ON at the beginning of every log. It is OFF from the ALTER USER ...
+// ATTRIBUTE statement with which Clients.Convert records the conversion. Two mechanisms give
+// followers, restores and standby clusters the right value:
 //
 //   - At its start, a server derives the value from its data; see startMode.
 //   - The agent turns the variable off on a replica just before it sends that statement; see
@@ -67,18 +67,19 @@ type Conversion struct {
 // repeated on any master.
 //
 // The parameter upgraded reports whether all members support the conversion. If they do not, or if
-// there are obstacles, Convert leaves partial_revokes on. It then does only part of the work. An
-// earlier release copies a grant on a pattern, such as `app%`, to each matching schema. If a client
-// has since revoked the grant on the pattern, Convert revokes the copies too.
+// a grant or stored program prevents it (see Conversion.Obstacles), Convert leaves partial_revokes
+// on. Even then, Convert removes stale grants. Earlier PhxSQL releases expand a grant on a pattern,
+// such as `app%`, into a grant on each matching schema. If a client has since revoked the grant on
+// the pattern, Convert revokes the expanded grants too.
 func (a *Clients) Convert(ctx context.Context, upgraded bool) (Conversion, error) {
 	conn, err := a.server.DB().Conn(ctx)
 	if err != nil {
 		return Conversion{}, fmt.Errorf("convert grants: %w", err)
 	}
 	defer conn.Close()
-	// Check without a lock whether the conversion is possible. An obstacle can persist
-	// indefinitely, and locking the grant tables at every attempt would keep blocking account
-	// statements.
+	// Check whether the conversion is possible before locking the grant tables. A grant that
+	// prevents the conversion can exist indefinitely, and locking the tables at every attempt would
+	// keep blocking account statements.
 	g, err := readGrantTables(ctx, conn)
 	if err != nil || g.stage == stageDone {
 		return Conversion{Done: err == nil}, err
@@ -144,11 +145,11 @@ func execAll(ctx context.Context, conn *sql.Conn, statements []string) error {
 	return nil
 }
 
-// EndPartialRevokes turns partial_revokes off on a replica, at the same point in the log as its
-// master did. It first waits until the replica has executed the given GTID set. Call it before the
-// replica receives the statement that marks this point; see rewrite.RecordsConversion. If the
-// replica has partial revokes that its master lacked, the variable stays on: EndPartialRevokes logs
-// an error, and replication continues.
+// EndPartialRevokes turns partial_revokes off on a replica, at the same point in the replicated log
+// as the master did. It first waits until the replica has executed the given GTID set. Call it
+// before the replica receives the ALTER USER statement that records the change; see
+// rewrite.RecordsConversion. If the replica has partial revokes that its master lacked, the
+// variable stays on: EndPartialRevokes logs an error, and replication continues.
 func (a *Clients) EndPartialRevokes(ctx context.Context, executed string) error {
 	if err := a.replica.AwaitExecuted(ctx, executed); err != nil {
 		return err
@@ -162,9 +163,9 @@ func (a *Clients) EndPartialRevokes(ctx context.Context, executed string) error 
 	return err
 }
 
-// restrict revokes an account's write privileges on the mysql schema, with a partial revoke. This
-// protects the schema on members that run an earlier release, which has no other protection for it.
-// Once the cluster has turned partial_revokes off (see Convert), restrict does nothing.
+// restrict revokes an account's write privileges on the mysql schema, with a partial revoke.
+// Members that run an earlier PhxSQL release have no other way to keep clients from changing that
+// schema. Once the cluster has turned partial_revokes off (see Convert), restrict does nothing.
 func (a *Clients) restrict(ctx context.Context, user, host string) error {
 	var on bool
 	if err := a.server.QueryRow(ctx, "read partial_revokes", "SELECT @@partial_revokes", &on); err != nil || !on {

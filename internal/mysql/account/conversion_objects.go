@@ -13,8 +13,8 @@ import (
 )
 
 // candidatesQuery lists the clients' views and stored programs that might change the mysql schema,
-// judging by the words in their definitions. It includes the events in the mysql schema itself,
-// which are the only objects that clients can have there.
+// judging by the words in their definitions. It includes the scheduled events in the mysql schema
+// itself, which are the only objects that clients can create there.
 const candidatesQuery = `SELECT kind, db, name FROM (
 	SELECT 'EVENT' kind, event_schema db, event_name name, CONCAT(event_schema, ' ', event_definition) body FROM information_schema.events
 	UNION ALL SELECT 'TRIGGER', trigger_schema, trigger_name, action_statement FROM information_schema.triggers WHERE trigger_schema <> 'sys'
@@ -26,7 +26,8 @@ const candidatesQuery = `SELECT kind, db, name FROM (
 
 // systemWriters describes the views and stored programs that can change the mysql schema. While
 // partial_revokes is on, the server denies such a change. After the variable has been turned off,
-// the change would cause a failover.
+// the server would execute the change. The master would then refuse to replicate it, which would
+// cause a failover.
 func systemWriters(ctx context.Context, conn *sql.Conn) (found []string, err error) {
 	candidates, err := table.Strings(ctx, conn, candidatesQuery)
 	if err != nil {

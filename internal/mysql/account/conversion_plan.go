@@ -33,8 +33,9 @@ func expansionKey(pattern, schema string) string {
 	return fmt.Sprintf("k%x", sum[:8])
 }
 
-// noted decodes the entries of the account's patternAttribute whose keys begin with the given
-// letter: "p", "o" or "r". The result maps each schema or pattern to the entry's value.
+// noted reads one kind of entry from the account attribute phxsql_patterns. The kind is the first
+// letter of the keys: "p", "o" or "r"; see patternAttribute. The result maps each schema or pattern
+// to the entry's value.
 func (e *grantee) noted(kind string) map[string]privileges {
 	all := map[string]privileges{}
 	for key, value := range e.notes {
@@ -47,8 +48,8 @@ func (e *grantee) noted(kind string) map[string]privileges {
 	return all
 }
 
-// note returns the statement that sets the given keys in the account's patternAttribute. The value
-// 0 removes a key. If no key is given, there is no statement.
+// note returns the ALTER USER statement that sets the given keys in the account attribute
+// phxsql_patterns. The value 0 removes a key. If no key is given, there is no statement.
 func (e *grantee) note(changes map[string]privileges) []string {
 	var pairs []string
 	for _, key := range slices.Sorted(maps.Keys(changes)) {
@@ -112,10 +113,10 @@ func isSystemSchema(name string) bool {
 	return name == "mysql" || name == "sys" || name == "performance_schema"
 }
 
-// completeRevokes finds grants that a client has revoked, and returns the statements that also
-// revoke the copies that PhxSQL has made of them. There are two kinds of copies. Earlier releases
-// copy a wildcard grant to each matching schema. An interrupted conversion (see Clients.Convert)
-// leaves copies in which the schema name is escaped.
+// completeRevokes returns the statements that revoke grants that PhxSQL has derived from a grant
+// that a client has since revoked. There are two kinds of derived grants. Earlier releases expand a
+// grant on `app%` into grants on app1, app2 and so on. An interrupted Clients.Convert leaves a
+// grant on `my\_app` next to the grant on `my_app`.
 func (g *grantTables) completeRevokes() (statements []string) {
 	for _, e := range g.grantees {
 		recorded, own, changes := e.noted("p"), e.noted("o"), map[string]privileges{}
@@ -190,8 +191,8 @@ func (g *grantTables) obstacles() (found []string) {
 // wouldGain reports whether turning partial_revokes off would give the grantee new privileges on a
 // schema, through its grant on a matching pattern. For example, a client may have granted SELECT on
 // `joe%`, and then revoked it on joe2 alone; the pattern would give that access back. A pattern
-// that matches a system schema also adds privileges, because earlier releases never extended
-// wildcard grants to system schemas.
+// that matches a system schema, such as `my%` for mysql, also adds privileges, because earlier
+// releases never extended wildcard grants to system schemas.
 func (e *grantee) wouldGain(pattern, schema string) bool {
 	switch held := e.grants[schema]; {
 	case e.grants[pattern]&^held&^e.global == 0:
@@ -212,10 +213,11 @@ func (g *grantTables) isExpansion(e *grantee, schema string) bool {
 }
 
 // prepare returns the statements to run just before partial_revokes is turned off. While the
-// variable is on, they change no account's access. They do two things. First, they mark the grants
-// that will become obsolete, so that cleanUp can revoke them later. Second, they copy each grant on
-// a schema whose name contains a wildcard character, such as my_app, to the escaped name my\_app.
-// Without partial_revokes, the server would read the original name as a pattern.
+// variable is on, they change no account's access. The statements do two things. First, they record
+// in the account attribute phxsql_patterns which grants will become obsolete, so that cleanUp can
+// revoke them later. Second, they copy each grant on a schema whose name contains a wildcard
+// character, such as my_app, to the escaped name my\_app. Without partial_revokes, the server would
+// read the original name as a pattern.
 func (g *grantTables) prepare() (statements []string) {
 	// While roles are active, a grant that names a schema exactly overrides the pattern grants of
 	// the account and of its other roles.
@@ -247,8 +249,7 @@ func (g *grantTables) prepare() (statements []string) {
 }
 
 // cleanUp returns the statements to run just after partial_revokes is turned off. They revoke the
-// grants that have become obsolete, which the prepare method has marked. They also remove the
-// account attribute that describes expanded wildcard grants (patternAttribute).
+// obsolete grants that the account attribute phxsql_patterns lists, and then remove that attribute.
 func (g *grantTables) cleanUp() (statements []string) {
 	for _, e := range g.grantees {
 		for _, schema := range slices.Sorted(maps.Keys(e.noted("r"))) {

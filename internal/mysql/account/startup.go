@@ -54,9 +54,9 @@ func agentAccounts(secret string) []string {
 // root@localhost as their definer. The statements take effect only once; afterward root is an
 // ordinary account.
 //
-// The statements also give root a partial revoke on the mysql schema. A new data directory must
-// match the beginning of the replicated log, where partial_revokes is on and root has this revoke
-// on every member; see Clients.Convert.
+// The statements also give root a partial revoke on the mysql schema. Every cluster begins with
+// partial_revokes=ON and with this revoke. A new data directory must begin in the same way, because
+// it may replay the replicated log from the beginning; see Clients.Convert.
 func rootAsDefiner() []string {
 	const root = "'root'@'localhost'"
 	lines := []string{"SET @phxsql_root = (SELECT COUNT(*) FROM mysql.global_grants WHERE user = 'root' AND host = 'localhost' AND priv = 'SYSTEM_USER')"}
