@@ -21,9 +21,9 @@ var keyrings = []string{
 	"/usr/share/keyrings/debian-archive-keyring.gpg",
 }
 
-// apt is a private apt instance. It uses the system's mirror, proxies and credentials, but has its
-// own package lists, cache and (nearly empty) list of installed packages. It takes no system locks
-// and runs no system hooks.
+// apt runs apt-get in isolation from the system's package management. It uses the system's mirror,
+// proxies and credentials, but has its own package lists, cache and (nearly empty) list of
+// installed packages. It takes no system locks and runs no system hooks.
 type apt struct {
 	dir  string // root directory of the private apt's files
 	plat platform
@@ -145,8 +145,8 @@ func (a *apt) pretendInstalled() string {
 	return b.String()
 }
 
-// download fetches the packages of a tree into the private cache, and returns the file paths. It
-// includes their dependencies unless t.skipDeps is set.
+// download fetches the Debian packages that t lists into the private apt's cache, and returns the
+// paths of the .deb files. It includes their dependencies unless t.skipDeps is set.
 func (a *apt) download(ctx context.Context, o Options, t tree) ([]string, error) {
 	o.progress("reading the package list of Debian %s from this system's mirror", suite)
 	if err := a.run(ctx, o, "update"); err != nil {

@@ -13,8 +13,9 @@ import (
 	"strings"
 )
 
-// condaLocks holds a lock file, conda/PLATFORM/RELEASE.txt, for each pinned release. Each file
-// lists the release's packages, with their paths in the conda channel and their SHA-256 checksums.
+// condaLocks holds a conda lockfile, conda/PLATFORM/RELEASE.txt, for each MySQL release whose
+// package versions are pinned. Each file lists the release's packages, with their paths in the
+// conda channel and their SHA-256 checksums.
 //
 //go:embed conda
 var condaLocks embed.FS
@@ -33,8 +34,8 @@ var ErrNoMicromamba = errors.New("micromamba, which installs MySQL from conda-fo
 // configurations that remove /usr/local/bin from PATH.
 var micromambaNames = []string{"micromamba", "/usr/local/bin/micromamba"}
 
-// Pinned returns the conda-forge release that is downloaded for a series, or "" if the series has
-// no pinned release.
+// Pinned returns the MySQL release that is downloaded from conda-forge for a series such as "8.4".
+// It returns "" if no conda lockfile is embedded for that series.
 func Pinned(series string) string {
 	locks, _ := condaLocks.ReadDir("conda/linux-64") // cannot fail, because the directory is embedded
 	for _, lock := range locks {
@@ -120,8 +121,9 @@ func channelURL(ctx context.Context, program string) (string, error) {
 	return strings.TrimSuffix(config.Alias, "/") + "/" + condaChannel, nil
 }
 
-// condaPackages returns the micromamba arguments that select a release. If the release has no lock
-// file, micromamba resolves the dependencies, and verifies them against the channel's index.
+// condaPackages returns the micromamba arguments that select a release. If the release has no conda
+// lockfile, micromamba resolves the dependencies, and verifies them against the conda channel's
+// package index.
 func condaPackages(channel, release, arch, work string) ([]string, error) {
 	if lock, err := condaLocks.ReadFile("conda/" + platforms[arch].conda + "/" + release + ".txt"); err == nil {
 		path, list := filepath.Join(work, "packages.txt"), []byte("@EXPLICIT\n")

@@ -103,8 +103,9 @@ func fetchTree(ctx context.Context, o Options, t tree, check func(root string) e
 	return root, check(root)
 }
 
-// build downloads and unpacks a tree in a temporary directory, and then renames it into place. The
-// caller holds the lock for the tree's name.
+// build downloads and unpacks an installation in a temporary directory, and then renames it to its
+// final path in the cache directory. The caller holds the file lock NAME.lock, where NAME is
+// t.name.
 func (t tree) build(ctx context.Context, o Options, cache string, check func(root string) error) (string, error) {
 	work := filepath.Join(cache, ".tmp-"+t.name)
 	if err := os.RemoveAll(work); err != nil { // remove the remains of an interrupted fetch

@@ -179,9 +179,9 @@ func (o Options) candidates() ([]string, error) {
 	return append(paths, roots...), err
 }
 
-// Ensure is like Find, but downloads MySQL if no installation is found. It also refuses a mysqld
-// that AppArmor confines to the distribution's data directory. If the user specified that
-// installation explicitly, Ensure only warns.
+// Ensure returns the first usable MySQL installation, and downloads MySQL if there is none. It
+// refuses a mysqld that AppArmor confines to the distribution's data directory. If the user
+// specified that installation explicitly, Ensure only warns.
 func Ensure(ctx context.Context, o Options) (Install, error) {
 	in, err := Find(ctx, o)
 	if errors.Is(err, ErrNotFound) {
@@ -245,8 +245,8 @@ func installed() []string {
 	return found
 }
 
-// open is like inspect, but refuses an installation that a node cannot use, or that has the wrong
-// release series.
+// open returns the MySQL installation at path. It refuses an installation that a node cannot use,
+// or whose release series differs from o.Series.
 func (o Options) open(ctx context.Context, path string) (Install, error) {
 	in, err := inspect(ctx, path)
 	if err != nil {
@@ -334,8 +334,9 @@ func (in Install) client(name string) string {
 	return filepath.Join(in.Basedir, "bin", name)
 }
 
-// serverPaths returns the path options for a server in a private tree, whose compiled-in paths
-// point to the system's /usr.
+// serverPaths returns options such as --basedir and --plugin-dir for a mysqld that was downloaded
+// as a Debian package. Its compiled-in paths point to the system's /usr rather than to the
+// download.
 func (in Install) serverPaths() []string {
 	if !in.Private() {
 		return nil

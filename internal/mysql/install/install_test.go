@@ -43,7 +43,7 @@ func TestInstalledServerAndClientProgramsRun(t *testing.T) {
 	}
 }
 
-func TestWrapperPassesItsArguments(t *testing.T) {
+func TestWrapperScriptPassesArgumentsToProgram(t *testing.T) {
 	in := realEngine(t)
 	for _, name := range []string{"mysql", "mysqld"} {
 		script := filepath.Join(t.TempDir(), "it's "+name)

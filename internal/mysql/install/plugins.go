@@ -10,9 +10,9 @@ import (
 // pluginDirLine matches the value of plugin_dir in the output of "mysqld --verbose --help".
 var pluginDirLine = regexp.MustCompile(`(?m)^plugin-dir +(/.*)$`)
 
-// PluginDir returns the directory of the installation's plugins and components. For a tree of
-// Debian's packages, the path is fixed. For any other installation, PluginDir runs mysqld to find
-// it.
+// PluginDir returns the directory of the installation's plugins and components. For an installation
+// that was downloaded from Debian's packages, the path is fixed. For any other installation,
+// PluginDir reads it from "mysqld --verbose --help".
 func (in Install) PluginDir(ctx context.Context) (string, error) {
 	if in.Private() {
 		return filepath.Join(in.Basedir, treePlugins), nil
