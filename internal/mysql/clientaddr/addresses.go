@@ -74,9 +74,9 @@ func (a *Addresses) Fault() error {
 	return nil
 }
 
-// begin resets the state for a new server process. It returns a setter for the error that the Err
-// method reports. The next call of begin disables that setter, so that a goroutine left over from
-// an earlier server process cannot overwrite the new state.
+// begin resets the state for a new server process. It returns a function that sets the result of
+// Err. The next call of begin disables that function, so that a goroutine left over from an earlier
+// server process cannot overwrite the new state.
 func (a *Addresses) begin() (set func(error)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -15,8 +15,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
-// launcher is the argv[0] that marks a launcher process: a re-executed copy of this program that
-// installs the seccomp filter and then execs the server.
+// launcher is the argv[0] that marks a launcher process. This program starts the server by
+// executing itself again as a launcher, which installs the seccomp filter for getpeername and then
+// execs the server.
 const launcher = "phxsql-launches-mysqld"
 
 // inheritedFD is the file descriptor on which the launcher process inherits its end of the socket

@@ -36,7 +36,8 @@ var errWaitEnded = errors.New("the connection was canceled")
 func (v *clientConn) localAddr() netip.AddrPort { return v.tcp.LocalAddr().(*net.TCPAddr).AddrPort() }
 
 // awaitServer waits until the server has called getpeername or sent data, and returns the
-// connection to use: the Unix socket replacement, or else the TCP connection.
+// connection to use. That is the Unix socket if one has replaced the server's TCP socket, and
+// otherwise the TCP connection.
 func (a *Addresses) awaitServer(ctx context.Context, v *clientConn) (net.Conn, error) {
 	stop := context.AfterFunc(ctx, func() { _ = v.tcp.SetReadDeadline(time.Unix(1, 0)) })
 	hasData := awaitData(v.tcp)
@@ -118,12 +119,12 @@ type addFDRequest struct {
 	mode  uint32
 }
 
-// replaceSocket replaces a TCP socket in the server with a Unix socket. The notification n
-// identifies the TCP socket: the server has just called getpeername on it. On failure, nothing is
-// changed.
+// replaceSocket replaces a TCP socket in the server with a Unix socket. The seccomp notification n
+// describes the server's getpeername call, whose first argument is the TCP socket. On failure,
+// nothing is changed.
 func (s *server) replaceSocket(n notification, v *clientConn, nonblocking bool) error {
-	// Hold the lock throughout. The replacement closes the TCP connection, which wakes awaitServer,
-	// and that function must not read v.replacement before it is set.
+	// Hold v.mu throughout, so that awaitServer cannot read v.replacement before it is set.
+	// Replacing the socket closes the TCP connection, which wakes awaitServer immediately.
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.waitEnded || v.replacement != nil {
@@ -168,8 +169,8 @@ type conn struct {
 // LocalAddr returns the local address of the TCP connection.
 func (c *conn) LocalAddr() net.Addr { return c.local }
 
-// Close unregisters the client, and then closes the socket. If the socket were closed first, a new
-// connection could reuse the local address and be unregistered by mistake.
+// Close removes the connection from Addresses, and then closes the socket. In the opposite order, a
+// new connection could reuse the local address, and its entry would be removed by mistake.
 func (c *conn) Close() error {
 	c.once.Do(c.forget)
 	return c.stream.Close()

@@ -139,8 +139,8 @@ func (s *server) answer(n notification) {
 }
 
 // lookup returns the client connection that corresponds to a file descriptor in the server, and
-// whether the descriptor is nonblocking. The connection is nil if the socket was not accepted on
-// the server's loopback address (see Addresses.Server).
+// whether the descriptor is nonblocking. The returned connection is nil if the socket was not
+// accepted on the server's loopback address (see Addresses.Server).
 func (s *server) lookup(fd int) (v *clientConn, nonblocking bool, err error) {
 	c, err := unix.PidfdGetfd(s.pidfd, fd, 0)
 	if err != nil {

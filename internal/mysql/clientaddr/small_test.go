@@ -97,8 +97,9 @@ func TestGetpeernameReturnsClientAddress(t *testing.T) {
 	}
 }
 
-// This program tests its access to the server's file descriptors while the launcher process may
-// still be executing the server. That test must succeed at any moment of the start.
+// After starting the server, this program checks that it can access the server's file descriptors.
+// The launcher process may still be calling exec at that time. The check must succeed at any moment
+// of the start.
 func TestClientAddressesWorkAfterEveryServerStart(t *testing.T) {
 	a, err := New()
 	if err != nil {
