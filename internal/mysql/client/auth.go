@@ -22,8 +22,9 @@ const (
 // needs fewer.
 const maxAuthSteps = 8
 
-// Authenticate sends the login packet, which must already contain the response to the greeting's
-// nonce, and completes the authentication exchange. It returns the payload of the final OK packet.
+// Authenticate sends the handshake response packet, and completes the authentication exchange. The
+// packet must already contain the authentication response for the nonce in the server's initial
+// handshake. Authenticate returns the payload of the final OK packet.
 func (c *Conn) Authenticate(login *wire.Login, password string, nonce []byte) ([]byte, error) {
 	c.capabilities = login.Capabilities
 	if err := c.writePacket(login.Append(nil)); err != nil {
