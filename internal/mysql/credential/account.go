@@ -42,7 +42,8 @@ func Select(accounts []Account, address string) (selected []Account) {
 // specificity returns a rank for the account's host; the server prefers the matching account with
 // the highest rank. From highest to lowest, the order is: a literal host, a CIDR prefix, an address
 // with a netmask, a pattern, and the empty host. A pattern ranks higher the later its first
-// wildcard appears. For the same host, an anonymous account ranks below a named one.
+// wildcard appears, so 10.1.% ranks above 10.%. For the same host, an anonymous account ranks below
+// a named one.
 func (a Account) specificity() int {
 	const literal = 300 // above the length of any host
 	rank := literal
@@ -61,8 +62,8 @@ func (a Account) specificity() int {
 }
 
 // NativeDigest verifies a client's mysql_native_password scramble against the account's hashes. If
-// the client has used a password p of the account, it returns SHA1(p) and true. The digest is empty
-// for an empty password.
+// the scramble matches, NativeDigest returns SHA1(password) and true. The digest is empty for an
+// empty password.
 func (a Account) NativeDigest(nonce, scramble []byte) ([]byte, bool) {
 	if a.Plugin != wire.NativePassword {
 		return nil, false
