@@ -1,6 +1,6 @@
 // Package reconnect maintains a client session on a cluster's read-write port across failovers. It
 // retries interrupted work on a new connection for several minutes. It serves long-running commands
-// such as import. Nodes use only the helper Discard.
+// such as import. The node's own code uses only the function Discard.
 //
 // Each session holds a named lock (GET_LOCK). Acquiring the lock guarantees that no statement from
 // an earlier connection of the same job is still running.
@@ -93,7 +93,8 @@ func Discard(conn *sql.Conn) {
 var transientCodes = []uint16{1040, 1053, 1205, 1213, 1290, 1792, 1836, 1927}
 
 // IsTransient reports whether an error is worth a retry. This is the case for every error that does
-// not come from the server, such as a broken connection, and for the transientCodes.
+// not come from the server, such as a broken connection. It is also the case for the server errors
+// that a failover or a lock conflict can cause.
 func IsTransient(err error) bool {
 	return !wire.IsServerError(err) || wire.HasCode(err, transientCodes...)
 }
