@@ -3,9 +3,9 @@
 //
 // It is not a replica: it has no connection and no goroutine.
 //
-// Invariants: an acknowledgement is cumulative, so only the newest position matters. The
-// acknowledged position never decreases. It also never exceeds what the source has sent, because a
-// later position would release commits that no replica has received.
+// Invariants: an acknowledgement covers everything up to a binary log position, so only the newest
+// position matters. The acknowledged position never decreases. It also never exceeds what the
+// source has sent, because the source would then complete commits that no replica has received.
 //
 // The formats follow the server's plugins semisync_source and semisync_replica (ReplSemiSyncBase).
 package semisync

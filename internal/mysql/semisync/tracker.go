@@ -34,8 +34,9 @@ func (t *Tracker) Propose(p Position) {
 	t.pending = append(t.pending, p)
 }
 
-// Skip records that the events ending at p need no proposal, because they are already in the
-// replicated log. They can be acknowledged as soon as all earlier proposals are committed.
+// Skip records that the binary log events ending at p are already in the replicated log, and so
+// need not be proposed to it. They can be acknowledged as soon as all entries that were proposed
+// earlier are committed.
 func (t *Tracker) Skip(p Position) {
 	if p.After(t.sent) {
 		panic(fmt.Sprintf("semisync: skip %v, only %v was sent", p, t.sent))
@@ -82,10 +83,10 @@ func (t *Tracker) Next() (Position, bool) {
 	return t.acked, true
 }
 
-// Reconnected notes a new connection to the same server process, so that Next returns the newest
-// committed position again. The previous acknowledgement may have been lost with the old
-// connection. The server would never ask for it again: the replica reports the waiting transactions
-// as received when it connects, so the server does not resend them.
+// Reconnected records a new connection to the same server process, so that Next repeats the latest
+// acknowledgement, which may have been lost with the old connection. The server would never request
+// that acknowledgement again. When the replica connects, it reports the waiting transactions as
+// already received, so the server does not resend them.
 func (t *Tracker) Reconnected() { t.acked = Position{} }
 
 // Drained reports whether everything that the server has sent is committed to the replicated log,
