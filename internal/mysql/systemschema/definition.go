@@ -45,8 +45,9 @@ func isName(schema string) bool { return strings.EqualFold(schema, Name) }
 // Definitions returns the changes that a DDL statement makes to the mysql schema. The parameter
 // current is the default schema.
 //
-// Table maintenance, temporary tables and events do not count, because they change neither
-// privileges nor anything that the node uses. The server itself refuses triggers in the schema.
+// Table maintenance statements, temporary tables and scheduled events do not count, because they
+// change neither privileges nor anything that the node uses. The server itself refuses triggers in
+// the schema.
 func Definitions(s sqltext.Tokens, current string) (changes []Change) {
 	d := ddl.Parse(s)
 	d.Resolve(current, nil)

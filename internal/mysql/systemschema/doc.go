@@ -4,8 +4,9 @@
 // MySQL lets an account with global privileges write to that schema, and so give itself any other
 // privilege. The master therefore refuses to replicate a client's transaction that changes the
 // schema; see package inputs. Rolling such a transaction back takes a restart of mysqld. To avoid
-// that, the proxy uses this package to refuse the statements that it can recognize before the
-// server executes them. It also refuses a GRANT of a global privilege that clients cannot have.
+// the restart, the proxy uses this package to refuse the changes that it can recognize from the
+// statement text, before the server executes them. The proxy also refuses a GRANT of a global
+// privilege that clients cannot have.
 //
 // The package does no I/O. It ignores case when it compares schema names; if a name is not in
 // lowercase, the caller must check lower_case_table_names.

@@ -18,7 +18,8 @@ var grantable = slices.Concat(rewrite.AdminPrivileges, rewrite.AdminDynamic, []s
 type Privilege string
 
 // Static reports whether p is a static (non-dynamic) privilege, or includes one, as ALL does. The
-// server itself refuses to grant these: a grantor must hold a privilege, and no client holds these.
+// server itself refuses a client's GRANT of such a privilege, because the grantor must hold it, and
+// no client does.
 func (p Privilege) Static() bool {
 	return slices.Contains([]Privilege{
 		"ALL", "ALL PRIVILEGES", "CREATE TABLESPACE", "FILE", "RELOAD", "REPLICATION SLAVE", "SHUTDOWN", "SUPER",
@@ -35,8 +36,8 @@ func (p Privilege) Refusal() *wire.Error {
 // Withheld returns the privileges in a global GRANT statement that clients cannot have, including
 // unknown ones. The parameter current is the default schema.
 //
-// MySQL lets an account with UPDATE on the mysql schema grant any dynamic privilege, even one that
-// the account does not have.
+// The check is needed because MySQL lets an account with UPDATE on the mysql schema grant any
+// dynamic privilege, even one that the account does not have.
 func Withheld(s sqltext.Tokens, current string) (withheld []Privilege) {
 	if !s.Is(0, "grant") {
 		return nil
