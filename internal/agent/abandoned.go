@@ -8,10 +8,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// abandonedAfter is how long a forwarded session's transaction may stay idle while the member that
-// forwarded the session is unreachable. The transaction is then rolled back. The delay prevents
-// needless rollbacks after this node's own process was suspended: all members then appear
-// unreachable until their next announcements arrive.
+// abandonedAfter is how long this node keeps an idle transaction open after the member that
+// forwarded the client's session has become unreachable. The transaction is then rolled back. The
+// delay prevents needless rollbacks after this node's own process was suspended: all members then
+// appear unreachable until their next status announcements arrive.
 const abandonedAfter = 5 * time.Second
 
 // endAbandonedTransactions rolls back the transactions that unreachable members have left open on

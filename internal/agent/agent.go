@@ -68,8 +68,8 @@ type Options struct {
 	// Password reads bootstrap.password_file. It is required with bootstrap.members.
 	Password func() (string, error)
 
-	// started, if not nil, receives the Agent once the node is running. It is used by test
-	// restores, which test a backup by running a temporary node on it.
+	// started, if not nil, receives the Agent once the node is running. serveTrial uses the field
+	// to get at the temporary node with which it tests a restored backup.
 	started chan<- *Agent
 }
 

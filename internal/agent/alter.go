@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
-// newAlterFollower builds the component that executes a long ALTER TABLE on this follower while the
-// master is still executing the same statement.
+// newAlterFollower builds the component that starts a long ALTER TABLE on this follower while the
+// master is still executing the same statement, so that the statement causes less replication lag.
 func newAlterFollower(ctx context.Context, a *Agent) (*alter.Follower, error) {
 	return alter.NewFollower(ctx, alter.Options{
 		Dir: a.cfg.Node.DataDir, Server: a.db.Server, Executed: a.db.ExecutedSet, Logged: a.journal.Executed, ServerUUID: a.db.ServerUUID,
@@ -21,8 +21,8 @@ func newAlterFollower(ctx context.Context, a *Agent) (*alter.Follower, error) {
 	})
 }
 
-// newAlterAnnouncer builds the component that announces long ALTER TABLE statements while this node
-// is the master.
+// newAlterAnnouncer builds the component with which the master tells the followers about a long
+// ALTER TABLE that it is executing, so that they can start the statement early.
 func newAlterAnnouncer(a *Agent) *alter.Announcer {
 	return &alter.Announcer{
 		Server: a.db.Alters, Refuses: a.inputs.Refuses, Engine: a.install.Version.Release(),

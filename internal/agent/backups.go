@@ -71,9 +71,9 @@ func (b *backups) elected() bool {
 }
 
 // named reports whether the setting backup.member selects this node to write the backups. Each
-// member compares the setting only with its own name and ID, and announces the result. The election
-// of the backup sender uses only these announcements, so all members agree on the sender even if
-// their configuration files differ.
+// member compares the setting only with its own name and ID, and sends the result to its peers. The
+// election uses only these results, so all members elect the same member even if their
+// configuration files differ.
 func (b *backups) named() bool {
 	member := b.a.settings.Now().Backup.Member
 	return member != "" && (member == b.a.cfg.DisplayName() || member == strconv.FormatUint(uint64(b.a.cfg.Node.ID), 10))
@@ -87,8 +87,8 @@ func (b *backups) state() api.State {
 	return api.StateStarting
 }
 
-// chosen returns the last chosen log position that the master announced, and the time of that
-// announcement.
+// chosen returns the end of the chosen (committed) log according to the master's last status
+// announcement, and the time of that announcement.
 func (b *backups) chosen() (paxos.Instance, time.Time, bool) {
 	now := time.Now()
 	if b.a.serves() {
@@ -111,8 +111,8 @@ func (b *backups) usedByOthers(target string) bool {
 // that consistency checks have requested.
 //
 // On a follower, this is the position through which the node has sent the log to its mysqld. A
-// repair request is a log entry, and the node sends nothing beyond that entry until the repair is
-// done. The master never needs repairs, because its rows are authoritative.
+// repair request is a log entry, and the node sends mysqld no later entry until the repair is done.
+// The master never needs repairs, because its rows are authoritative.
 func (b *backups) repaired() paxos.Instance {
 	if b.a.serves() {
 		return b.a.group.Chosen()

@@ -54,8 +54,9 @@ func newBinlogReaders(a *Agent) *binlogReaders {
 	return b
 }
 
-// clusterUUID returns the server UUID under which readers know a cluster. It is derived from the
-// cluster's ID, because the secret can be rotated.
+// clusterUUID returns the server_uuid that the cluster reports to binary log readers. The UUID is
+// derived from the cluster's ID, and not from the cluster secret, so that it survives a rotation of
+// the secret.
 func clusterUUID(cluster string) gtid.UUID {
 	sum := sha256.Sum256([]byte("phxsql server_uuid " + cluster))
 	return gtid.DeriveUUID(sum[:])

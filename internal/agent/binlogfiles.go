@@ -32,10 +32,10 @@ type beginFileRequest struct {
 
 const (
 	fileCheckInterval = 10 * time.Second
-	// fileStep is added to the binary log file number if a member requests a new file without
-	// knowing the current number. The step is so large that no member has used the new number yet.
-	// In normal operation the number grows far more slowly: a new file starts only at a change of
-	// master, after a clone, or after 128 MiB.
+	// fileStep is added to the last recorded binary log file number if a member requests a new file
+	// without knowing the current number. The step is so large that no member has used the
+	// resulting number yet: normally a new file starts only at a change of master, after a clone,
+	// or after 128 MiB.
 	fileStep = 1_000_000
 )
 

@@ -134,8 +134,8 @@ func (a *Agent) buildDatabase() error {
 
 func (a *Agent) component(name string) *slog.Logger { return a.log.With(telemetry.KeyComponent, name) }
 
-// buildLog opens the replicated log and the peer transport. It returns the initial state for the
-// journal, which indexes the log.
+// buildLog opens the replicated log and the peer transport. It returns the state from which the
+// journal starts. (The journal maps GTIDs and binary log positions to log entries.)
 func (a *Agent) buildLog() (base journal.Base, err error) {
 	a.wal, err = wal.Open(wal.Options{FS: a.canaries.FS(vfs.OS{}),
 		Dir: datadir.LogDir(a.cfg.Node.DataDir), Salvage: true, Index: true, Logger: a.component("wal")})

@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
-// listReaders lists the readers of the binary log. It adds a note if foreign key cascades change
-// rows without writing those changes to the binary log. A replica repeats the cascades itself, but
-// any other reader misses the changes.
+// listReaders lists the clients that read the binary log. It adds a note to the list if MySQL does
+// not log the rows that cascading foreign keys (such as ON DELETE CASCADE) change. A replica
+// repeats the cascades itself, but any other reader misses those row changes.
 func (a *Agent) listReaders(ctx context.Context) (api.ReaderList, error) {
 	list, err := a.readers.Readers(ctx)
 	if err != nil {

@@ -93,7 +93,8 @@ func detectCutOff(ms paxos.Members, self paxos.NodeID, leaderless bool, now time
 }
 
 // unreachableLeader returns the ID of a leader that other members follow, but that this node cannot
-// reach. It returns 0 if there is no such leader, or if this node itself follows a leader.
+// reach. It returns 0 if this node knows of a leader itself, or can reach every leader that the
+// members in heard follow.
 func unreachableLeader(heard []paxos.NodeID, self paxos.NodeID, leaderless bool, reports map[paxos.NodeID]peerReport) paxos.NodeID {
 	if !leaderless {
 		return 0
@@ -106,8 +107,9 @@ func unreachableLeader(heard []paxos.NodeID, self paxos.NodeID, leaderless bool,
 	return 0
 }
 
-// noMaster returns the problem to report when this node knows of no member that accepts writes. If
-// the node is partitioned or is not a member, the problem omits the details of the outage.
+// noMaster returns the problem to report when this node knows of no member that accepts writes. The
+// duration and cause of the outage are included only if st.Outage is set, which requires that this
+// node is a member and is not partitioned.
 func noMaster(st api.Status) api.Problem {
 	p := api.Problem{Name: "no_master", Reason: "no member is known to accept writes",
 		Hint: "query another member: add --addr HOST:3309 to the command"}

@@ -26,10 +26,10 @@ func (b *backups) config() config.Backup {
 	return c
 }
 
-// sends reports whether this node writes the backups. The node must have been elected for that
-// task, and must have finished joining. A joining node is excluded because its backup settings may
-// be wrong: in a cluster that was created as a copy of another cluster, a joining node temporarily
-// has the original cluster's settings.
+// sends reports whether this node writes the backups. The node must be the elected backup sender,
+// and must have finished joining. A joining node may have the wrong backup target: if the cluster
+// was created as a copy of another cluster, a joining node temporarily has the original cluster's
+// settings.
 func (b *backups) sends() bool {
 	_, joining := b.a.pendingJoin.Get()
 	return !joining && b.elected()

@@ -17,8 +17,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// gates implements control.Gate: it makes the proxy admit or block clients. Only the control loop
-// calls its methods, except for gates.allows.
+// gates implements control.Gate: it makes the proxy admit or block clients. The proxy calls the
+// method allows; only the control loop calls the other methods.
 type gates struct {
 	proxy *proxy.Proxy
 	busy  proxy.Busy
@@ -38,8 +38,8 @@ type gates struct {
 }
 
 // allows reports whether the proxy may forward data from the server to a client. The proxy calls it
-// for every part of a response. This node must still hold the lease, in the same leadership term in
-// which it began to admit clients.
+// for every part of a response. The answer is yes only if this node still holds the leader's lease,
+// in the same leadership term in which it began to admit clients.
 func (g *gates) allows() bool {
 	term := g.open.Load()
 	return term != nil && g.term() == *term && g.lease()

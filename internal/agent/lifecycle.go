@@ -91,9 +91,9 @@ func (a *Agent) start() {
 	t.start(a.followSettings, newOrderWatcher(a).Run, newScanExpediter(a).Run)
 	t.startCritical(func(ctx context.Context) error { return a.source.Serve(ctx, a.sourceLn) })
 
-	// Restore the findings of the previous run. If the local data is known to differ from the
-	// cluster's data, tell the control loop before it makes its first decision. Otherwise the node
-	// could serve the wrong data.
+	// If the event log shows that the local data differed from the cluster's data before this node
+	// restarted, tell the control loop before it makes its first decision. Otherwise the node could
+	// serve the wrong data.
 	t.start(a.events.Run, a.backlog.Run, func(ctx context.Context) { a.keyless.Run(ctx, a.db.Tables, a.log) })
 	if e, open := a.events.Divergence(); open {
 		a.loop.RowsDiffer(e.Reason)

@@ -54,10 +54,10 @@ func (a *Agent) witness() bool {
 	return ok && m.Role == paxos.Witness
 }
 
-// arriving reports whether this node is replicating, but is not a full member yet. A node is not a
-// full member while its data is unverified or being repaired, or while it waits for the role that
-// it has requested. The master throttles commits to let such a node catch up; see package
-// flowcontrol.
+// arriving reports whether this node is replicating in order to become a full member. That is the
+// case while its data is unverified or being repaired, and while it has not yet been given the
+// role, such as voter, that it asked for when it joined. The master throttles commits to let the
+// node catch up; see package flowcontrol.
 func (a *Agent) arriving(s *control.Snapshot) bool {
 	w := a.pendingJoin.Role()
 	return (s.Unverified || s.Repairing() || w != 0 && w != paxos.Witness) &&

@@ -204,9 +204,9 @@ func TestSingleNodeLifecycle(t *testing.T) {
 	}
 }
 
-// queryAfterSlowStart starts the mysqld of a stopped node, and returns the result of a query. The
-// node reads its log only after a delay, to check that mysqld's start waits for the cluster
-// settings in that log.
+// queryAfterSlowStart starts the mysqld of a stopped node, and returns the result of a query. It
+// delays the node's reading of the replicated log, which holds the cluster settings, so that the
+// caller can check that mysqld is not started without those settings.
 func queryAfterSlowStart(t *testing.T, ctx context.Context, cfg config.Config, query string) (result string) {
 	t.Helper()
 	const delay = 500 * time.Millisecond

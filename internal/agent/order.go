@@ -29,8 +29,8 @@ type orderWatcher struct {
 func newOrderWatcher(a *Agent) orderWatcher { return orderWatcher{a.loop, a.journal, a.source, a.db} }
 
 // Run watches for transactions that the server has skipped during replication, until ctx is
-// canceled. To avoid needless work, it searches the log only if the server still lacks a
-// transaction that was already in the log at the previous check. It reports a skipped transaction
+// canceled. To avoid needless work, Run searches the log only if the server still lacks a
+// transaction that was already in the log at the previous check. Run reports a skipped transaction
 // only after two checks have found the same one.
 func (w orderWatcher) Run(ctx context.Context) {
 	var earlier, checked *gtid.Set
@@ -62,9 +62,10 @@ func (w orderWatcher) Run(ctx context.Context) {
 // scanExpediter tries to speed it up.
 const expediteAfter = 300 * time.Millisecond
 
-// scanExpediter speeds up a promotion whose backlog changes tables without a key. To find a row in
-// such a table, the applier searches the table's first index, however many rows match there. The
-// expediter makes indexes of low selectivity invisible, so that the applier uses a better index.
+// scanExpediter speeds up a promotion that is waiting for the applier to change rows in tables
+// without a primary key. The applier finds each row through the table's first index, even if many
+// rows have the same value in that index. scanExpediter makes indexes of low selectivity INVISIBLE,
+// so that the applier uses a better index.
 type scanExpediter struct {
 	loop   *control.Control
 	source *relay.Source

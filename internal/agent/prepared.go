@@ -17,8 +17,9 @@ import (
 type preparedCheck struct {
 	log  *journal.Journal // set before the server first starts; nil if there is nothing to compare with
 	done atomic.Bool
-	// killing is set before the agent may kill the server for lost prepared XA transactions. It must
-	// be set in advance, because the exit can be reported before the kill returns.
+	// killing is set before any call that may kill mysqld because it has lost prepared XA
+	// transactions. exitCause then reports the exit as harmless. The flag must be set in advance,
+	// because exitCause can run before the kill returns.
 	killing atomic.Bool
 
 	// Only unblockReplication uses these fields.
@@ -31,8 +32,8 @@ type preparedCheck struct {
 const blockedAfter = time.Second
 
 // unblockReplication checks whether the applier is waiting for a lock that a prepared XA
-// transaction holds. If so, unblockReplication evicts the prepared transactions from the server,
-// which releases their locks.
+// transaction holds. If so, it releases the lock by rolling back the prepared XA transactions on
+// this replica only; see sqladmin.Admin.EvictPrepared.
 func (d *localServer) unblockReplication(ctx context.Context, executed *gtid.Set) error {
 	x := &d.xa
 	if x.executed == nil || !x.executed.Equal(executed) {
@@ -53,9 +54,9 @@ func (d *localServer) unblockReplication(ctx context.Context, executed *gtid.Set
 	return err
 }
 
-// reconcilePrepared reconciles the server's prepared XA transactions with the log, if that check is
-// due; see sqladmin.Admin.ReconcilePrepared. The server must be read-only with its applier stopped,
-// and the caller holds d.role.
+// reconcilePrepared makes sure that the server has the same prepared XA transactions as the
+// replicated log; see sqladmin.Admin.ReconcilePrepared. It does nothing if that has already been
+// established. The server must be read-only with its applier stopped, and the caller holds d.role.
 func (d *localServer) reconcilePrepared(ctx context.Context) error {
 	if d.xa.done.Load() && !d.Evicted() || d.xa.log == nil {
 		return nil

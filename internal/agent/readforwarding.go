@@ -23,9 +23,9 @@ const (
 	readProbeLifetime = 2 * time.Second
 )
 
-// readForwarder chooses the member to which the read-only port forwards new sessions. It keeps that
-// member until one in a better priority class (see readTier) is available, so that a client's
-// connections usually reach the same server.
+// readForwarder chooses the member to which the read-only port forwards new sessions. The choice
+// changes only if that member stops accepting sessions or a member of a better readTier becomes
+// available, so a client's connections usually reach the same server.
 type readForwarder struct {
 	a      *Agent
 	log    *slog.Logger

@@ -25,8 +25,8 @@ type readyView struct {
 }
 
 // reason returns why the node is not ready, or "" if it is ready. The failure of another member
-// does not affect this node's readiness. If it did, one failure would take all remaining members
-// out of service, although they have a quorum.
+// does not affect this node's readiness. Otherwise one failure would take all remaining members out
+// of service, although they have a quorum.
 func (v readyView) reason() string {
 	switch {
 	case v.stopping:
@@ -51,8 +51,8 @@ func (v readyView) reason() string {
 	return ""
 }
 
-// readyProbe serves api.GetReadiness. It uses the peer connections to detect a dead process
-// immediately, and the lease to detect a network partition.
+// readyProbe serves api.GetReadiness. It detects a dead master process immediately, because the
+// peer connection closes, and detects a network partition when the leader's lease expires.
 type readyProbe struct{ a *Agent }
 
 // NotReady serves api.GetReadiness.

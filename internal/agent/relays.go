@@ -70,8 +70,10 @@ func (j journalAdapter) Run(ctx context.Context) error {
 	return fmt.Errorf("the log cannot be read: %w", j.Follow(ctx))
 }
 
-// buildRelays builds the journal, the replication source for the local server, and the tail, which
-// reads the master's binary log. The source listens on a private loopback port.
+// buildRelays builds the components that carry transactions between mysqld and the replicated log.
+// The journal indexes the log by GTID. The source serves the log to mysqld as a replication source,
+// on a private loopback port. The tail reads the master's binary log, and appends its transactions
+// to the replicated log.
 func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 	snapshot, err := a.bases.ReadSnapshot()
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// droppedRoutines is a function that searches the log for the stored routines that a server has
-// dropped; see journal.Journal.Dropped.
+// droppedRoutines is a function that searches the replicated log for stored routines that were
+// dropped by the transactions in the GTID set executed; see journal.Journal.Dropped.
 type droppedRoutines func(ctx context.Context, executed *gtid.Set) ([]queryevent.Routine, error)
 
 // finishDrops completes interrupted DROP PROCEDURE, DROP FUNCTION and DROP LIBRARY statements,

@@ -41,8 +41,9 @@ type localServer struct {
 
 	process atomic.Pointer[serverProcess] // the running process; nil during a deliberate restart, so that the old process's exit is not reported
 	owned   atomic.Bool                   // set once the server has taken over its prepared XA transactions; see OwnPrepared
-	// fenced is true from the moment Fence makes the master read-only until the server gets another
-	// role. It changes only while the role mutex is held.
+	// fenced is true while the master is in the cluster's read-only mode: from the call of Fence
+	// until the server becomes writable, becomes a replica or restarts. It changes only while the
+	// role mutex is held.
 	fenced   atomic.Bool
 	evicting atomic.Bool // Fence has killed the client sessions
 	// dropsFinished is set once any interrupted DROP statements for stored routines have been
@@ -113,8 +114,8 @@ func (d *localServer) Start(ctx context.Context, exited func(cause error)) error
 	return nil
 }
 
-// prepareAsReplica prepares a newly started server, which has no in-doubt transactions, to run as a
-// replica.
+// prepareAsReplica prepares a newly started server to run as a replica, by turning off the wait for
+// semi-sync acknowledgments. That is safe because no commit is waiting for an acknowledgment yet.
 func (d *localServer) prepareAsReplica(ctx context.Context) error {
 	set, err := d.ExecutedSet(ctx)
 	if err != nil {
@@ -126,8 +127,8 @@ func (d *localServer) prepareAsReplica(ctx context.Context) error {
 	return d.Binlog.DisableSemiSync(ctx)
 }
 
-// watch arranges for the exit of the server process to be reported. An exit is not reported if it
-// is part of a restart by OwnPrepared.
+// watch calls l.exited in the background when the mysqld process exits, unless the exit is part of
+// a restart by OwnPrepared.
 func (d *localServer) watch(l *serverProcess) {
 	d.process.Store(l)
 	ended := d.Exited()
@@ -151,10 +152,11 @@ func (d *localServer) exitCause() error {
 	return errors.New(e.Reason)
 }
 
-// OwnPrepared prepares the server to become the master: it makes the server take over the prepared
-// XA transactions that it has received through replication. This happens once per promotion. It can
-// restart the server, either for the takeover or because the startup options have changed.
-// OwnPrepared first completes any interrupted DROP statements for stored routines; see finishDrops.
+// OwnPrepared prepares the server to become the master: it makes the server adopt the prepared XA
+// transactions that it has received through replication, so that clients can commit or roll them
+// back. This happens once per promotion. OwnPrepared may restart the server, either to adopt the
+// transactions or because the startup options have changed. OwnPrepared first completes any
+// interrupted DROP statements for stored routines; see finishDrops.
 func (d *localServer) OwnPrepared(ctx context.Context) error {
 	d.role.Lock()
 	err := errors.Join(d.finishDrops(ctx), d.reconcilePrepared(ctx))
@@ -183,8 +185,9 @@ func (d *localServer) OwnPrepared(ctx context.Context) error {
 // restarting reports whether OwnPrepared is restarting the server.
 func (d *localServer) restarting() bool { return d.process.Load() == nil }
 
-// Stop shuts the server down. A concurrent ALTER TABLE gets one second to roll back. If the
-// rollback takes longer, the server is killed.
+// Stop shuts the server down. If this follower is executing an ALTER TABLE concurrently with the
+// master, that statement gets one second to roll back. If the rollback takes longer, the server is
+// killed.
 func (d *localServer) Stop(ctx context.Context) error {
 	select {
 	case <-d.alters.Cancel():
@@ -205,9 +208,9 @@ func (d *localServer) Kill(report func(error)) {
 }
 
 // releaseCommits turns off the wait for semi-sync acknowledgments, so that a demoted, read-only
-// master can run as a replica. It also rotates the binary log, so that the old contents need not be
-// read when this node next becomes the master. Errors are ignored, because StartReplica turns off
-// the wait again, and the rotation is only an optimization.
+// master can run as a replica. It also rotates the binary log, so that the server need not scan the
+// old file when this node next becomes the master. Errors are ignored, because StartReplica turns
+// off the wait again, and the rotation is only an optimization.
 func (d *localServer) releaseCommits(ctx context.Context) {
 	if d.Binlog.DisableSemiSync(ctx) == nil {
 		_ = d.Binlog.Rotate(ctx)
@@ -249,10 +252,10 @@ func (d *localServer) StopReplica(ctx context.Context) error {
 	return d.Server.Replica.Stop(ctx, false)
 }
 
-// MakeWritable configures semi-sync replication so that each commit waits until it is chosen in the
-// log, and then clears read-only mode. It verifies the configuration before and after clearing the
-// mode. The tail (the node's semi-sync replica) must already be attached. No client is admitted
-// before MakeWritable returns.
+// MakeWritable configures semi-sync replication so that each commit waits until its transaction is
+// chosen in the replicated log, and then turns off super_read_only. It verifies the semi-sync
+// configuration before and after turning that variable off. The tail (the node's semi-sync replica)
+// must already be connected. No client is admitted before MakeWritable returns.
 func (d *localServer) MakeWritable(ctx context.Context) error {
 	d.role.Lock()
 	defer d.role.Unlock()

@@ -56,8 +56,7 @@ func (r replicaOptions) Change(ctx context.Context, executed string, at journal.
 		return err
 	}
 	// Ask the control loop to restart mysqld, and repeat the request until the process ID changes.
-	// One request may not be enough, because the loop ignores requests until it has recorded that
-	// replication has started.
+	// The loop ignores the request if it has not yet noticed that replication is running.
 	for range retry.Every(ctx, time.Second) {
 		if r.agent.db.PID() != pid {
 			break

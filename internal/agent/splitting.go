@@ -33,9 +33,9 @@ type readerList struct {
 	followers []proxy.Follower
 }
 
-// splitOptions returns the proxy's options for read/write splitting. Every node runs queries for
-// the splitting ports of other nodes. Only a node that has its own splitting port tracks which
-// tables have changed.
+// splitOptions returns the proxy's options for read/write splitting. Every node can execute the
+// reads that another node's splitting port sends to it. Only a node that has its own splitting port
+// (listen.split) tracks which tables have changed.
 func splitOptions(a *Agent, reads *freshness.Reads) proxy.SplitOptions {
 	c := &splitCluster{agent: a, reads: reads, Confirmer: &freshness.Confirmer{
 		Chosen: func() uint64 { return uint64(a.group.Chosen()) },
@@ -93,8 +93,8 @@ func (c *splitCluster) Readers() (master uint64, followers []proxy.Follower) {
 //     parse their clients' statements.
 //   - The follower has the master's SYSTEM time zone, because TIMESTAMP values are shown in that
 //     zone by default.
-//   - The follower's server responds. A running query keeps waiting for its follower for as long as
-//     that follower is listed.
+//   - The follower's mysqld responds. The proxy waits for the result of a query for as long as the
+//     follower is listed, so a hung follower must be removed from the list.
 func splitReaders(servers []peers.ReadServer) (master uint64, followers []proxy.Follower) {
 	isMaster := func(s peers.ReadServer) bool { return s.Announcement.Member.State == api.StateMaster }
 	able := func(s peers.ReadServer) bool { return s.Announcement.Links && s.Announcement.TerminatesTLS }

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestSplitReadersHaveTimeZoneOfMaster(t *testing.T) {
+func TestReadsAreSplitOnlyToFollowersCompatibleWithMaster(t *testing.T) {
 	master := func(zone string) peers.Announcement {
 		return peers.Announcement{Links: true, TerminatesTLS: true, SystemTimeZone: zone, Member: api.MemberStatus{State: api.StateMaster}}
 	}

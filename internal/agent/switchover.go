@@ -88,8 +88,8 @@ func (s *switchovers) objection(to paxos.NodeID) decide.Problem {
 }
 
 // Switchover makes a member the master. It can be called on any member. If the caller names the
-// target, the target stays the master afterward: the role is not moved back automatically to a
-// preferred member.
+// target, the target stays the master afterward: the cluster does not switch back automatically to
+// the member that its settings prefer as the master.
 func (s *switchovers) Switchover(ctx context.Context, to string) error {
 	target, err := s.find(to)
 	if err != nil {

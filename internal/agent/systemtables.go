@@ -17,9 +17,9 @@ const (
 )
 
 // reloadGrants ensures that promoting this server does not bring back a revoked GRANT OPTION. After
-// REVOKE GRANT OPTION, MySQL can keep the option in its privilege cache until the grant tables are
-// reloaded. A failed account management statement causes that reload, but only on the master. A
-// follower can therefore still have an option that the master has lost.
+// REVOKE GRANT OPTION, MySQL can keep the privilege in its cache until the grant tables are
+// reloaded. Any failed account management statement reloads them, but failed statements are not
+// replicated. A follower can therefore still have a GRANT OPTION that is gone on the master.
 func (d *localServer) reloadGrants(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, roleChangeTimeout)
 	defer cancel()

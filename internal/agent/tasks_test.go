@@ -10,7 +10,7 @@ import (
 // A request to stop leaves the components running, so that the node can transfer leadership. The
 // first component to fail stops all components, and its error becomes the result. A detached
 // component that is blocked must not delay the stop.
-func TestTasksStopAtFirstFailure(t *testing.T) {
+func TestFirstFailingComponentStopsAllOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		parent, requestStop := context.WithCancel(t.Context())
 		tasks, fail, disk := newTasks(parent), make(chan error), make(chan struct{})

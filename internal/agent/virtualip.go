@@ -98,8 +98,9 @@ func (a *Agent) clientPorts() []clientPort {
 	return ports
 }
 
-// listenOn makes the client ports accept connections to an additional address, and adds it to their
-// certificate. A port that listens on a loopback address stays private to this machine.
+// listenOn makes the client ports accept connections to an additional IP address, the virtual IP,
+// and adds that address to the ports' TLS certificate. A port that listens on a loopback address
+// stays private to this machine.
 func (a *Agent) listenOn(ctx context.Context, address netip.Addr) (stop func(), err error) {
 	var opened []net.Listener
 	stop = func() {
