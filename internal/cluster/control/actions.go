@@ -124,8 +124,9 @@ func (l *loop) tailGone() {
 	l.lead.endEpoch()
 }
 
-// proposeEpoch proposes the log entry that begins this term's epoch. The epoch counts as proposed
-// while the outcome is unknown, and is proposed again only if the proposal has failed.
+// proposeEpoch proposes the log entry that begins this leader's epoch, that is, its period as the
+// master. The epoch stays in the state EpochProposed while the outcome is unknown, and is proposed
+// again only if the proposal has failed.
 func (l *loop) proposeEpoch(number uint64) {
 	l.report.setPreviousMaster(l.lead.epoch.Node)
 	l.lead.propose(number)
@@ -286,8 +287,8 @@ func (l *loop) finished(k decide.Kind, run int, err error) {
 	l.succeeded(k)
 }
 
-// marks maps each background action to the milestone of a promotion that is reached when the action
-// succeeds.
+// marks maps each slow action of a promotion to the milestone that its success reaches. The
+// milestones divide the promotion into the phases whose durations are reported; see timeline.
 var marks = map[decide.Kind]string{
 	decide.KindStopReplica: markStopped, decide.KindAttachTail: markAttached, decide.KindMakeWritable: markWritable,
 	decide.KindFence: markWritable,

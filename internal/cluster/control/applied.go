@@ -14,10 +14,11 @@ import (
 // reported applied position then advances in larger steps.
 const maxSamples = 512
 
-// appliedTracker determines the log position through which the server has applied everything. Under
-// load, the log grows during each poll of the server, so the server never appears to have applied
-// the whole log. The tracker therefore takes periodic samples of the log's end position. It keeps
-// each sample until the server has reached the sampled position.
+// appliedTracker determines the log position through which the server has applied everything.
+// Comparing the server with the current end of the log does not work under load, because the log
+// always grows during the poll of the server. The tracker therefore records the log's end position
+// and GTID set periodically. Once the server has executed the GTID set of a sample, the sample's
+// position counts as applied.
 type appliedTracker struct {
 	through paxos.Instance
 	at      time.Time   // when the log ended at the position that is now applied; zero if unknown

@@ -47,9 +47,9 @@ func (r *tailState) attached() bool {
 	return r.ended != r.run
 }
 
-// ends records that a semi-sync connection to mysqld (a tail) has stopped unexpectedly. Connections
-// are numbered, and n identifies the one that stopped. The result is true if that was the current
-// connection, and it had been established.
+// ends records that tail number n has stopped unexpectedly. (A tail is a semi-sync connection to
+// mysqld, and each new one gets the next number.) The result is true if that was the current tail,
+// and it had finished connecting.
 func (r *tailState) ends(n int, err error) bool {
 	if n != r.run {
 		return false
@@ -58,8 +58,8 @@ func (r *tailState) ends(n int, err error) bool {
 	return r.view == decide.TailAttached
 }
 
-// explain extends the reason why clients are no longer admitted. If the node's semi-sync connection
-// to its mysqld (the tail) has failed, explain appends that connection's error.
+// explain returns reason, which says why clients are no longer admitted. If the node's semi-sync
+// connection to its mysqld (the tail) has failed, explain appends that connection's error.
 func (r *tailState) explain(reason string) string {
 	if r.view != decide.TailFailed || r.failure == "" {
 		return reason

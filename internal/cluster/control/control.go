@@ -33,8 +33,9 @@ func (c *Control) Wake() { c.l.post(func() {}) }
 // of consistency checks; see Options.Findings.
 func (c *Control) Enforce(ctx context.Context) error { return c.l.ask(ctx, c.l.iterate) }
 
-// Lacks tells the loop that this node's log cannot advance, because all other members have trimmed
-// the next entries. The argument is the first position in the other members' logs.
+// Lacks tells the loop that this node cannot fetch the log entries that it needs next, because all
+// other members have trimmed them. The parameter oldest is the first position in the other members'
+// logs.
 func (c *Control) Lacks(oldest paxos.Instance) { c.l.post(func() { c.l.data.lacks(oldest) }) }
 
 // Refused tells the loop that the server needs a clone, because it cannot replicate from this
@@ -73,8 +74,8 @@ func (c *Control) MarkUnverified() { c.l.post(func() { c.l.data.distrust() }) }
 func (c *Control) Verified(data int, how string) { c.l.post(func() { c.l.verified(data, how) }) }
 
 // Refuse tells the control loop that this node's data has failed verification against the master's.
-// The first argument identifies the copy of the data that was compared, by its generation number.
-// The second argument describes the difference.
+// The parameter data is the value that Snapshot.Data had during the comparison, and where describes
+// the difference.
 func (c *Control) Refuse(data int, where string, master paxos.NodeID) {
 	c.l.post(func() { c.l.refuse(data, where, master) })
 }

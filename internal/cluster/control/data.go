@@ -72,9 +72,9 @@ func (d *data) distrust() {
 }
 
 // follow reports whether a server with new data, for example from a clone, has caught up enough to
-// be compared with another member. Two conditions must hold. The server has applied everything that
-// was in the log when follow was first called, and its current lag is low (near is true). Zero lag
-// is not required, because a server under load never catches up completely.
+// be compared with another member. The server must have applied everything that was in the log when
+// follow was first called, and its current lag must be low (near is true). Zero lag is not
+// required, because a server under load never catches up completely.
 func (d *data) follow(read paxos.Instance, a *appliedTracker, near bool) bool {
 	if d.goal == 0 {
 		d.goal = max(d.cloneEnd, read)

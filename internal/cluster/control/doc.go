@@ -4,9 +4,10 @@
 // It makes no decisions. Package decide determines which actions run and in which order; this
 // package implements them.
 //
-// One goroutine owns the loop. Its state is split into parts: the leadership, the server, the tail,
-// the data, the health, the client ports, the work in progress, and operator requests. Only a
-// part's methods change its fields, and the input of decide.Decide is assembled from the parts.
+// One goroutine owns the loop. The loop's state is split into parts, each with its own type: the
+// leadership, the server, the tail, the data, the health, the client ports, the work in progress,
+// and operator requests. Only a part's methods change its fields, and the input of decide.Decide is
+// assembled from the parts.
 //
 // Terms:
 //

@@ -62,9 +62,9 @@ func (d *leadership) update(ld paxos.Leadership, ready, lease bool, now time.Tim
 	}
 }
 
-// journalCaughtUp reports whether the journal has read everything that was chosen before this term.
-// Until it has, the journal can be missing the cluster's newest epoch. The last argument is the
-// position through which the journal has read.
+// journalCaughtUp reports whether the journal has read all log entries that were chosen before this
+// node became the leader. Until then, the journal may not know the cluster's newest epoch. The
+// parameter read is the position through which the journal has read.
 func (d *leadership) journalCaughtUp(chosen func() paxos.Instance, read paxos.Instance) bool {
 	if d.readyAt == 0 {
 		d.readyAt = max(1, chosen())

@@ -21,8 +21,8 @@ type Service struct {
 type outage struct {
 	active bool // no master is known to accept writes now
 	// own is the last time that this node itself saw a master accept writes. The node announces
-	// only this time. It does not pass on times learned from other members, because each hop would
-	// add a message delay to them.
+	// only this observation to its peers. If it also passed on the observations of other members,
+	// each hop would make them later by one message delay.
 	own    Service
 	latest Service // the last time that any member saw a master accept writes; can be later than this node's observation, after a partition or restart
 	boot   string  // the master's boot ID, if the master is another member
@@ -40,9 +40,9 @@ func (o *outage) served(master paxos.NodeID, epoch uint64, now time.Time) {
 // is backdated by the first argument, which is how long the failure went unnoticed.
 func (o *outage) interrupted(unnoticed time.Duration, now time.Time) {
 	if !o.active && o.own.Master != 0 {
-		// Determine when the outage began. The control loop wakes on every change, so normally it
-		// began just now. If the master was last seen several ticks ago, however, this process must
-		// have been suspended, and the time of that last observation is kept.
+		// Determine when the outage began. The control loop wakes on every change, so normally the
+		// outage began just now. If the loop last saw the master several ticks ago, however, this
+		// process must have been suspended, and the outage is counted from that last observation.
 		if now.Sub(o.own.Until) < 4*tickSteady {
 			o.own.Until = now
 		}
@@ -51,8 +51,8 @@ func (o *outage) interrupted(unnoticed time.Duration, now time.Time) {
 	o.active, o.latest = true, o.own
 }
 
-// hear updates this node's record of when the cluster last accepted writes, using an outage that
-// another member announced at the given time. The later of the two records is kept.
+// hear takes into account an outage that another member announced at the given time. If that member
+// saw a master accept writes more recently than this node knows, hear updates o.latest.
 func (o *outage) hear(said *peers.Outage, at time.Time) {
 	if said == nil {
 		return
@@ -80,8 +80,9 @@ func (o *outage) refresh(opt *Options, lead *leadership, gate decide.Gate, outsi
 		return
 	}
 	// Estimate how long the outage went unnoticed. A failed master keeps its leadership until its
-	// lease expires, so the outage began one lease period earlier in two cases: the master never
-	// announced its demotion, or it crashed and has announced a new boot ID since.
+	// lease expires, so the outage is backdated by one lease period if the master failed. That is
+	// the case if its last announcement still calls it the master, or if it has restarted since
+	// (its boot ID has changed).
 	last, _, _ := opt.Peers.Get(o.own.Master, now)
 	crashed := !o.active && o.boot != "" && last.Boot != o.boot
 	if crashed && lead.view.Leader == o.own.Master && lead.epoch.Newest == o.own.Epoch {
@@ -115,9 +116,9 @@ func (s *Snapshot) AnnouncedOutage(now time.Time) *peers.Outage {
 // period, Unconfirmed tells when the master was last heard from.
 func (s *Snapshot) LastService() Service { return s.outage.latest }
 
-// Unconfirmed returns the time at which the last master (see LastService) last announced that it
-// accepts writes. That time stands in for the start of an outage that this node's control loop has
-// not detected yet. The result ok is false if the outage has been detected, or if this node was
+// Unconfirmed returns when the most recent master last announced that it accepts writes. Until this
+// node's control loop detects the master's failure, that time is the best estimate for the start of
+// the outage. The result ok is false once the loop has detected the outage, or if this node was
 // that master.
 func (s *Snapshot) Unconfirmed() (announced time.Time, ok bool) {
 	return s.outage.announced, !s.outage.active && !s.outage.announced.IsZero()

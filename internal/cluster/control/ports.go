@@ -85,8 +85,9 @@ type Observation struct {
 	ReplicaError string
 	// ReplicaErrno is the MySQL error number that has stopped the applier.
 	ReplicaErrno int
-	// Retrying means that replication has stopped at a transaction imported from an external
-	// server. That transaction may fail on every member; see decide.Engine.Retrying.
+	// Retrying means that the applier has failed on a transaction imported from an external server.
+	// The same transaction may fail on every member, so the failure is not held against this one;
+	// see decide.Engine.Retrying.
 	Retrying bool
 }
 
@@ -146,11 +147,12 @@ type HealthChecks interface {
 
 // Findings are the results of consistency checks for this node's data. The methods return at once.
 type Findings interface {
-	// Differences returns why the data is known to differ from the master's, or "". The argument is
-	// true if another member is serving as the master.
+	// Differences returns why the data is known to differ from the master's, or "". The parameter
+	// master is true if another member is serving as the master.
 	Differences(master bool) string
 	// Authoritative is called when this node has become the master although its rows were known to
-	// differ. Its rows are the reference from then on.
+	// differ. From then on, its rows count as correct, and the other members are compared with
+	// them.
 	Authoritative()
 }
 
@@ -198,7 +200,8 @@ type Options struct {
 	// failover and another member is the master. May be nil.
 	FailoverBlocked func() bool
 	// ReadOnly reports whether the cluster must refuse writes, either because it lacks disk space
-	// or because it is in read-only mode. The mode comes from the log as read so far. May be nil.
+	// or because it is in read-only mode. The mode is a cluster setting, and reflects the log
+	// entries that this node has read so far. May be nil.
 	ReadOnly func() bool
 	// ExternalSource returns the state of replication from an external server, as far as the log
 	// has been read. May be nil.

@@ -25,9 +25,10 @@ type promotion struct {
 	answer   chan error // capacity 1
 }
 
-// Promote makes this ineligible node the master, provided that no other member can become the
-// master. It returns why the node was ineligible. If confirm is false, Promote changes nothing and
-// returns an error that explains the risk. The promotion continues even if ctx ends.
+// Promote makes this node the master although it is ineligible, that is, its data differs or is
+// unverified. This is allowed only if no other member can become the master. The result risk says
+// why the node was ineligible. If confirm is false, Promote changes nothing and returns an error
+// that explains the risk. The promotion continues even if ctx ends.
 func (c *Control) Promote(ctx context.Context, confirm bool) (risk string, err error) {
 	p := &promotion{answer: make(chan error, 1)}
 	if err := c.l.ask(ctx, func() { c.l.promote(p, confirm) }); err != nil {

@@ -62,8 +62,9 @@ func (l *loop) repositionLog(ctx context.Context) error {
 			l.data.need("the server needs transactions that all members have purged from the log")
 			return
 		}
-		// The consensus layer was reset, and has forgotten whether this node may stand for
-		// election. Clear the recorded value, so that it is set again.
+		// Repositioning the log has reset the consensus layer, which has forgotten whether this
+		// node may stand for election. Clear the loop's record of that too, so that the next
+		// decision issues SetCandidacy again.
 		l.lead.setCandidacy(decide.Candidacy{})
 		l.o.Consensus.SetCandidacy(false, 0)
 	})

@@ -121,9 +121,9 @@ func (l *loop) refreshEpoch() {
 }
 
 // waitApplied starts a background wait until the server has applied all transactions of earlier
-// masters, and then notifies the control loop. It is enough to wait for the transactions that are
-// in the log now, because this node's epoch has begun. Any later entry from an earlier master is
-// void, and the loop detects a newer epoch separately.
+// masters, and then notifies the control loop. This node's epoch has already begun, so it is enough
+// to wait for the transactions that are in the log now: all members ignore any entry that an
+// earlier master adds later. If a newer epoch begins, the loop detects that separately.
 func (l *loop) waitApplied() {
 	run, term, epoch, need := l.server.run, l.lead.term, l.lead.epoch.Own, l.o.Journal.Executed()
 	if l.server.view.State != decide.EngineRunning || l.lead.epoch.State != decide.EpochChosen || l.server.view.Applied {

@@ -25,7 +25,8 @@ type Reporter struct {
 	// SetMaster records that this node has become, or has ceased to be, the master of an epoch.
 	SetMaster func(epoch uint64, open bool)
 	// ResolveInDoubt determines which in-doubt transactions of a crashed or killed mysqld were
-	// committed in the replicated log. The parameter engine is the server's current GTID set, or
+	// committed in the replicated log. It gets the newest epoch, the position through which the log
+	// has been read, and the GTID sets of the log and of the server (engine). The server's set is
 	// nil if it is unknown.
 	ResolveInDoubt func(newest uint64, through paxos.Instance, log, engine *gtid.Set)
 }
@@ -70,14 +71,12 @@ func (r *reports) leave(yes bool)                        { r.leaving = yes }
 
 // elected records why this node has become the leader, and starts measuring the duration of the
 // failover. The parameter last describes the last master that this node saw accept writes. The
-// start of the measurement depends on the case:
+// measurement starts at one of these times:
 //
-//   - If this node was that master, and no other member has led since, it is when the writes
-//     stopped.
-//   - If the previous leader transferred leadership (given is true), it is when that leader stepped
-//     down.
-//   - If the previous leader failed, it is one lease period before the loss was noticed, because
-//     the cluster had to wait for the lease to expire.
+//   - When the writes stopped, if this node was the last master and no other member has led since.
+//   - When the previous leader stepped down, if it transferred leadership (given is true).
+//   - One lease period before the loss was noticed, if the previous leader failed. The cluster had
+//     to wait for the lease to expire.
 func (r *reports) elected(given bool, d *leadership, last Service, now time.Time) {
 	began, expired := now, false
 	switch {

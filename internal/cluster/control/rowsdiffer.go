@@ -11,7 +11,8 @@ import (
 
 // rowsDiffer records that a consistency check has found unrepairable differences between this
 // node's rows and the master's. The finding is ignored if the node's data is new and unverified,
-// because it then concerns data that has already been replaced. New data has its own verification.
+// because the check must then have read the data that was replaced. The new data is verified
+// separately.
 func (l *loop) rowsDiffer(reason string) {
 	switch {
 	case l.clients.gate == decide.GateOpen:
@@ -55,9 +56,9 @@ func (l *loop) refreshRowsDiffer() {
 	}
 }
 
-// authoritative reports whether this node's data is the reference for the other members. The
-// master's data is always the reference. In a cluster that replicates from an external server, the
-// data of a leader that an operator has promoted is the reference too.
+// authoritative reports whether this node's data counts as correct by definition, so that the other
+// members are compared with it. That is always true of the master. In a cluster that replicates
+// from an external server, it is also true of a leader that an operator has promoted.
 func (l *loop) authoritative() bool {
 	return l.clients.gate == decide.GateOpen || l.data.accepted && l.lead.view.Self && l.outside.view == decide.ExternalReplicating
 }

@@ -99,8 +99,8 @@ func (s *server) succeeded(k decide.Kind, now time.Time) {
 	}
 }
 
-// failed corrects the recorded state of mysqld after a long-running action has failed, by reverting
-// what server.prepare has set. A failed start is handled as a crash instead.
+// failed corrects the recorded state of mysqld after a slow action has failed. For example, after a
+// failed shutdown the server counts as running again. A failed start is handled as a crash instead.
 func (s *server) failed(k decide.Kind) {
 	switch k {
 	case decide.KindInitEngine:
@@ -170,8 +170,9 @@ var harmless = []string{
 	"different lower_case_table_names settings", "innodb_page_size start-up parameter",
 }
 
-// damagedHeader is the text that accompanies InnoDB's page size error if InnoDB has read the page
-// size from a damaged file.
+// damagedHeader appears in mysqld's error log if the header of a data file is damaged. InnoDB then
+// also reports a wrong innodb_page_size, which in this case is not a harmless change of that
+// option.
 const damagedHeader = "space id in fsp header"
 
 // isHarmless reports whether the cause of an exit or a failed start says nothing against the data.
@@ -247,8 +248,8 @@ func (s *server) endPoll(run int) bool {
 	return run == s.run && s.view.State == decide.EngineRunning
 }
 
-// recordProgress computes the server's backlog from its GTID set in o and from the log's GTID set
-// in end. The log must have been sampled no earlier than the server. If errant is true,
+// recordProgress computes the server's backlog: the GTIDs that the log has (end) and the server
+// lacks (o). The log must have been sampled no earlier than the server. If errant is true,
 // recordProgress also looks for errant transactions, which requires this node's log to be up to
 // date.
 func (s *server) recordProgress(o Observation, end logSample, errant bool) {

@@ -97,9 +97,9 @@ func (p *requests) end() *switchover {
 	return s
 }
 
-// hasApplied reports whether a member has applied the log through the position at which this node
-// stopped writes. This node learns that either from the position that the member has announced (the
-// parameter applied), or from the member's direct confirmation during a switchover.
+// hasApplied reports whether a member has applied the log through the position at which this master
+// stopped accepting writes. The evidence is either the parameter applied, which is the position in
+// the member's last announcement, or a direct confirmation from the target of a switchover.
 func (p *requests) hasApplied(id paxos.NodeID, applied paxos.Instance, alive bool) bool {
 	return alive && p.quietAt != 0 && applied >= p.quietAt || p.switchover != nil && p.switchover.appliedBy == id
 }
