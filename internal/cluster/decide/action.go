@@ -78,8 +78,8 @@ type (
 	// ProposeEpoch proposes the log entry that begins this term's epoch.
 	ProposeEpoch struct{ Number uint64 }
 	// AttachTail connects the node's binary log reader (the tail) to the server as its semi-sync
-	// replica. The reader requests all transactions except those that are already committed in the
-	// replicated log.
+	// replica. The tail asks the server for every transaction that is not yet in the replicated
+	// log.
 	AttachTail struct{ Epoch uint64 }
 	// DetachTail stops the tail (the server's semi-sync replica), or cleans up after a tail that
 	// has failed.

@@ -30,8 +30,8 @@ const (
 	applyRate = 2000
 	maxDelay  = 3 * time.Second
 	delayStep = 50 * time.Millisecond
-	// rankDelay is added to a node's election delay once for each member that ranks higher in the
-	// operator's preference for the master.
+	// rankDelay makes the members that the operator prefers as the master stand for election first.
+	// A node's election delay grows by rankDelay for each member that is preferred over it.
 	rankDelay = 150 * time.Millisecond
 	// unverifiedDelay is added to the election delay of a candidate with unverified data.
 	unverifiedDelay = time.Second
@@ -109,8 +109,9 @@ func (p *plan) guard() {
 	}
 }
 
-// normalize sets Dirty, meaning that the server may hold in-doubt transactions, if the server is
-// writable or is serving as a read-only master (Fenced).
+// normalize makes the view consistent by setting Engine.Dirty if the server is writable, or is a
+// master in read-only mode (Engine.Fenced). In both states the server may hold in-doubt
+// transactions.
 func (v *View) normalize() {
 	v.Engine.Dirty = v.Engine.Dirty || v.Engine.Writable || v.Engine.Fenced
 }
@@ -339,7 +340,8 @@ func (p *plan) stop() {
 }
 
 // reads opens or closes the read-only port. The port is open only while the server runs and its
-// data is known to be the result of applying the log up to some position.
+// data is trusted: the data may lag, but must not be unverified, differ from the master's or
+// include errant transactions.
 func (p *plan) reads() {
 	v := p.v
 	reason := ""

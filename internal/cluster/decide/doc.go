@@ -13,10 +13,10 @@
 //
 // An epoch is one master's period of service, and begins with an entry in the log. The tail is the
 // node's semi-sync replica connection to its own server, through which commits reach the log. The
-// gate admits clients of the read-write port. It opens only when the server is ready for them, and
-// closes first on demotion. In read-only mode the server is fenced (super_read_only stays on)
-// instead of made writable, and scheduled events stay disabled. The gate stays open while the mode
-// changes.
+// gate admits clients of the read-write port. The gate opens only when the server is ready for
+// clients, and closing it is the first step of a demotion. In read-only mode the server is fenced
+// (super_read_only stays on) instead of made writable, and scheduled events stay disabled. The gate
+// stays open while the mode changes.
 //
 // Invariants, implemented by Check and tested with random views:
 //

@@ -6,10 +6,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Ineligible returns why this node must not be promoted, or "". An ineligible node still votes, and
-// sends its log to a candidate that lacks entries. A node is always eligible if an operator has
-// chosen it. A node is also eligible once its server has been made writable, because the data of a
-// writable server is authoritative.
+// Ineligible returns why this node's data rules out its promotion, or "". An ineligible node still
+// votes, and sends log entries to a candidate that lacks them. A node is always eligible if an
+// operator has forced its promotion. It is also eligible once its server has been made writable,
+// because the master's data counts as correct by definition.
 func (v *View) Ineligible() string {
 	switch r := v.Rebuild; {
 	case v.Engine.Dirty || r.Accepted:

@@ -127,9 +127,9 @@ func (p *plan) stepDownTo(to paxos.NodeID, reason string) bool {
 	return true
 }
 
-// yieldIfBetter transfers leadership away from a leader that could still serve; see stepDown. The
-// transfer is not urgent, so it happens only if the successor has normal election priority and
-// little lag. The result is true if the transfer is planned.
+// yieldIfBetter transfers leadership to the best follower, although this leader could still serve
+// clients. The transfer is not urgent, so it happens only if that follower has normal election
+// priority and little lag. The result is true if the transfer is planned.
 func (p *plan) yieldIfBetter(reason string) bool {
 	to, ok := p.v.peer(p.v.best())
 	if !ok || to.Deprioritized || !to.nearlyCaughtUp() {

@@ -40,8 +40,8 @@ type View struct {
 	Drained bool
 	// Reads is set while the read-only port is open.
 	Reads bool
-	// Candidacy and Route are the values that earlier actions have set. Decide compares them with
-	// the wanted values, and emits an action only if they differ.
+	// Candidacy and Route are the values that the last SetCandidacy and RouteTo actions have set.
+	// Decide emits those actions again only if it wants different values.
 	Candidacy Candidacy
 	Route     Route
 
@@ -142,10 +142,10 @@ type Engine struct {
 
 	Replica      ReplicaState
 	ReplicaError string
-	// Retrying means that replication has stopped at a transaction imported from an external
-	// server. That transaction could fail on every member, so this member is not treated as faulty
-	// and may still lead. The cluster needs a leader to record in the log that the transaction is
-	// to be skipped.
+	// Retrying means that the applier has failed on a transaction imported from an external server.
+	// The same transaction could fail on every member, so this member is not treated as faulty and
+	// may still lead. Otherwise there might be no leader to record in the log that the transaction
+	// is to be skipped.
 	Retrying bool
 	// ReplicaWait is the remaining backoff before broken replication is restarted.
 	ReplicaWait time.Duration
@@ -159,7 +159,7 @@ type Engine struct {
 	Events bool // scheduled events are on, or may be
 	// Dirty is set if the server may hold in-doubt transactions. The flag is set when the server is
 	// made writable. It is cleared when the server is read-only again and all of its transactions
-	// are chosen.
+	// are committed in the replicated log.
 	Dirty bool
 
 	// Applied is set if the server has applied all transactions of earlier masters, that is, the
@@ -221,15 +221,15 @@ type Rebuild struct {
 
 func (r Rebuild) active() bool { return r.Need != NeedNothing || r.Ready }
 
-// SettledAfter is how long a follower waits before it discards its data for a rebuild. The wait
-// applies only to a follower that could still take over from the master. It gives the members time
-// to learn which other members also need a rebuild.
+// SettledAfter is how long a follower that could still take over from the master waits before it
+// starts a clone that it needs. The wait lets the follower learn which other followers also need a
+// clone, so that they do not all go out of service at once.
 const SettledAfter = 3 * time.Second
 
 // lastFollower reports whether this node must postpone the clone that it needs, because it is the
-// only follower that could take over from the master. Even if there are other such followers, the
-// node first waits for SettledAfter. If two followers could take over and both need a clone, the
-// one with the lower ID is rebuilt first.
+// only follower that could take over from the master. The result is also true during the first
+// SettledAfter, while the state of the other followers is uncertain. If two followers could take
+// over and both need a clone, the one with the lower ID is rebuilt first.
 func (v *View) lastFollower() bool {
 	e, r := v.Engine, v.Rebuild
 	could := v.Member && v.Role == paxos.Voter && !v.Lead.Self && e.State == EngineRunning && e.Replica == ReplicaRunning &&
