@@ -44,9 +44,9 @@ var (
 	ddlVariables = append([]string{timeZone, sqladmin.ReadThreads}, sqladmin.DDLVariables...)
 )
 
-// Amender amends the master's transactions with the inputs that MySQL does not log, such as session
-// variables. It implements relay.Amender for one epoch. Only the goroutine that reads the master's
-// binary log (relay.Tail) may call it.
+// Amender adds to the master's transactions the values that followers need but MySQL does not write
+// to the binary log, such as session variables. It implements relay.Amender for one epoch. Only the
+// goroutine that reads the master's binary log (relay.Tail) may call it.
 type Amender struct {
 	m *Master
 	// The keys of traits come from tableKey. The keys of emptyTables are the same in lowercase.
@@ -122,8 +122,9 @@ func createsTable(event []byte) bool {
 	return ok && q.DDL().Is(ddl.Create, ddl.Table)
 }
 
-// withSession returns the event with its session's variables added. The event must be the first
-// event of a DDL statement that assigns no AUTO_INCREMENT values.
+// withSession adds the variables of the originating session to a Query event, and returns the new
+// event. The event must be the first event of a DDL statement that assigns no AUTO_INCREMENT
+// values.
 func (a *Amender) withSession(ctx context.Context, event []byte) []byte {
 	values := maps.Clone(a.session(ctx, queryevent.Connection(event), ddlVariables, nil))
 	delete(values, sqladmin.ReadThreads)
@@ -258,10 +259,11 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 	return withValues(event, values), nil
 }
 
-// checkDefinition checks a DDL statement at commit, in case the statement bypassed the proxy's
-// Guard. If the definition depends on a pinned variable (see pinned), the session's value must
-// equal the global value. Otherwise the statement is refused, because followers use the global
-// value when the table's rows change later.
+// checkDefinition checks a DDL statement at commit, in case the statement bypassed the checks in
+// the proxy. It refuses the statement if it defines an expression that depends on a pinned variable
+// (see pinned), and the session's value of that variable differs from the global value. An example
+// is a stored generated column a / 3 in a session that has changed div_precision_increment. The
+// values must be equal because followers use the global value when the table's rows change later.
 func (a *Amender) checkDefinition(ctx context.Context, event binlog.Event, text string) error {
 	server := a.m.o.Server
 	if event.Header().ServerID != server.ServerID() {
@@ -290,8 +292,9 @@ func (a *Amender) checkDefinition(ctx context.Context, event binlog.Event, text 
 }
 
 // checkNumbering refuses an ALTER TABLE for which followers could assign different AUTO_INCREMENT
-// values than the master. The parameter prepared is true if the table's row order and counter have
-// been logged. The parameter oneThread is true if the session's innodb_parallel_read_threads is 1.
+// values than the master. The parameter prepared is true if the replicated log already has the
+// table's row order and AUTO_INCREMENT counter. The parameter oneThread is true if the session's
+// innodb_parallel_read_threads is 1.
 func (a *Amender) checkNumbering(ctx context.Context, name table.Name, n rewrite.Numbering, prepared, oneThread bool) error {
 	parallel := n.Adds && !n.Copies && !oneThread // a parallel in-place rebuild numbers the rows in the order in which its threads find them
 	if prepared && !parallel {
@@ -316,9 +319,10 @@ func needs(n rewrite.Numbering, l sqladmin.Layout) (order, counter bool) {
 	return numbers && !l.Keyed, numbers && l.AutoIncrement != ""
 }
 
-// session returns the variables of a connection whose commit is waiting. If the variables cannot be
-// read now, session returns their last known values, and verifies those values in the background.
-// If the verification fails, the given tables are scheduled for a consistency check.
+// session returns the session variables of a connection that is waiting for the semi-sync
+// acknowledgment of its commit. If the variables cannot be read now, session returns their last
+// known values, and verifies those values in the background. If the verification fails, the given
+// tables are scheduled for a consistency check.
 func (a *Amender) session(ctx context.Context, connection uint32, names []string, tables []table.Name) variables {
 	server := a.m.o.Server
 	read := func(ctx context.Context) (variables, error) {

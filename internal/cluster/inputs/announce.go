@@ -16,12 +16,13 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// A pinned variable is a session variable that affects expressions but is not recorded in the
-// binary log. A table starts to depend on one when the DDL that adds such an expression commits. By
-// then, other commands may have passed the proxy's checks and be waiting for the table's lock. The
-// DDL is therefore recorded ("announced") before it commits. New commands are checked against that
-// record. Running commands are interrupted if their session's value of the variable differs from
-// the global value.
+// A pinned variable is a session variable, such as div_precision_increment, that affects
+// expressions but is not recorded in the binary log. A session may use a table that depends on a
+// pinned variable only if the session has the variable's global value. DDL can create that
+// dependency, for example by adding a stored generated column a / 3, while other commands have
+// already passed the proxy's checks and are waiting for the table's lock. The DDL is therefore
+// recorded ("announced") before it commits. The proxy checks new commands against the announcement,
+// and running commands are interrupted if their session has a non-global value.
 
 const (
 	// announceTTL is how long an announcement is kept if its DDL statement never reaches the log.
@@ -49,8 +50,8 @@ type running struct {
 	assigned   map[string]assignment
 }
 
-// track lists a command as running until the returned function is called, or until the command's
-// session ends.
+// track records that a client's command is running, so that announce can interrupt it. The record
+// is removed when the caller calls done, or when the client's session ends.
 func (m *Master) track(ctx context.Context, c *proxy.GuardedCommand, s script) (done func()) {
 	r, cache := &running{c.Connection, c.Text, s.assigned}, &m.dependents
 	cache.mu.Lock()
@@ -101,7 +102,7 @@ func (m *Master) allAnnounced(ctx context.Context) (announced dependents, err er
 }
 
 // announced returns the tables that will depend on the given pinned variable once the announced DDL
-// statements commit. The result has the same format as each map in the type dependents.
+// statements commit. The result maps the qualifiedKey of each table to its name, "schema.table".
 func (c *dependentsCache) announced(variable int) map[string]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -21,9 +21,10 @@ import (
 //
 // Since MySQL 9.6, a deadlock during a foreign key action, such as ON DELETE CASCADE, is not
 // reported. InnoDB rolls the transaction back, but a statement with autocommit continues, and all
-// its rows are written to the binary log. Such a transaction can be recognized because it has fewer
-// undo log records than its row events imply. If it has none, all changes were rolled back, and an
-// empty transaction is logged in its place. Otherwise the transaction is refused.
+// its rows are written to the binary log. The node recognizes the transaction because it has fewer
+// InnoDB undo log records than its row events imply. If it has no undo log records, all its changes
+// were rolled back, and the replicated log gets an empty transaction in its place. Otherwise the
+// node refuses the transaction.
 //
 // In the other defect, FULLTEXT indexes can miss a row whose primary key was changed; see
 // rowevent.Writes.Unindexed. The node can only log a warning about it.
@@ -46,8 +47,9 @@ type defectCheck struct {
 	received bool  // earlier parts of the transaction have already been proposed to the log
 }
 
-// examine checks a row-based transaction for known defects of MySQL, and adds its corrections to
-// amendment. The parameter begin is the first event.
+// examine checks a row-based transaction for the two MySQL defects that are described at the top of
+// this file. If InnoDB has rolled the whole transaction back, the returned amendment replaces it
+// with an empty transaction. The parameter begin is the transaction's BEGIN event.
 func (a *Amender) examine(ctx context.Context, amendment relay.Amendment, logged, begin, rest []byte, whole bool) (relay.Amendment, error) {
 	e := defectCheck{a: a, begin: begin, received: !whole}
 	h := binlog.Event(begin).Header()

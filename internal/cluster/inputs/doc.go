@@ -3,21 +3,24 @@
 // again, but MySQL does not log all inputs of those computations. The master adds the missing
 // inputs:
 //
-//   - DDL gets the time zone and the unlogged variables of its session.
+//   - DDL gets its session's time zone, and the session variables that MySQL omits from the binary
+//     log.
 //   - A transaction gets its session's time zone if it changes a table whose expressions depend
 //     on the zone.
 //   - Before an ALTER TABLE numbers rows (assigns AUTO_INCREMENT values to existing rows), the log
 //     gets the table's AUTO_INCREMENT counter. If no key orders the rows, the log also gets a
 //     transaction that deletes them and inserts them again in the master's order.
 //
-// Three session variables, called the pinned variables, cannot be logged with row changes; see
-// pinned. A session whose value of such a variable differs from the global value cannot use the
-// tables that depend on the variable. Every member enforces this rule.
+// Three session variables, such as div_precision_increment, affect expressions but cannot be logged
+// with row changes. They are called the pinned variables; see pinned. A session that has a
+// non-global value of a pinned variable cannot use the tables whose expressions depend on that
+// variable. Every member enforces this rule.
 //
 // The type Master has two roles. It provides the relay.Amender for the binary log reader (the
-// tail), which reads a session's variables while that session's commit waits. It is also the
-// proxy's Guard: if a command may number rows, Master keeps the ALTER TABLE from committing until
-// the log has the inputs.
+// tail), which reads a session's variables while that session's commit waits. Master also
+// implements proxy.Guard, which checks client commands before they run. If a command may number
+// rows, Master keeps the ALTER TABLE from committing until the log has the table's row order and
+// AUTO_INCREMENT counter.
 //
 // Invariants:
 //

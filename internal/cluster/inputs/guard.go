@@ -17,8 +17,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// maxNotes limits how many SQL texts are remembered per session because a later EXECUTE could run
-// them as dynamic SQL. At the limit, the oldest text is forgotten.
+// maxNotes limits how many SQL texts are remembered per session in case a later EXECUTE runs them
+// as dynamic SQL, as after SET @s = 'ALTER TABLE ...'. At the limit, the oldest text is forgotten.
 const maxNotes = 16
 
 // plainVerbs lists the first keywords of statements that cannot execute DDL.
@@ -117,8 +117,9 @@ func refusal(message string) *wire.Error {
 	return &wire.Error{Code: notSupported, State: "42000", Message: "phxsql: " + message}
 }
 
-// hiddenText is SQL text that EXECUTE or CALL could run indirectly. The text is of interest because
-// it could contain an ALTER TABLE that assigns AUTO_INCREMENT values.
+// hiddenText is SQL text that EXECUTE or CALL could run indirectly, and that may contain an ALTER
+// TABLE that assigns AUTO_INCREMENT values. Examples are a string literal and the body of a stored
+// procedure.
 type hiddenText struct{ schema, text string }
 
 func (m *Master) hiddenTexts(ctx context.Context, c *proxy.GuardedCommand, s script) (texts []hiddenText, err error) {
@@ -175,11 +176,11 @@ func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s scri
 	if !m.o.Server.Enabled() {
 		return func() {}, nil
 	}
-	// If the command may run ALTER TABLE indirectly, through EXECUTE or CALL, allow only one read
-	// thread. A parallel table rebuild would number the rows in an unpredictable order.
-	// ALGORITHM=COPY would prevent that too, but the proxy cannot add the clause to a statement
-	// that is run indirectly. The session keeps the value, because a statement that restored it would
-	// reset the command's ROW_COUNT() and warnings.
+	// If the command may run ALTER TABLE indirectly, through EXECUTE or CALL, set
+	// innodb_parallel_read_threads to 1. A parallel table rebuild would number the rows in an
+	// unpredictable order. ALGORITHM=COPY would prevent that too, but the proxy cannot add the
+	// clause to a statement that is run indirectly. The session keeps the value, because a
+	// statement that restored it would reset the command's ROW_COUNT() and warnings.
 	if len(hidden) > 0 {
 		if _, err := c.Query("SET SESSION " + sqladmin.ReadThreads + " = 1"); err != nil {
 			return nil, err
@@ -283,7 +284,7 @@ func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w 
 	return refusal(fmt.Sprintf("followers cannot number the rows of %v as the master does: %s", t, obstacle))
 }
 
-// ansi is the SQL mode in which commands are tokenized. In this mode (ANSI_QUOTES), double-quoted
-// text is an identifier. The session's real mode may treat that text as a string, so the search for
-// dynamic SQL also looks inside double-quoted text.
+// ansi is the SQL mode in which commands are tokenized: ANSI_QUOTES, which makes "text" an
+// identifier. The session's real sql_mode may make "text" a string instead, so the search for
+// dynamic SQL also looks inside double quotes.
 var ansi = sqltext.Mode{ANSIQuotes: true}

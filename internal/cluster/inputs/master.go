@@ -44,8 +44,9 @@ type Master struct {
 	changes         uint64                 // number of times that the cached procedures have been invalidated
 }
 
-// target describes a table that an ALTER TABLE is changing. The node logs that table's row order
-// and AUTO_INCREMENT counter by writing to a scratch table in its place; see scratch.go.
+// target is the real table for which a scratch table stands in. To log the row order and
+// AUTO_INCREMENT counter of a table that an ALTER TABLE has locked, the node writes them to the
+// scratch table; see scratch.go.
 type target struct {
 	table   table.Name
 	watch   *watch

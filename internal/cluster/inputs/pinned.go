@@ -18,9 +18,10 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// pinned lists the pinned variables: session variables that affect expressions but cannot be logged
-// with row changes. A session must have the global value of such a variable to use a table whose
-// expressions depend on it.
+// pinned lists the pinned variables: session variables, such as div_precision_increment, that
+// affect expressions but cannot be logged with row changes. Followers evaluate the expressions with
+// the global value. A session must therefore have the global value too, if it uses a table whose
+// expressions depend on the variable.
 var pinned = table.PinnedVariables
 
 // assignment describes what a command assigns to a pinned variable. The zero value means that the
@@ -30,9 +31,9 @@ type assignment struct {
 	first  bool     // the session's earlier value is replaced before the command can open a table
 }
 
-// differs reports whether any statement of the command could run with a value other than the global
-// one. If the session's own value matters, differs calls session, which reports whether that value
-// differs from the global one.
+// differs reports whether any statement of the command could run with a non-global value of the
+// variable. If the answer depends on the value that the session had before the command, differs
+// calls the function session, which reports whether that earlier value is non-global.
 func (a assignment) differs(global string, session func() (bool, error)) (bool, error) {
 	switch {
 	case slices.ContainsFunc(a.values, func(v string) bool { return v != "default" && !strings.EqualFold(v, global) }):
@@ -64,9 +65,9 @@ func mentionsPinned[T string | []byte](text T) bool {
 }
 
 // dependents lists the database objects that depend on pinned variables (see pinned), with one map
-// for each variable. A table depends on a variable if the variable affects one of its expressions.
-// Another object, such as a view, depends on the variable if using it opens such a table. Each map
-// leads from an object's name (see qualifiedKey) to the name of that table.
+// for each variable. The keys are object names (see qualifiedKey), and the values are table names.
+// For example, if table t has a stored generated column a / 3 and view v selects from t, then the
+// map for div_precision_increment maps both t and v to t.
 type dependents [len(pinned)]map[string]string
 
 func (d *dependents) any() bool {
@@ -194,9 +195,10 @@ func findDependents(ctx context.Context, server *sqladmin.Inspector, virtual boo
 
 func qualifiedKey(schema, name string) string { return strings.ToLower(schema + "\x00" + name) }
 
-// dependentIn searches SQL text for objects that depend on a pinned variable. The map argument
-// lists those objects; see the type dependents. The result is a dependent table that the text could
-// open, or "". Unqualified names are resolved in the given schema.
+// dependentIn returns a table that depends on a pinned variable and that the SQL text could open,
+// directly or through another object such as a view. It returns "" if there is none. The parameter
+// names is the variable's map from a dependents value. Unqualified names are resolved in the given
+// schema.
 func dependentIn(text, schema string, names map[string]string) string {
 	lexer := sqltext.NewLexer(text, ansi)
 	var previous, earlier sqltext.Token
@@ -224,9 +226,10 @@ func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 	if !c.Session.Watched || s.onlySets {
 		return nil, m.checkPinned(ctx, c, s, func(int) string { return "" })
 	}
-	// The order of these steps ensures that no concurrent DDL is missed. First list the command as
-	// running. Then read the DDL announcements. Read the dependent objects last, because a table
-	// moves from the announcements to the dependent objects when its DDL commits.
+	// The order of these steps ensures that no concurrent DDL is missed. First record the command
+	// as running, so that later DDL can interrupt it. Then read the tables with uncommitted DDL.
+	// Read the tables with committed dependencies last, because a table moves from the first group
+	// to the second when its DDL commits.
 	done = m.track(ctx, c, s)
 	announced, err := m.allAnnounced(ctx)
 	var d *dependents
@@ -250,8 +253,8 @@ func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 }
 
 // checkPinned refuses a command that depends on a pinned variable (see pinned) whose session value
-// differs from the global value. The callback takes the index of a variable. It returns a table
-// that the command opens and that depends on that variable, or "".
+// differs from the global value. The callback uses takes the position of a variable in the array
+// pinned. It returns a table that the command opens and that depends on that variable, or "".
 func (m *Master) checkPinned(ctx context.Context, c *proxy.GuardedCommand, s script, uses func(variable int) string) error {
 	for i, p := range pinned {
 		table := "the table that it defines"

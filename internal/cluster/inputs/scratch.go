@@ -67,8 +67,9 @@ func (m *Master) targetOf(scratch string) (target, error) {
 	return t, nil
 }
 
-// redirectRows rewrites the transaction from sqladmin.Scratch.LogRows so that it applies to the
-// real table instead of the scratch table.
+// redirectRows rewrites the row events that sqladmin.Scratch.LogRows has produced on a scratch
+// table. On followers, the rewritten events delete the rows of the real table, and insert them
+// again in the master's order.
 func (m *Master) redirectRows(scratch rowevent.MapHead, events []byte) (relay.Amendment, error) {
 	t, err := m.targetOf(string(scratch.Name))
 	if err != nil {
@@ -83,8 +84,9 @@ func (m *Master) redirectRows(scratch rowevent.MapHead, events []byte) (relay.Am
 	return relay.Amendment{Events: events, Growth: growth, Rest: r.Rewrite}, err
 }
 
-// redirectCounter rewrites the statement from sqladmin.Scratch.LogCounter so that it applies to the
-// real table instead of the scratch table.
+// redirectCounter rewrites the statement ALTER TABLE ... AUTO_INCREMENT = n that
+// sqladmin.Scratch.LogCounter has run on a scratch table, so that followers run it on the real
+// table.
 func (m *Master) redirectCounter(event []byte, text, scratch string) ([]byte, error) {
 	t, err := m.targetOf(scratch)
 	if err != nil {

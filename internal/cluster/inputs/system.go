@@ -17,8 +17,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
-// systemCheck refuses a transaction in which a client changes the mysql schema. It reads the logged
-// events, so it also finds changes that views, triggers, routines and events have made.
+// systemCheck refuses a transaction in which a client changes the mysql schema. It reads the
+// transaction's binary log events, so it also finds changes that were made through views, triggers,
+// stored routines and scheduled events.
 type systemCheck struct {
 	m          *Master
 	connection uint32 // the transaction's connection; clients cannot set the ID that the server logs
@@ -69,9 +70,9 @@ func (a *Amender) closeScanner() {
 	}
 }
 
-// event checks one binary log event of a transaction for changes to the system schema. It skips
-// events that carry another server's ID. Clients cannot produce such events, because only the node
-// can make the server apply them.
+// event checks one binary log event of a transaction for changes to the mysql schema. It skips
+// events that carry another server's server_id. Those cannot come from a client, because only the
+// node can make the server apply another server's events.
 func (c *systemCheck) event(ctx context.Context, event binlog.Event) error {
 	kind := event.Type()
 	if kind != binlog.TableMap && kind != binlog.Query || event.Header().ServerID != c.m.o.Server.ServerID() {

@@ -124,8 +124,8 @@ func definitionsIn(body string) (texts []string) {
 const maxTokens = 1 << 18
 
 // statementsOf splits SQL text into statements at its semicolons. To save memory, it keeps only the
-// first keyword of an INSERT, REPLACE, UPDATE or DELETE statement. After the first two statements,
-// it keeps only the first of several such statements in a row.
+// first keyword of an INSERT, REPLACE, UPDATE or DELETE statement. It also omits one of these
+// statements if it directly follows another, unless it is the second statement of the text.
 func statementsOf(text string) (statements []sqltext.Tokens) {
 	lexer, kept := sqltext.NewLexer(text, ansi), 0
 	var current sqltext.Tokens
@@ -160,8 +160,9 @@ func isQuoted(t sqltext.Token) bool {
 	return t.Kind == sqltext.String || t.Kind == sqltext.Quoted && t.Text[0] == '"'
 }
 
-// readSet records the assignments of a SET statement. The parameter first is true if neither this
-// statement nor an earlier one in the command can open a table.
+// readSet records the assignments of a SET statement. The parameter first is true if the
+// assignments take effect before the command can open a table, that is, if this statement and all
+// earlier ones are SET statements without a subquery.
 func (s *script) readSet(t sqltext.Tokens, first bool) {
 	first = first && !containsAny(statementText(t), "global", "persist") // a scope can also apply to the assignments that follow it
 	for _, a := range t.From(1).Split(",") {

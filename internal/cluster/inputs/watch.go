@@ -25,8 +25,9 @@ const (
 	// holdTimeout limits how long the commit of a DDL statement is delayed so that the node can
 	// lock the table that it creates; see watch.beforeCommit.
 	holdTimeout = time.Second
-	// idleTimeout is how long a connection may be idle before the watch on its command ends. The
-	// timeout ends the watch even if the command's response was lost.
+	// idleTimeout is how long a client's connection may be idle before the node stops monitoring
+	// its command and releases the table locks. This ends the monitoring even if the command's
+	// response was lost.
 	idleTimeout = 5 * time.Second
 )
 
@@ -34,9 +35,10 @@ const (
 // that table cannot be logged, because followers could not insert its rows again.
 var errDocumentID = errors.New("the table has a column FTS_DOC_ID and no key; add a primary key first")
 
-// watch monitors one command that could assign AUTO_INCREMENT values with ALTER TABLE. The watch
-// locks the affected tables, so that the ALTER TABLE cannot commit undetected. All other DDL is
-// allowed to proceed.
+// watch monitors one client command that could assign AUTO_INCREMENT values to existing rows with
+// ALTER TABLE. The watch holds metadata locks on the affected tables, so that the ALTER TABLE
+// cannot commit before the table's row order and counter are in the replicated log. The watch lets
+// all other DDL proceed.
 type watch struct {
 	m          *Master
 	connection uint32
@@ -77,8 +79,8 @@ func (w *watch) isPrepared(t table.Name) bool {
 // beforeCommit reports whether the row order and AUTO_INCREMENT counter of table t have been logged
 // for followers. The binary log reader (relay.Tail) calls it when the monitored command is about to
 // commit DDL on t. That DDL may create a table that the command alters next, so beforeCommit first
-// waits, for at most holdTimeout, until the watch has requested a lock on it. The receiver may be
-// nil.
+// waits, for at most holdTimeout, until the watch has requested a lock on t. It is safe to call on
+// a nil watch.
 func (w *watch) beforeCommit(ctx context.Context, t table.Name) (prepared bool) {
 	if w == nil {
 		return false
@@ -168,10 +170,9 @@ func (w *watch) follow(ctx context.Context, t table.Name) {
 	}
 }
 
-// step checks who is waiting for the lock that the watch holds on table t. If it is an ALTER TABLE
-// that assigns AUTO_INCREMENT values, step first logs the table's row order and counter for the
-// followers. It then lets the waiting statement proceed. Any other waiting statement may proceed at
-// once.
+// step checks which statement is waiting for the watch's lock on table t, and lets that statement
+// proceed. If it is an ALTER TABLE that assigns AUTO_INCREMENT values, step first logs the table's
+// row order and AUTO_INCREMENT counter for the followers.
 func (w *watch) step(ctx context.Context, t table.Name) error {
 	server, hold := w.m.o.Server, w.holds[t]
 	if !hold.Granted() { // wait for the lock; only a granted lock prevents DDL on the table from committing
@@ -277,8 +278,8 @@ func (w *watch) close() {
 }
 
 // Refuses returns an error if followers must not run an ALTER TABLE concurrently with the master,
-// because the AUTO_INCREMENT values that it assigns depend on inputs from the master. It implements
-// alter.Announcer.Refuses.
+// because it assigns AUTO_INCREMENT values that depend on the master's row order or AUTO_INCREMENT
+// counter. It implements alter.Announcer.Refuses.
 func (m *Master) Refuses(ctx context.Context, l sqladmin.TableLock, text string) error {
 	t := table.Name{Schema: l.Schema, Name: l.Table}
 	n, ok := numberingOn(t, text)

@@ -14,9 +14,10 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// A new master must have all undecided XA transactions prepared at the same time, so every replica
-// must be able to prepare them. That can be impossible for a transaction that updates or deletes
-// rows of a table without a key. There are two cases:
+// Any replica can become the master, and must then hold all XA transactions that are prepared but
+// not yet committed or rolled back. Every replica must therefore be able to prepare them at the
+// same time. That can be impossible for a transaction that updates or deletes rows of a table
+// without a key. There are two cases:
 //
 //   - The table has a SPATIAL index that the replica would search for the rows. The node must first
 //     make that index invisible, and cannot make it visible again while the transaction is
@@ -54,9 +55,9 @@ func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand) (done fun
 		if !keyless {
 			continue
 		}
-		// Serialize the command with other XA PREPAREs only if it consists of XA statements. Any
-		// other statement could deadlock: it would hold the semaphore and wait for row locks of a
-		// transaction that is itself waiting for the semaphore.
+		// Take the semaphore that serializes XA PREPARE only if the command consists entirely of XA
+		// statements. Any other statement could deadlock: it could hold the semaphore while it
+		// waits for the row locks of a transaction that is waiting for the semaphore.
 		if alone && done == nil {
 			if release, err = m.serializeXA(ctx); err != nil {
 				return nil, err
