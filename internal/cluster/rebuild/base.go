@@ -16,8 +16,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// baseFile is the stored form of journal.Base, the journal's state at the start of a trimmed log.
-// The file is written before the log is trimmed to that position.
+// baseFile is the stored form of journal.Base, which summarizes the entries that have been trimmed
+// from the log: their GTID set, the last epoch, the members and the settings. The file is written
+// before those entries are trimmed.
 type baseFile struct {
 	Format   int             `json:"format"` // file format version, currently 1
 	Log      string          `json:"log"`    // identity of the log that the file belongs to
@@ -81,8 +82,9 @@ func (f *baseFile) base() (journal.Base, error) {
 	}, nil
 }
 
-// BaseStore stores the journal's base in the node's data directory. The base is the journal's state
-// at the start of a trimmed log.
+// BaseStore stores a journal.Base in the node's data directory. The Base summarizes the entries
+// that have been trimmed from the log, for example by their GTID set and the resulting cluster
+// settings.
 type BaseStore struct {
 	Dir   string
 	Log   *wal.Log
@@ -127,9 +129,10 @@ func (s BaseStore) read() (journal.Base, error) {
 	return b, err
 }
 
-// Recover reads the saved state at the start of the log (journal.Base). Call it before the Paxos
-// group starts. If that state is newer than the end of the log, a crash has interrupted the
-// installation of a snapshot, and Recover completes the installation.
+// Recover reads the saved summary of the trimmed log entries (journal.Base). Call it before the
+// Paxos group starts. If the summary reaches beyond the end of the local log, a crash has
+// interrupted Rebuilder.RepositionLog. Recover then finishes that operation, so that the log begins
+// where the summary ends.
 func (s BaseStore) Recover() (journal.Base, error) {
 	b, err := s.read()
 	if err != nil || b.Next <= 1 {

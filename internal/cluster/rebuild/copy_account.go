@@ -24,9 +24,9 @@ const (
 	// automatically within this time.
 	lockAfter = 2 * time.Minute
 	// abandonedAfter is how long all connections of a clone may be idle before the donor closes
-	// them. Without this limit, mysqld would wait for a frozen recipient until wait_timeout, and
-	// serve no other clone meanwhile. The limit cannot apply to each connection separately, because
-	// the connection for acknowledgments is idle while files are transferred.
+	// them. Without this limit, the donor's mysqld would wait for a hung recipient until
+	// wait_timeout, and serve no other clone meanwhile. The limit cannot apply to each connection
+	// separately, because the connection for acknowledgments is idle while files are transferred.
 	abandonedAfter = 30 * time.Minute
 	// lockCheckInterval is the interval between checks of whether to lock the account.
 	lockCheckInterval = 5 * time.Second

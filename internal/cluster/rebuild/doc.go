@@ -1,5 +1,6 @@
-// Package rebuild recovers a node that cannot catch up from its own log. It repositions the log
-// after the server's data, or clones another member. It also serves as the donor for other members.
+// Package rebuild recovers a node that cannot catch up from its own log. It either makes the local
+// log restart after the last transaction that the server has executed, or clones another member. It
+// also serves as the donor for other members.
 //
 // Package decide determines when each of these happens. New data from any source is unverified
 // until all its rows have been compared with the master's; see package consistency. Until then, the
@@ -12,8 +13,7 @@
 // Invariants:
 //
 //   - The node's own data is kept until a complete clone exists next to it.
-//   - The journal's state at a log position (journal.Base) is durable before the log is trimmed to
-//     that position.
+//   - Log entries are trimmed only after their summary (journal.Base) is durable.
 //   - All clones from one donor together are limited to copy.rate, and to less while commit latency
 //     is elevated.
 package rebuild

@@ -95,9 +95,9 @@ const (
 	donorPollInterval = 500 * time.Millisecond
 )
 
-// failed counts one failure against a donor whose clone did not complete. Its counterpart,
-// donors.refused, is for a clone that completed but failed verification. That counts as
-// maxDonorFailures failures, so that other donors are preferred for a while.
+// failed counts one failure against a donor whose clone did not complete. The method refused is for
+// a clone that completed but failed verification. It counts maxDonorFailures failures at once, so
+// that other donors are preferred for a while.
 func (d *donors) failed(id paxos.NodeID, now time.Time)  { d.count(id, 1, now) }
 func (d *donors) refused(id paxos.NodeID, now time.Time) { d.count(id, maxDonorFailures, now) }
 

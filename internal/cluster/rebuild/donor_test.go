@@ -9,7 +9,7 @@ import (
 
 // The preferred donor is the follower with the least lag. The master is used only if no follower is
 // available, and a donor that recently failed has lower priority.
-func TestChooseDonorPrefersLeastLaggedFollower(t *testing.T) {
+func TestLeastLaggedFollowerIsPreferredAsDonor(t *testing.T) {
 	master := offer{Node: 1, Master: true, Version: "8.4.1"}
 	near := offer{Node: 2, Behind: 1, Version: "8.4.2"}
 	far := offer{Node: 3, Behind: 9, Version: "8.4.1"}

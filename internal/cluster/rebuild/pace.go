@@ -14,8 +14,8 @@ import (
 // the clone.
 const (
 	paceInterval = time.Second
-	// paceBurst is the burst allowance. After a pause, a clone may send at once as much data as the
-	// rate limit allows in this duration.
+	// paceBurst limits the burst after a pause: a clone may send at once as much data as its rate
+	// limit allows in this duration.
 	paceBurst = 50 * time.Millisecond
 	// These constants define a clone's transfer rate as fractions of the setting copy.rate. The
 	// rate starts at 1/paceInitial, and grows in steps of 1/paceStep while commits are fast. It

@@ -103,10 +103,10 @@ type replayProgress struct {
 	why       string
 }
 
-// note records the progress of replaying the log. Its arguments are the data generation, the number
-// of bytes that remain to be applied, and the byte offset reached. The offset must have the same
-// origin in every call. The result is true if it is time to check again whether cloning would be
-// faster.
+// note records the progress of replaying the log into the given data generation (see State.Data).
+// The parameter left is the number of bytes that remain to be applied. The parameter passed is the
+// byte offset reached, and must have the same origin in every call. The result is true if it is
+// time to check again whether cloning would be faster.
 func (f *replayProgress) note(data int, left, passed int64, now time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -108,8 +108,8 @@ func (p *verifier) done() (rows uint64, skipped []string) {
 }
 
 // abandonIfObsolete ends a running verification that no longer applies to the node's data, and
-// reports whether it did. A verification is obsolete if the data has been accepted without it, as in
-// a promotion, or if the data is being replaced or has been replaced.
+// reports whether it did. That is the case if the data no longer needs verification, for example
+// because the node has become the master, or if a replacement of the data has started.
 func (p *verifier) abandonIfObsolete(n State) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
