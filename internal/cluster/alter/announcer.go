@@ -17,8 +17,8 @@ const (
 	// pollInterval is the interval at which the master polls for running ALTER TABLE statements. A
 	// statement is announced if it appears in two consecutive polls.
 	pollInterval = 250 * time.Millisecond
-	// repeatEvery is the interval at which the master repeats its notice about a running statement,
-	// so that restarted followers also receive the notice.
+	// repeatEvery is the interval at which the master announces a running ALTER TABLE again, so
+	// that followers that have restarted in the meantime also learn of it.
 	repeatEvery = 5 * time.Second
 )
 
@@ -30,9 +30,9 @@ type Announcer struct {
 	Active func() bool
 	// Place appends a notice of kind entry.Alter to the log, and returns when it is chosen.
 	Place func(ctx context.Context, text []byte) error
-	// Refuses, if not nil, is called before a statement is announced. It returns an error to
-	// prevent the announcement. Followers then start the statement only after the master has
-	// committed it.
+	// Refuses, if not nil, is called before a statement is announced, and can prevent the
+	// announcement by returning an error. Followers then receive the statement through ordinary
+	// replication, after the master has committed it.
 	Refuses func(ctx context.Context, l sqladmin.TableLock, text string) error
 	Logger  *slog.Logger
 
@@ -68,8 +68,8 @@ func (a *Announcer) poll(ctx context.Context) error {
 	locks, err := a.Server.Locks(ctx)
 	if c := a.current; c != nil && (!a.Active() || err == nil && !stillHeld(locks, c.lock)) {
 		// Tell the followers that the statement has ended. Losing this message is harmless: the
-		// master no longer repeats its announcement of the statement, so the followers roll their
-		// copies back after a timeout.
+		// master no longer repeats its announcement of the statement, so the followers roll back
+		// their own execution of it after a timeout.
 		a.current = nil
 		return a.place(ctx, notice{ID: c.notice.ID, Ended: true})
 	}

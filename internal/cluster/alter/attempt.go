@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	// slowPoll is the normal interval at which a running statement is checked. fastPoll is used
-	// instead while replication is waiting for the agent.
+	// slowPoll is the normal interval at which a follower checks on its ALTER TABLE. The shorter
+	// fastPoll is used while the statement, or replication behind it, waits for the agent's next
+	// step.
 	slowPoll = 100 * time.Millisecond
 	fastPoll = 10 * time.Millisecond
 )
@@ -50,9 +51,9 @@ func newAttempt(f *Follower, n notice, p plan, start *gtid.Set) *attempt {
 	return a
 }
 
-// choose records that the master has committed the ALTER TABLE under GTID g. The second argument
-// holds the transactions that precede g in the log. The follower must apply them before it commits
-// its own ALTER TABLE, unless the order cannot affect the result. The caller holds f.mu.
+// choose records that the master has committed the ALTER TABLE under GTID g. The set before holds
+// the transactions that precede g in the log. The follower must apply those transactions before it
+// commits its own ALTER TABLE, unless the order cannot affect the result. The caller holds f.mu.
 func (a *attempt) choose(g gtid.GTID, before *gtid.Set) {
 	a.chosen = g
 	if !a.plan.commutes {
@@ -60,9 +61,9 @@ func (a *attempt) choose(g gtid.GTID, before *gtid.Set) {
 	}
 }
 
-// observe returns the part of the ALTER TABLE's state that depends on the log; the other fields of
-// the result are left zero. It also returns the GTID under which the master committed the
-// statement, or zero if that commit is not in the log yet.
+// observe returns a view in which only the fields commutes, chosen, inOrder and silent are set. It
+// also returns the GTID under which the master committed the ALTER TABLE, or zero if that commit is
+// not in the log yet.
 func (a *attempt) observe(executed *gtid.Set) (view, gtid.GTID) {
 	a.f.mu.Lock()
 	defer a.f.mu.Unlock()
@@ -107,10 +108,10 @@ func (a *attempt) cause(err error) error {
 	return err
 }
 
-// prepare waits until the server has executed all transactions that precede the master's notice in
-// the log. It then allocates the marker: the local GTID under which the statement will commit. If
-// the server already committed the statement before a crash, prepare keeps waiting until the
-// attempt is abandoned, so that the statement does not run twice.
+// prepare waits until the server has executed every transaction that precedes the master's
+// announcement of the ALTER TABLE in the log. It then returns a new marker: the local GTID under
+// which the statement will commit. If the server already committed the statement before a crash,
+// prepare keeps waiting until the attempt is abandoned, so that the statement does not run twice.
 func (a *attempt) prepare() (gtid.GTID, error) {
 	for interval := fastPoll; ; interval = min(2*interval, slowPoll) {
 		executed, err := a.f.o.Executed(a.ctx)
@@ -127,8 +128,8 @@ func (a *attempt) prepare() (gtid.GTID, error) {
 	}
 }
 
-// hold starts the statement as soon as the server permits. The statement then does its work, but is
-// prevented from committing.
+// hold starts the ALTER TABLE on the local server, retrying while the server is busy. The statement
+// does its work, but cannot commit until the caller releases the returned HeldAlter.
 func (a *attempt) hold(src sqladmin.Source) (*sqladmin.HeldAlter, error) {
 	for interval := time.Duration(0); ; interval = slowPoll {
 		if err := a.pause(interval); err != nil {

@@ -6,17 +6,17 @@ import (
 )
 
 const (
-	// blockLimit detects a deadlock between the follower's ALTER TABLE and the replication applier.
-	// It applies while the ALTER TABLE cannot commit until the applier has made progress. If the
-	// applier waits for a lock for longer than this, the ALTER TABLE probably holds that lock, and
-	// is rolled back.
+	// blockLimit is the timeout for a deadlock in which the follower's ALTER TABLE waits for the
+	// applier to execute earlier transactions, while the applier waits for a lock. After this time,
+	// the ALTER TABLE is assumed to hold that lock, and is rolled back.
 	blockLimit = 2 * time.Second
 	// commitLimit is a deadlock timeout that applies after the ALTER TABLE has been allowed to
 	// commit. If both the ALTER TABLE and replication wait for locks for this long, the ALTER TABLE
 	// is rolled back. A prepared XA transaction can cause such a deadlock.
 	commitLimit = 5 * time.Second
-	// silenceLimit is how long a follower keeps running a statement without a new notice from the
-	// master, which normally repeats its notice periodically.
+	// silenceLimit is how long a follower keeps running an ALTER TABLE after the master last
+	// announced it. While the statement runs on the master, the announcement is repeated every
+	// repeatEvery.
 	silenceLimit = 6 * repeatEvery
 )
 

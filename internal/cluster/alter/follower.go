@@ -18,8 +18,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// recentStatements is how many statements from the log are remembered. A follower uses them to
-// recognize a late notice: a notice that enters the log after the statement that it announces.
+// recentStatements is how many of the latest SQL statements in the log a follower remembers. The
+// master's announcement of an ALTER TABLE can enter the log after the statement has committed. The
+// follower then finds the statement among these, and ignores the announcement.
 const recentStatements = 256
 
 // Options configures a Follower.
@@ -104,8 +105,9 @@ func (f *Follower) newest() *attempt {
 	return f.current
 }
 
-// abandon cancels the announced statement, unless the master has already committed the statement to
-// the log. The caller holds f.mu.
+// abandon cancels this follower's execution of the announced ALTER TABLE. An execution that is
+// already running continues if the master's commit of the statement is in the log. The caller holds
+// f.mu.
 func (f *Follower) abandon(reason error) {
 	f.dropPending(reason)
 	if f.current != nil && f.current.chosen == (gtid.GTID{}) {
@@ -219,8 +221,9 @@ func (f *Follower) Markers() *gtid.Set {
 	return set
 }
 
-// Settle waits until the server's data can safely be copied. It also prevents the Follower from
-// starting statements, until the caller calls the returned function.
+// Settle waits until the server's data can safely be cloned or backed up; see Unsettled. It also
+// keeps the Follower from starting another ALTER TABLE until the caller calls the returned
+// function.
 func (f *Follower) Settle(ctx context.Context) (end func(), err error) {
 	end = f.o.Server.Alters.Exclude()
 	if err := retry.Until(ctx, slowPoll, func() bool { return !f.Unsettled(ctx) }); err != nil {

@@ -60,8 +60,8 @@ func (m *markers) allocate(server gtid.UUID, used *gtid.Set) (gtid.GTID, error) 
 	for used.Contains(marker) {
 		marker.GNO++
 	}
-	// Remove any stored pair with the same marker. Such a pair is left over from a statement that
-	// was allowed to commit, but did not commit. Also remove old pairs beyond keptMarkers.
+	// The new marker may still be stored for an earlier statement that was allowed to commit, but
+	// failed. Remove that mapping, and also the oldest mappings beyond keptMarkers.
 	return marker, m.update(func(of map[gtid.GTID]gtid.GTID) {
 		maps.DeleteFunc(of, func(_, old gtid.GTID) bool {
 			return old == marker || len(of) >= keptMarkers && (old.UUID != marker.UUID || old.GNO <= marker.GNO-keptMarkers)

@@ -24,8 +24,9 @@ type notice struct {
 
 	Schema string `json:"schema,omitempty"`
 	Table  string `json:"table,omitempty"`
-	// InPlace is true if the statement uses the in-place algorithm. That algorithm takes an
-	// exclusive lock twice, and the master has seen the statement running between those two locks.
+	// InPlace is true if the statement runs with ALGORITHM=INPLACE. That algorithm takes an
+	// exclusive metadata lock twice: to prepare and to commit. The master sets InPlace when it sees
+	// the statement running between the two.
 	InPlace bool `json:"in_place,omitempty"`
 	// BlocksWrites means that the table's rows cannot change until the statement ends.
 	BlocksWrites bool                  `json:"blocks_writes,omitempty"`

@@ -25,8 +25,8 @@ type plan struct {
 	passPreparation bool
 	// commutes is true if the ALTER TABLE may commit before row changes that precede it in the log.
 	// This matters if a follower finishes the statement's work before the master does. The
-	// statement then waits for its exclusive lock, and that pending lock request blocks the
-	// applier. The earlier row changes can therefore be applied only after the statement has
+	// statement then waits for its exclusive metadata lock, and the pending lock request blocks the
+	// applier. The applier therefore cannot apply the earlier row changes until the statement has
 	// committed or rolled back.
 	commutes bool
 }
@@ -56,10 +56,11 @@ func planOf(n notice) (plan, error) {
 	}
 	p := plan{passPreparation: n.InPlace}
 	if n.BlocksWrites {
-		// Decide whether the ALTER TABLE may commit before earlier row changes. It blocks writes to
-		// its own table, so concurrent transactions change only other tables. Only foreign keys can
-		// connect those tables to this one. If foreign key checks are on, the statement cannot
-		// change referenced values, and the order of the commits makes no difference.
+		// Decide whether the ALTER TABLE may commit before earlier row changes. On the master, the
+		// statement blocks writes to its own table, so concurrent transactions change only other
+		// tables. Only foreign keys can connect those tables to this one. If foreign key checks are
+		// on, the statement cannot change referenced values, and the order of the commits makes no
+		// difference.
 		p.commutes = n.Statement.ForeignKeyChecks && !has("foreign", "references", "constraint", "rename")
 	} else {
 		p.commutes = !slices.ContainsFunc(d.Clauses, func(c ddl.Clause) bool { return !keepsRows(c) })
