@@ -108,9 +108,9 @@ func (e *estimator) measureRate(o observation) (rate float64, live bool) {
 	return e.small.rate(), true
 }
 
-// follow returns the state of the current transaction, and an estimate of its remaining time. The
-// estimate is based on measured progress if possible, and otherwise on how long the transaction
-// took on the master.
+// follow returns the progress of the transaction that the applier is executing, and an estimate of
+// its remaining time. The estimate is based on measured progress if possible, and otherwise on how
+// long the transaction took on the master.
 func (e *estimator) follow(o observation) (api.Operation, api.Estimate) {
 	if e.current != o.current.gtid || o.lock != "" && o.completed == 0 {
 		e.current, e.since, e.work = o.current.gtid, o.at, meter{}

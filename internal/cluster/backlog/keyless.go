@@ -18,8 +18,8 @@ const (
 	largeTable = 10_000
 	maxNamed   = 10
 	// keylessPeriod is the minimum pause between two runs of the query that finds tables without a
-	// key. To limit its load, a slow query gets a longer pause: keylessDuty times its duration, up
-	// to maxKeylessPause. The duration used is the shorter of the last two runs.
+	// key. To limit the load on the server, a slow query gets a longer pause: keylessDuty times the
+	// shorter of its last two run times, up to maxKeylessPause.
 	keylessPeriod   = 5 * time.Second
 	keylessDuty     = 500
 	maxKeylessPause = time.Minute

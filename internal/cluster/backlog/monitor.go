@@ -143,9 +143,9 @@ func (m *Monitor) measure(ctx context.Context, s State) (r Report, err error) {
 	return r, nil
 }
 
-// readCommittedAlter adds a concurrent ALTER TABLE to the observation, once the master has
-// committed the statement. The statement is then part of the backlog, because ordinary replication
-// waits for it to finish.
+// readCommittedAlter records in o the progress and lock waits of an ALTER TABLE that this follower
+// started early, and that the master has now committed. The statement is part of the backlog from
+// then on, because ordinary replication waits for it to finish.
 func (m *Monitor) readCommittedAlter(ctx context.Context, o *observation, alter sqladmin.Applier) error {
 	if !alter.WaitsForLock {
 		o.completed, o.total, o.began = alter.Completed, alter.Estimated, m.alterSince
@@ -178,9 +178,9 @@ func (m *Monitor) readLog(ctx context.Context, s State) (o observation, err erro
 	defer cancel()
 	o = observation{executed: s.Executed.Count(), pending: s.Pending}
 	// The applier counts as stalled if it has made no progress since the previous measurement. At
-	// the first measurement of a backlog, there is no previous one. The applier then counts as
-	// stalled if only a few transactions are pending: the backlog has already lasted a while, so
-	// its first transaction must be slow.
+	// the first measurement of a backlog, it counts as stalled if only a few transactions are
+	// pending. Measuring starts only after the server has lagged for a while, so the first of those
+	// few transactions must be slow.
 	stalled := o.executed == m.executed || m.scanner == nil && o.pending <= fewTransactions
 	m.executed = o.executed
 	if m.scanner == nil {

@@ -21,11 +21,11 @@ const (
 	// sampleSize is how many bytes of a transaction are decoded to count its rows. For a larger
 	// transaction, the row count is extrapolated.
 	sampleSize = 64 << 20
-	// These thresholds define a long transaction. A transaction is long if it is larger than
-	// largeSize. A transaction that took at least longTime on the master is also long, provided
-	// that it is logged as an SQL statement or is larger than smallSize. The duration of a small
-	// row-based transaction is ignored, because the master spends most of that time waiting for the
-	// client.
+	// These thresholds define a long transaction: one that is expected to take a follower long to
+	// apply. Any transaction larger than largeSize is long. So is one that took at least longTime
+	// on the master, if it is logged as an SQL statement (DDL) or is larger than smallSize. The
+	// duration of a small row-based transaction is ignored, because the master spends most of that
+	// time waiting for the client.
 	largeSize = 8 << 20
 	smallSize = 1 << 20
 	longTime  = 2 * time.Second
