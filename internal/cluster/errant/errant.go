@@ -28,9 +28,9 @@ import (
 
 const (
 	// fileName is the file that stores the GTIDs of harmless errant transactions until the
-	// replicated log has those GTIDs. Whether a transaction is harmless can be read only from the
-	// server's binary log. That binary log may be deleted while the GTID remains in gtid_executed,
-	// so the finding must be saved.
+	// replicated log has those GTIDs. Only the server's binary log shows whether a transaction is
+	// harmless. The result must be saved, because the binary log may be deleted while the GTID
+	// remains in gtid_executed.
 	fileName = "errant.gtid"
 	// call is the RPC that asks the master to write empty transactions.
 	call = "errant" // takes a request, and returns nothing
@@ -55,9 +55,9 @@ type Options struct {
 	Server func() gtid.UUID
 	// Master reports whether the local server is the cluster's master.
 	Master func() bool
-	// Markers returns further GTIDs that count as harmless errant transactions, although the
-	// server's binary log does not show them. Their changes are not errant, because they belong to
-	// another transaction that is in the replicated log; see package alter.
+	// Markers returns the GTIDs under which this follower has committed an ALTER TABLE concurrently
+	// with the master; see package alter. These GTIDs count as harmless without a look at the
+	// binary log, because the replicated log has the same change under the master's GTID.
 	Markers func() *gtid.Set
 	Logger  *slog.Logger
 }
@@ -199,8 +199,8 @@ func (e *Keeper) onRequest(ctx context.Context, _ paxos.NodeID, req request) (pe
 	return peers.Nothing{}, e.o.Binlog.ExecuteEmpty(ctx, set)
 }
 
-// Without modifies held, a GTID set of the local server, by removing the harmless errant
-// transactions. These are missing from the log but have changed no data.
+// Without removes the harmless errant transactions from held, a GTID set of the local server. These
+// are the transactions that are missing from the replicated log but have changed no data.
 func (e *Keeper) Without(ctx context.Context, held *gtid.Set) {
 	if !e.o.Journal.Contains(held) {
 		held.Subtract(e.Harmless(ctx, held.Minus(e.o.Journal.Executed())))
