@@ -2,7 +2,7 @@
 // are sent to a replica. This saves most of the applier's CPU time.
 //
 // A batch carries the GTID of its last transaction, called its label. The batch also writes all its
-// GTIDs to a row of Table, so the data always records which transactions it contains. Window
+// GTIDs to a row of Table, so that these GTIDs commit atomically with the batch's changes. Window
 // divides transactions into batches and builds the batches. When a batch commits, the server adds
 // only the label to gtid_executed. Ledger tracks each batch until its other GTIDs have been added
 // too.

@@ -15,11 +15,11 @@ const (
 	// behindAfter is how long a batch may stay uncommitted before the applier is considered to be
 	// lagging.
 	behindAfter = 500 * time.Millisecond
-	// urgentFor extends the effect of Ledger.AddWaiter. For this long after a caller has stopped
-	// waiting for the replica, transactions are still sent without a batching delay.
+	// urgentFor is how long transactions are still sent without a batching delay after a caller has
+	// stopped waiting for the replica (see Ledger.AddWaiter).
 	urgentFor = 100 * time.Millisecond
-	// maxIdle limits how long the applier stays without work while Ledger.Pause holds back a
-	// backlog.
+	// maxIdle limits how long the applier stays idle while large batches wait for a pause to end
+	// (see Ledger.Pause).
 	maxIdle = 500 * time.Millisecond
 	// minHeld and maxSplit decide what happens to a batch while Ledger.Pause has disabled batching.
 	// A batch of fewer than minHeld transactions is always split, that is, its transactions are
@@ -59,9 +59,9 @@ type pending struct {
 // reused only after the server has stored that row's GTIDs in gtid_executed. After a crash, the
 // complete GTID set can therefore be recovered from Table.
 type Ledger struct {
-	// reading keeps the Executed method from returning a GTID set with gaps. That method queries
-	// the server's gtid_executed, and then adds the GTIDs of the batches in this ledger. It holds
-	// this lock in read mode during both steps, so that Ledger.stored is not cleared in between.
+	// reading prevents the Executed method from returning a GTID set with gaps. Executed first
+	// queries the server's gtid_executed, and then adds the GTIDs of the batches in this ledger. It
+	// holds a read lock during both steps, so that no batch is forgotten between them.
 	reading sync.RWMutex
 
 	mu      sync.Mutex
@@ -86,10 +86,10 @@ type Ledger struct {
 // begins or ends, or AddWaiter is called.
 func (l *Ledger) Changed() <-chan struct{} { return l.changed.Wait() }
 
-// Attach begins a new connection from the replica, and invalidates all earlier connections. The
-// argument is the set of GTIDs that the replica has executed or received. If the set contains the
-// label (last GTID) of a pending batch, Attach adds the batch's other GTIDs to the set. If the set
-// lacks the label, the replica has lost the batch, and Attach discards that batch.
+// Attach registers a new connection from the replica, and invalidates all earlier connections. The
+// argument is the set of GTIDs that the replica has executed or received. If this set contains the
+// label (last GTID) of a pending batch, Attach adds the batch's other GTIDs to the set. Otherwise
+// the replica has lost the batch, and Attach removes the batch from the ledger.
 func (l *Ledger) Attach(received *gtid.Set) Stream {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -157,9 +157,9 @@ func (l *Ledger) holdOrSplit(transactions uint64) error {
 	return ErrSuspended
 }
 
-// Executed reads the server's gtid_executed with the given function, and adds the GTIDs of
-// committed batches. It returns all transactions that the server's data contains, and the subset
-// that is still missing from gtid_executed.
+// Executed calls query to read the server's gtid_executed, and adds the other GTIDs of each
+// committed batch. It returns the GTIDs of all committed transactions, and the subset that is still
+// missing from gtid_executed.
 func (l *Ledger) Executed(query func() (*gtid.Set, error)) (all, missing *gtid.Set, err error) {
 	l.reading.RLock()
 	defer l.reading.RUnlock()
@@ -196,9 +196,9 @@ func (l *Ledger) Stored(executed *gtid.Set) {
 	}
 }
 
-// Next selects the pending batch that the caller should wait for, and returns its label (last
-// GTID). Once that batch has committed, the caller should add the missing GTIDs to gtid_executed.
-// Next returns false if no batch is pending.
+// Next returns the label (last GTID) of a pending batch. The caller should wait until the replica
+// has committed this batch, and then add the GTIDs of all committed batches to gtid_executed. Next
+// returns false if no batch is pending.
 func (l *Ledger) Next() (label gtid.GTID, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -241,10 +241,10 @@ func (l *Ledger) Suspend() (resume func()) {
 	return l.increment(&l.suspended)
 }
 
-// Pause disables batching for a fraction of a second, until the caller resumes it. Unlike Suspend,
-// it makes a backlog of transactions wait instead of sending them one by one, which could occupy
-// the applier for many seconds. If overlapping pauses last longer than maxIdle, the backlog is sent
-// one by one anyway.
+// Pause disables batching until resume is called, which should be within a fraction of a second.
+// Large batches wait meanwhile, because applying a backlog one transaction at a time could take
+// many seconds. If overlapping pauses leave the applier idle for maxIdle, the waiting transactions
+// are sent one by one anyway.
 func (l *Ledger) Pause() (resume func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -290,17 +290,17 @@ func (l *Ledger) Failed() bool {
 	return l.failed != nil
 }
 
-// Serialize makes the applier run each batch alone, without any concurrent transaction, for the
-// duration d. It is meant for when the applier's workers have deadlocked.
+// Serialize makes the applier run each batch without any concurrent transaction, for the duration
+// d. Call it after the applier's worker threads have deadlocked.
 func (l *Ledger) Serialize(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.serialUntil = time.Now().Add(d)
 }
 
-// AddWaiter records that the caller is waiting for the replica, until the returned function is
-// called. Meanwhile, accumulated transactions are sent to the replica immediately, and a batch's
-// GTIDs are added to gtid_executed as soon as the batch commits.
+// AddWaiter records that the caller is waiting for the replica to apply transactions. Until done is
+// called, transactions are sent to the replica without a batching delay, and a batch's GTIDs are
+// added to gtid_executed as soon as the batch commits.
 func (l *Ledger) AddWaiter() (done func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -317,9 +317,10 @@ func (l *Ledger) AddWaiter() (done func()) {
 
 func (l *Ledger) urgent() bool { return l.waiters > 0 || time.Now().Before(l.urgentUntil) }
 
-// WaiterArrived tells a caller that accumulates transactions for a batch when to stop waiting for
-// more. It returns nil if the caller should send its transactions to the replica now. Otherwise it
-// returns a channel that is closed when someone begins to wait for the replica; see AddWaiter.
+// WaiterArrived tells the sender of transactions when to stop collecting them for a batch. It
+// returns nil if they should be sent to the replica now. Otherwise it returns a channel that is
+// closed by the next call of AddWaiter, that is, when another goroutine begins to wait for the
+// replica.
 func (l *Ledger) WaiterArrived() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -37,7 +37,7 @@ func TestExecutedGTIDSetHasNoGapsDuringConcurrentUpdate(t *testing.T) {
 	}
 }
 
-func TestSlotsOfPendingBatchesAreNotReused(t *testing.T) {
+func TestTableRowsOfPendingBatchesAreNotReused(t *testing.T) {
 	var l Ledger
 	old := l.Attach(&gtid.Set{})
 	for i := range int64(slots) {

@@ -11,9 +11,9 @@ const (
 	maxTransactions = 256
 	maxBytes        = 512 << 10
 	// minTransactions is the smallest number of transactions worth batching. Each batch has a cost,
-	// because its GTIDs must be added to gtid_executed later. minUrgent is the minimum while a
-	// caller is waiting for the replica. It is higher, because gtid_executed is then updated after
-	// every batch.
+	// because its GTIDs must be added to gtid_executed later. minUrgent replaces this minimum while
+	// a caller is waiting for the replica to apply transactions. minUrgent is higher, because
+	// gtid_executed is then updated after every batch.
 	minTransactions = 4
 	minUrgent       = 16
 )
@@ -43,9 +43,10 @@ type Applier struct {
 type unit struct{ from, to int }
 
 // plan divides transactions into units (batches or single transactions). Large batches need the
-// least CPU time, but are more likely to depend on each other. If the applier needs parallelism,
-// plan therefore estimates the apply time for several batch sizes, and picks a smaller size only if
-// it is clearly faster. The result can consist entirely of single transactions.
+// least CPU time, but are more likely to depend on each other, which prevents parallel apply. If
+// the applier is lagging or reads from disk, plan therefore estimates the apply time for several
+// batch sizes, and picks a smaller size only if that saves more than 20%. The result can consist
+// entirely of single transactions.
 func plan(txns []transaction, a Applier) []unit {
 	minSize := minTransactions
 	if a.Urgent {

@@ -6,8 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// chain returns n transactions. Each depends on the transaction that precedes it by the given
-// distance.
+// chain returns n transactions, in which transaction i depends on transaction i-distance.
 func chain(n int, distance int64) []transaction {
 	txns := make([]transaction, n)
 	for i := range txns {
