@@ -94,8 +94,8 @@ func AppendPreviousGTIDs(b []byte, set []byte, serverID uint32, now time.Time, p
 //
 //	magic | format description, in use | previous GTIDs, empty     (158 bytes)
 //
-// The server then takes its GTID set only from the storage engine. The first argument is
-// @@version, and is truncated to 49 bytes.
+// A server that starts with this file takes its GTID set only from the storage engine. The
+// parameter serverVersion is @@version, and is truncated to 49 bytes.
 func RestartFile(serverVersion string, serverID uint32, now time.Time) []byte {
 	b := make([]byte, 0, 160)
 	b = append(b, magic...)
@@ -115,11 +115,11 @@ func (x XAID) String() string {
 	return fmt.Sprintf("X'%x',X'%x',%d", x.Global, x.Branch, uint32(x.Format))
 }
 
-// PreparedFile returns the contents of a binary log file that controls crash recovery. A server
-// that starts with this file keeps the given XA transactions, which are prepared in its storage
-// engine, and rolls back all other prepared transactions. It then treats the kept transactions as
-// its own, and writes their XA COMMIT or XA ROLLBACK to its binary log. The parameter executed is
-// the server's GTID set.
+// PreparedFile returns the contents of a binary log file that makes crash recovery keep the given
+// XA transactions, which must be prepared in the storage engine. A server that starts with this
+// file rolls back all other prepared transactions. It treats the kept transactions as if they had
+// been prepared locally, and later writes their XA COMMIT or XA ROLLBACK to its binary log. The
+// parameter executed is the server's GTID set.
 //
 //	magic | format description, in use | previous GTIDs: executed
 //	for each: GTID | XA START | XA END | XA_PREPARE

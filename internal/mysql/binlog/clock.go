@@ -4,10 +4,10 @@ import "encoding/binary"
 
 // Clock renumbers the logical clock (last_committed and sequence_number) of a stream of
 // transactions. Replicas use these numbers to schedule parallel apply. A master restarts the
-// numbers at 1 in each binary log. A replica, however, receives consecutive binary logs as a single
-// log, even if they come from different masters. Without renumbering, MySQL 8.4 would stop at a
-// sequence number that does not increase (error 1755). Transactions from different logs would also
-// appear independent of each other.
+// numbers at 1 in each binary log file. A replica, however, receives consecutive binary logs as a
+// single log, even if they come from different masters. Without renumbering, MySQL 8.4 would stop
+// at a sequence number that does not increase (error 1755). Transactions from different logs would
+// also appear independent of each other.
 //
 // Clock also makes the replica apply a transaction serially if the transaction contains statements,
 // such as DDL. The master's logical clock can mark two statements as independent although both need
@@ -27,9 +27,10 @@ type Clock struct {
 	event   []byte // the last result of Write
 	barrier int64  // the replica's sequence number of the last serially applied transaction
 	merged  int64  // how many sequence numbers were eliminated by merging transactions into batches
-	// recent holds the transactions that were most recently passed to Write, so that dependencies
-	// on them can be renumbered. Older transactions need not be remembered: because of the Workers
-	// limit, a new transaction waits for them anyway.
+	// recent holds the sequence numbers of the transactions that were most recently passed to
+	// Write. They are needed to renumber the last_committed of later transactions. Older numbers
+	// are not needed: Workers limits concurrency, so a new transaction waits for those older
+	// transactions anyway.
 	recent  [64]written
 	written int
 }
@@ -41,8 +42,9 @@ type written struct {
 	number int64 // the sequence number that the replica sees
 }
 
-// Order is the position of a transaction in the stream. The zero value stands for a transaction
-// without a logical clock, which a replica applies serially.
+// Order holds a transaction's last_committed and sequence_number, in a numbering that continues
+// across binary log files. The zero value stands for a transaction without a logical clock, which a
+// replica applies serially.
 type Order struct {
 	After    int64 // sequence number of the newest transaction that must commit before this one starts
 	Sequence int64
@@ -120,14 +122,14 @@ func (c *Clock) Write(event []byte, serial bool, contained ...Order) []byte {
 	return c.event
 }
 
-// numberOf translates a last_committed value to the numbering that the replica sees, in which a
-// whole batch has only one sequence number. The parameter sequence is the value to translate, as
-// Read has returned it. The other parameters describe the batch or transaction that is being
-// written: first is the number that Read gave to its first transaction, and number is its sequence
-// number on the replica.
+// numberOf translates a last_committed value from the numbering of Read, which has one number per
+// original transaction, to the replica's numbering, which has one number per batch. The parameter
+// sequence is the value to translate. The other parameters identify the batch or transaction that
+// is being written: first is the number that Read gave to its first transaction, and number is its
+// sequence number on the replica.
 //
-// If the value refers to a transaction in the same batch, the dependencies on transactions before
-// the batch are unknown. The batch must then wait for all earlier transactions.
+// If last_committed refers to a transaction in the same batch, it does not show which transactions
+// before the batch must commit first. The batch then waits for all of them.
 func (c *Clock) numberOf(sequence, first, number int64) int64 {
 	if c.merged == 0 {
 		return sequence

@@ -42,8 +42,8 @@ func TestSequenceNumbersIncreaseAcrossLogs(t *testing.T) {
 			{1, numbers{2, 3}, numbers{16, 17}},
 			{1, numbers{0, 1}, numbers{17, 18}},
 		},
-		// An earlier master becomes the master again. Its sequence numbers increase, but do not account for the
-		// other master's transactions.
+		// Server 1 becomes the master again. Its sequence numbers continue to increase, but do not
+		// account for the transactions that server 2 has committed in between.
 		"an earlier master returns": {
 			{1, numbers{12, 14}, numbers{12, 14}},
 			{2, numbers{0, 1}, numbers{14, 15}},

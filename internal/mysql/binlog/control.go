@@ -53,9 +53,9 @@ func AppendRotate(b []byte, file string, position uint64, serverID uint32) []byt
 	return seal(b, start, 0)
 }
 
-// AppendHeartbeat appends the heartbeat event that an idle source sends. The event holds the
-// replica's current file and position. The position must fit in 32 bits, and must not be lower than
-// the position that the replica has reached. If the replica requested version 2 heartbeats, use
+// AppendHeartbeat appends the heartbeat event that an idle source sends. The event holds the binary
+// log file name and position up to which the replica has received events. The position must fit in
+// 32 bits, and must not move backward. If the replica requested version 2 heartbeats, use
 // AppendHeartbeatV2 instead.
 func AppendHeartbeat(b []byte, file string, position uint32, serverID uint32) []byte {
 	h := Header{Type: Heartbeat, ServerID: serverID, LogPos: position}

@@ -178,10 +178,10 @@ func taggedField(b []byte, field uint64) (number []byte, ok bool) {
 	return nil, false
 }
 
-// appendTaggedWithLength appends a copy of a tagged GTID event with an updated transaction length,
-// given the size of the transaction's other events. Two fields change: the size of the message and
-// the transaction length. Each of these values includes the size of its own variable-length
-// encoding.
+// appendTaggedWithLength appends a copy of a tagged GTID event with an updated transaction length.
+// The parameter rest is the size of the transaction's other events. Two fields change: the
+// transaction length, and the size of the event's body. Each of these values includes the size of
+// its own variable-length encoding.
 func appendTaggedWithLength(b []byte, event Event, rest int) ([]byte, bool) {
 	body := event.Body()
 	r := serialReader{b: body}

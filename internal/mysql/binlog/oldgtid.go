@@ -6,9 +6,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// ParseOldGTID parses a complete event of type GTID or AnonymousGTID. Unlike ParseGTID, it accepts
-// events from MySQL 5.7, which have neither a transaction length nor a commit time; Length is then
-// 0. For an anonymous transaction, the GTID is zero.
+// ParseOldGTID parses a complete event of type GTID or AnonymousGTID from MySQL 5.7 or later.
+// Events from MySQL 5.7 have neither a transaction length nor a commit time, so Length is 0 for
+// them. For an anonymous transaction, the GTID is zero.
 func ParseOldGTID(event []byte) (Transaction, error) {
 	b, err := body(event, GTID, AnonymousGTID)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 // The offsets of the server ID and of the end position in an event header.
 const serverIDAt, posAt = 5, 13
 
-// SetLogPos sets the end position in an event's header, and returns the value to XOR into the
-// event's CRC32. It does not need the event's body. The checksum is adjusted rather than
+// SetLogPos sets the end position (end_log_pos) in an event's header, and returns the value to XOR
+// into the event's CRC32. It does not need the event's body. The checksum is adjusted rather than
 // recomputed, so corruption in the body remains detectable.
 func SetLogPos(head []byte, pos uint32) (checksum uint32) { return setField(head, posAt, pos) }
 

@@ -13,10 +13,10 @@ func (s *Splitter) Inside() bool { return s.left > 0 || s.nhead > 0 }
 // Left returns the number of remaining bytes of the current event.
 func (s *Splitter) Left() uint32 { return s.left }
 
-// Split processes the next chunk of the stream. For each event, it passes the header to the first
-// callback, which may modify the header's bytes. It then passes the rest of the event to the second
-// callback, in one or more pieces. The Left method accounts for a piece only after the second
-// callback has returned.
+// Split processes the next chunk of the stream. For each event, it passes the header to the begin
+// callback, which may modify the header's bytes. It then passes the rest of the event to the body
+// callback, in one or more pieces. While the body callback runs, the result of Left still includes
+// the current piece.
 func (s *Splitter) Split(b []byte, begin func(h Header, head []byte) error, body func([]byte) error) error {
 	for len(b) > 0 {
 		if s.left > 0 {

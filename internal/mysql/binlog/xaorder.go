@@ -13,9 +13,11 @@ import (
 // corresponds to a binary log file of about 200 MiB.
 const maxRecoveryEntries = 1 << 18
 
-// recoveryOrder orders XA identifiers, and adds placeholder identifiers, to work around a bug in
-// MySQL's crash recovery. Recovery inserts the identifiers into a red-black tree, and rolls back
-// any transaction that it cannot find in that tree afterward.
+// recoveryOrder works around a bug that makes MySQL's crash recovery roll back prepared XA
+// transactions. It returns the XA identifiers, mixed with placeholder identifiers, in the order in
+// which a binary log file must list them. Recovery inserts the identifiers from that file into a
+// red-black tree, and rolls back any prepared transaction that it cannot find in the tree
+// afterward.
 //
 // In MySQL 8.0.29 to 9.7, the tree's comparison is not a strict weak ordering: x is less than y if
 // x has a lower format ID or lower data (gtrid and bqual). For example, if x has the lower format
@@ -24,10 +26,11 @@ const maxRecoveryEntries = 1 << 18
 // between an identifier and a placeholder, because a placeholder's data is higher than all real
 // data, and grows with the format ID.
 //
-// The result shapes the tree so that identifiers with different format IDs are never compared. It
-// describes a perfect binary tree with one subtree for each format ID. The root and right half of
-// each subtree are placeholders. All nodes above the subtrees are placeholders too. The nodes are
-// listed level by level, because inserting a perfect tree in that order causes no rotation.
+// The returned order shapes the tree so that real identifiers with different format IDs are never
+// compared. The result is a perfect binary tree with one subtree for each format ID. The root and
+// right half of each subtree are placeholders. All nodes above the subtrees are placeholders too.
+// The nodes are listed level by level, because inserting a perfect tree in that order causes no
+// rotation.
 func recoveryOrder(ids []XAID) ([]XAID, error) {
 	byFormat, largest := map[int32][]XAID{}, 0
 	for _, x := range ids {
