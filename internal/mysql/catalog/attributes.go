@@ -57,8 +57,8 @@ func (s TableStatus) Exists() bool { return s.Type != "" }
 // IsInnoDB reports whether the table's storage engine is InnoDB.
 func (s TableStatus) IsInnoDB() bool { return strings.EqualFold(s.Engine, "InnoDB") }
 
-// Statuses describes tables and views, sorted by name. Unlike List, it may open the tables, and so
-// wait for their metadata locks.
+// Statuses describes tables and views, sorted by name. The server may open the tables to answer the
+// query, so Statuses can wait for metadata locks. Use List if only the names are needed.
 func Statuses(ctx context.Context, q table.Queryer, scope Scope) ([]TableStatus, error) {
 	where, args := scope.where("table_schema", "table_name")
 	rows, err := table.Strings(ctx, q, `SELECT table_schema, table_name, table_type, engine, create_options, table_comment,
@@ -108,8 +108,8 @@ func StatusOf(ctx context.Context, q table.Queryer, name table.Name) (TableStatu
 	return found[0], nil
 }
 
-// EventStatus is an event with its status: ENABLED, DISABLED, or on a replica SLAVESIDE_DISABLED or
-// REPLICA_SIDE_DISABLED.
+// EventStatus is a scheduled event with its status: ENABLED, DISABLED, or on a replica
+// SLAVESIDE_DISABLED or REPLICA_SIDE_DISABLED.
 type EventStatus struct{ Schema, Name, Status string }
 
 // Events lists the scheduled events in a scope, sorted by name.

@@ -5,8 +5,8 @@
 // It reads MySQL 5.7 and later, with the privileges of an ordinary account. The server hides the
 // objects on which the account has no privileges.
 //
-// A stored program or view depends on the session that created it: on its SQL mode, character sets
-// and time zone. An Object holds these settings, and Object.Statements restores them.
+// A stored program or view depends on the SQL mode, character sets and time zone of the session
+// that created it. An Object holds these settings, and Object.Statements restores them.
 package catalog
 
 import (

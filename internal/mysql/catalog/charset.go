@@ -18,8 +18,9 @@ var ErrUnrepresentable = errors.New("cannot represent")
 var errSyntax = fmt.Errorf("%w: the definition has unexpected syntax", table.ErrInexact)
 
 // program is the output of SHOW CREATE for a stored program, split into parts because it mixes two
-// character sets. The server generates the head and the characteristics in UTF-8. The parameters
-// and the body are in the character set in which the client sent them.
+// character sets. The server generates the head (CREATE, the definer and usually the name) and the
+// characteristics (such as RETURNS and COMMENT) in UTF-8. The parameters and the body are in the
+// character set in which the client sent them.
 type program struct{ head, parameters, characteristics, body string }
 
 // encodeProgram returns the whole text of a stored program in the client's character set.
@@ -48,9 +49,9 @@ var routineCharacteristics = regexp.MustCompile(`^.*\n(?: {4}.*\n)*`)
 
 // splitProgram splits the CREATE statement of a stored program into its head, parameters,
 // characteristics and body, because the server prints these parts in different character sets. The
-// parameter hasDictionary is false for MySQL 5.7, which has no data dictionary. That version also
-// uses the client's character set for the head of a routine, and for everything in a trigger except
-// the definer.
+// parameter hasDictionary is false for MySQL 5.7, which has no data dictionary. MySQL 5.7 also
+// prints the head of a routine, and all of a trigger except its definer, in the client's character
+// set.
 func (o Object) splitProgram(hasDictionary bool) (p program, ok bool) {
 	text, isRoutine := o.Text, o.Kind == Function || o.Kind == Procedure
 	headMode, clientHead := o.Mode(), isRoutine && !hasDictionary

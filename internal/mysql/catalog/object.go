@@ -35,8 +35,8 @@ func IsDropped(err error) bool {
 		wire.HasCode(err, unknownSchema, wire.CodeNoSuchTable, unknownRoutine, unknownTrigger, unknownEvent)
 }
 
-// IsExpired reports whether the server has rejected CREATE EVENT or ALTER EVENT because the event's
-// time has passed.
+// IsExpired reports whether the server has rejected CREATE EVENT or ALTER EVENT because the event
+// is scheduled entirely in the past.
 func IsExpired(err error) bool { return wire.HasCode(err, 1544, 1588, 1589) }
 
 // Read returns the definition of an object. The object's kind must be listed in Contents. Read uses
@@ -89,8 +89,9 @@ func (o Object) Tokens() sqltext.Tokens { return sqltext.Tokenize(o.Text, o.Mode
 // statements change the session's default schema, SQL mode and time zone, and leave its character
 // set at utf8mb4. If a statement fails, the session must be discarded.
 //
-// The statements do not restore SchemaCollation, because that would require ALTER DATABASE. The
-// arguments are additional statements, which are placed just before the CREATE.
+// The statements do not restore the schema's default collation (SchemaCollation), because that
+// would require ALTER DATABASE. The statements in the parameter extra are placed just before the
+// CREATE.
 func (o Object) Statements(extra ...string) []string {
 	mode, text := o.SQLMode, o.Text
 	switch o.Kind {
@@ -134,10 +135,10 @@ func (o Object) disabledEvent() string {
 	return e.String()
 }
 
-// CreateAll calls the create function for each object. A view cannot be created before the views
-// that it refers to, so CreateAll retries the rejected objects until a whole pass creates none of
-// them. It then returns their errors as its first result. If the function fatal reports true for an
-// error, CreateAll stops at once, and returns that error as its second result.
+// CreateAll calls create for each object. A view cannot be created before the views that it refers
+// to, so CreateAll retries the failed objects until a round of retries creates none. It then
+// returns the errors of the last round in rejected. If fatal reports true for an error, CreateAll
+// stops at once, and returns that error in err.
 func CreateAll[T any](objects []T, create func(T) error, fatal func(error) bool) (rejected []error, err error) {
 	for {
 		var remaining []T
