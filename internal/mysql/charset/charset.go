@@ -36,8 +36,8 @@ func IsUTF8(id uint16) bool {
 	return id >= 192 && id <= 215 || id >= 224 && id <= 247 || id >= 255 && id <= 323
 }
 
-// storedSet returns the encoding for a column's collation. Unlike the function Client, it also
-// covers the character sets that only columns can use, such as utf16.
+// storedSet returns the encoding for a column's collation. It covers the client character sets, and
+// also those that only columns can use, such as utf16.
 func storedSet(id uint16) encoding.Encoding {
 	switch {
 	case id == 56 || id == 62:
