@@ -61,8 +61,8 @@ func (d *Statement) Resolve(defaultSchema string, convert func(string) string) {
 	resolve(&d.Exchanged)
 }
 
-// MayBe reports whether a resolved name can refer to the given table, or to the database that
-// contains that table.
+// MayBe reports whether n can refer to the given table, or to the database that contains the table.
+// Statement.Resolve must have been called first.
 func (n Name) MayBe(schema, table string) bool {
 	return MayName(n.Schema, schema) && (n.Name == "" || MayName(n.Name, table))
 }

@@ -124,8 +124,8 @@ func (g *generator) begin() {
 	for i, variable := range []string{"$t", "$u", "$v", "$w", "$c", "$d", "$g"} {
 		g.objects[variable] = object{schema: g.pick(g.current, g.pick(schemas...)), name: names[i]}
 	}
-	// Put the trigger $g in the same schema as its table $o, as MySQL requires. In a statement that
-	// names $g first, $o therefore needs no schema.
+	// Put the trigger $g in the same schema as its table $o, as MySQL requires. In CREATE TRIGGER,
+	// the table name can therefore be unqualified.
 	g.objects["$g"] = object{schema: g.objects["$t"].schema, name: g.objects["$g"].name}
 	g.objects["$o"], g.objects["$s"] = g.objects["$t"], object{schema: g.pick(schemas...)}
 }

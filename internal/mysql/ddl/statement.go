@@ -77,9 +77,10 @@ type Statement struct {
 	// represented by the equivalent ALTER TABLE clauses.
 	Clauses []Clause
 
-	// Keyword is the index of the token that names the kind of object, such as TABLE, or 0 if there
-	// is no such token. Next is the index of the token after the object names. If no name was read,
-	// Next is the index after the keyword and any IF [NOT] EXISTS.
+	// Keyword and Next are token indexes. In DROP TABLE IF EXISTS a, b CASCADE, Keyword is the
+	// index of TABLE, and Next is the index of CASCADE, the token after the object names. Keyword
+	// is 0 if no token names the kind of object. If no name was read, Next is the index after the
+	// keyword and any IF [NOT] EXISTS.
 	Keyword, Next int
 }
 
@@ -201,7 +202,7 @@ func (d *Statement) readKind(s sqltext.Tokens) {
 	d.Temporary, d.Conditional = s.Is(1, "temporary"), d.Next > d.Keyword+1
 }
 
-// readDatabase reads the name of a database, which ALTER DATABASE can omit.
+// readDatabase reads the database name, which is optional in ALTER DATABASE.
 func (d *Statement) readDatabase(s sqltext.Tokens) {
 	reserved := []string{"default", "character", "char", "collate", "read"}
 	// CHARSET and ENCRYPTION are not reserved words, so either can be a database name. The word is

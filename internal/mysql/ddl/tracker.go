@@ -11,9 +11,10 @@ import (
 // treats all tables as changed.
 const maxTracked = 10_000
 
-// Tracker records when DDL last changed each table, so that a comparison of rows can tell which of
-// its results are outdated. It ignores the case of names, because lower_case_table_names may be
-// set. The zero value is ready for use. It is safe for concurrent use.
+// Tracker records when DDL last changed each table, so that a caller that compares rows can discard
+// its results for tables that have since been altered. Tracker ignores the case of names, because
+// lower_case_table_names may be set. The zero value is ready for use. It is safe for concurrent
+// use.
 type Tracker struct {
 	mu     sync.Mutex
 	newest time.Time
@@ -29,8 +30,9 @@ func keyOf(schema, table string) tableKey {
 	return tableKey{strings.ToLower(schema), strings.ToLower(table)}
 }
 
-// Record notes a change of the tables or databases with the given resolved names. An empty list, or a
-// name that could not be converted to UTF-8, means that any table may have been changed.
+// Record notes that DDL has changed the given tables or databases. Each name must include its
+// schema (see Statement.Resolve). An empty list, or a name that could not be converted to UTF-8,
+// means that any table may have been changed.
 func (t *Tracker) Record(names []Name, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
