@@ -74,9 +74,9 @@ var (
 	lostName = regexp.MustCompile("[^ @]`[^ @]|[^,] \\.{3}|[^?*] , \\.{3}[^ ]")
 )
 
-// ParseDigestText is like Parse, for a digest text from the Performance Schema. Pass true as the
-// last argument if the caller has truncated the text. If the text is truncated, or MySQL may have
-// truncated it, the pattern matches every statement that begins with the text.
+// ParseDigestText is like Parse, for a digest text from the Performance Schema. Set cut to true if
+// the caller has truncated the text. If the text is truncated, or MySQL may have truncated it, the
+// pattern matches every statement that begins with the text.
 func ParseDigestText(text string, cut bool) (Pattern, error) {
 	if lostName.MatchString(text) {
 		return "", errors.New("the digest text does not show a very long name, or a name with a backtick; give the statement itself")
