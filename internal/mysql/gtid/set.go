@@ -50,8 +50,8 @@ func (s *Set) AddInterval(src Source, in Interval) {
 	}
 }
 
-// at returns the interval list of a source, and creates it if necessary. The caller must add an
-// interval, because a set must not contain an empty list.
+// at returns the interval list of a source, and creates an empty list if the source is new. The
+// caller must then add an interval, because a set must not contain an empty list.
 func (s *Set) at(src Source) *intervals {
 	if s.newest != nil && s.newest.source == src {
 		return s.newest
