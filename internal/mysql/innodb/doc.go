@@ -1,6 +1,6 @@
 // Package innodb translates between the pages of a tablespace file and the key ranges that they
-// hold. Two servers store the same rows on different pages, so only key ranges can describe one
-// server's cached data to another.
+// hold. Two servers store the same rows on different pages, so page numbers cannot tell one server
+// which rows are in another server's buffer pool. Key ranges can.
 //
 // The package reads the non-leaf pages of a running server's files, without locks and without table
 // definitions. A page can be outdated or torn, and the layout of its records is inferred. Results

@@ -6,8 +6,9 @@ const (
 	// firstChild is the lowest page number that a child page can have.
 	firstChild = 4
 	// maxNullColumns limits how many variable-length columns may be NULL in the first record of a
-	// page. The size of every record's header is inferred from that record, in which a NULL column
-	// has no length byte. The inference tries up to this many missing length bytes.
+	// page. The header size of all records is inferred from the first record. A NULL column has no
+	// length byte, so the first record's header can be shorter than the others, by one byte for
+	// each NULL column.
 	maxNullColumns = 2
 	// maxPrefix limits the search for the end of a record. The search covers this many bytes before
 	// the next record's header.
@@ -20,8 +21,9 @@ type pointer struct {
 	child uint32
 }
 
-// heap is the record area of a non-leaf page. Its methods infer where each record ends, because the
-// child page number is in the record's last four bytes.
+// heap is the record area of a non-leaf page. A record's last four bytes are the number of a child
+// page, but the record's length is not stored. The methods of heap therefore infer where each
+// record ends.
 type heap struct {
 	page
 	origins []int // offsets of all records, including deleted ones, ascending
@@ -106,8 +108,8 @@ func (h heap) fit(prefix int) map[int]int {
 	return ends
 }
 
-// search finds the end of a record that has NULL or long values, which the method fit cannot
-// handle. A record of a non-leaf page ends with the number of a child page, so search scans
+// search finds the end of a record that does not have the page's usual layout, because it has NULL
+// or long values. A record of a non-leaf page ends with the number of a child page, so search scans
 // backward from the next record's header until it finds a plausible page number. If two adjacent
 // offsets both look plausible, it uses the lower one, because a small page number also looks
 // plausible when it is read one byte too late.

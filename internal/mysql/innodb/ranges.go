@@ -106,9 +106,9 @@ func (t *Tablespace) Translate(ctx context.Context, pages Bitmap, budget *int) (
 	return indexes, rest, nil
 }
 
-// ranges finds the leaf pages of one index that are in the given set. It returns their key ranges,
-// and the count of these pages. It descends only into pages of the set, because the parent of a
-// cached page is nearly always cached.
+// ranges finds the leaf pages of one index that are in the bitmap "pages", which lists cached
+// pages. It returns the key ranges and the count of these leaf pages. It skips each subtree whose
+// root is not in the bitmap, because the parent of a cached page is nearly always cached.
 func (t *Tablespace) ranges(ctx context.Context, root node, pages Bitmap, budget *int) (ranges []Range, leaves int, err error) {
 	err = t.walk(ctx, root, func(n node) bool {
 		if !pages.Has(n.number) || *budget <= 0 {
