@@ -35,9 +35,9 @@ func (p Program) Translate() (Program, []Change) {
 	if mode, missing := SQLMode(p.SQLMode); len(missing) == 0 {
 		p.SQLMode = mode
 	} else {
-		// Make MySQL refuse the program, by adding an SQL mode that it has never had. The modes
-		// ORACLE and MSSQL are not enough for that: MySQL 5.7 had them too, so a later step could
-		// remove them as obsolete.
+		// Make MySQL refuse the program, by adding an SQL mode that MySQL has never had. Leaving
+		// ORACLE or MSSQL in sql_mode is not enough: MySQL 5.7 had these two modes, so code that
+		// adapts 5.7 definitions could remove them as obsolete.
 		p.SQLMode += "," + mariaDBOnlyModes[0]
 		c.add(Feature, "sql_mode "+strings.Join(missing, ","))
 	}
