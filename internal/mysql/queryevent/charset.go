@@ -30,14 +30,14 @@ func (st queryStatus) utf8Of(name string) (string, bool) {
 	return text, err == nil && !strings.ContainsRune(text, utf8.RuneError)
 }
 
-// convertHeadToClientCharset makes the logged definition of a view, routine, trigger or event use a
-// single character set. The server logs a mixture: the definer, and usually the name and the
-// comment, are in UTF-8, while the rest is as the client sent it. The query event, however,
+// convertHeadToClientCharset makes the logged definition of a view, routine, trigger or scheduled
+// event use a single character set. The server logs a mixture: the definer, and usually the name
+// and the comment, are in UTF-8, while the rest is as the client sent it. The query event, however,
 // declares the client's character set for the whole text. A replica would therefore create a view
 // with a non-ASCII name under the wrong name, and replication would fail when the view is dropped.
 //
 // This function converts the UTF-8 parts to the client's character set. It pads each part with
-// spaces, because the event must keep its length.
+// spaces, because the query event must keep its length.
 func convertHeadToClientCharset(text []byte, st queryStatus) {
 	e := charset.Client(binary.LittleEndian.Uint16(st.client))
 	if e == nil {
@@ -107,9 +107,9 @@ func unescapeHead(text []byte, mode sqltext.Mode, mayBeUnescaped bool) {
 }
 
 // RepairEscapes corrects, in place, a CREATE PROCEDURE or CREATE FUNCTION statement that the server
-// has logged with backslash escapes although sql_mode disables them. It is meant for events that an
-// earlier PhxSQL release logged without this correction. Unlike RepairCharset, it is idempotent,
-// and leaves the character set unchanged.
+// has logged with backslash escapes although sql_mode disables them. It is meant for query events
+// that an earlier PhxSQL release stored in the replicated log without this correction. It is
+// idempotent, and does not convert character sets.
 func RepairEscapes(event binlog.Event) {
 	body := event.Body()
 	if text, mode := queryBytes(body), readStatus(body).mode(); mode.NoBackslashEscapes {

@@ -18,9 +18,9 @@ func queryOf(text string, client byte) []byte {
 	return binlog.AppendEvent(nil, binlog.Header{Type: binlog.Query}, body, 0)
 }
 
-// RepairCharset labels a server-generated statement as UTF-8, whatever the client's character set
-// is. It changes nothing else in the event, and leaves other events unchanged.
-func TestGeneratedStatementsAreLabeledAsUTF8(t *testing.T) {
+// For a server-generated statement, RepairCharset changes the character set that the query event
+// declares to UTF-8. It changes nothing else in the event, and leaves other events unchanged.
+func TestQueryEventsOfServerGeneratedStatementsDeclareUTF8(t *testing.T) {
 	const latin1, gbk, utf8mb3 = 8, 28, 33
 	for _, c := range loggedStatements {
 		for _, client := range []byte{latin1, gbk, utf8mb3, wire.CharsetUTF8MB4} {

@@ -26,16 +26,16 @@ func IsEmpty(events []byte) bool {
 	return len(rest) == 0
 }
 
-// EmptyTransaction builds an empty transaction that starts at the given position. It has no logical
-// clock, so replicas apply it after all earlier transactions.
+// EmptyTransaction builds an empty transaction that starts at the given position. The transaction's
+// sequence_number is 0, so replicas apply it after all earlier transactions.
 func EmptyTransaction(g gtid.GTID, serverID uint32, now time.Time, position uint32) []byte {
 	return buildEmpty(binlog.Transaction{GTID: g}, serverID, now, position)
 }
 
 // EmptyReplacement builds an empty transaction to replace another transaction, given the first
 // events of the original. It keeps the GTID, the logical clock and the server ID. The server ID
-// must not change, because binlog.Clock takes a different server ID for the start of a new binary
-// log.
+// must not change, because binlog.Clock would interpret the change as the start of a new binary log
+// file.
 func EmptyReplacement(events []byte, now time.Time) ([]byte, error) {
 	event, _, err := binlog.CutGTID(events)
 	if err != nil {
@@ -51,14 +51,14 @@ func EmptyReplacement(events []byte, now time.Time) ([]byte, error) {
 		// wrong, which is harmless: replicas find the end of a transaction by reading its events.
 		return appendBeginCommit(bytes.Clone(event), h.ServerID, now, h.LogPos), nil
 	}
-	// Keep the original end position of the GTID event, because a replica reports the end positions
-	// of events.
+	// Keep the original end_log_pos of the GTID event, because a replica reports the end positions
+	// of the events that it has applied.
 	return buildEmpty(t, h.ServerID, now, max(h.LogPos, emptyGTIDSize)-emptyGTIDSize), nil
 }
 
 // These are the sizes of the events in an empty transaction. The size of a GTID event depends on
-// the transaction length that it contains. It is measured here with a length of zero, which takes
-// one byte, as the real length does.
+// its variable-length transaction_length field. The event is measured here with the value 0, which
+// takes one byte, as does the length of an empty transaction.
 var (
 	emptyGTIDSize   = uint32(len(binlog.AppendGTID(nil, binlog.Transaction{}, 0, time.Unix(1, 0), 0)))
 	beginCommitSize = uint32(len(appendBeginCommit(nil, 0, time.Unix(1, 0), 0)))

@@ -179,10 +179,11 @@ func ParseLogged(events []byte) (Logged, bool) {
 	return Logged{Origin: origin, query: query, body: event.Body()}, true
 }
 
-// Difference compares a statement in the binary log with e, the statement as it was observed while
-// it ran. It returns the name of the first property that differs, or "" if they match. Matching
-// statements give the same result on a replica, provided that the replica uses the session
-// variables attached to the event; see Variables.
+// Difference compares a statement in the binary log with e, which describes the statement as it was
+// observed while it ran. Difference returns the name of the first property that differs, such as
+// "sql_mode", or "" if none does. If none differs, executing e on a replica gives the same result
+// as applying the query event. This assumes that the replica also sets the session variables that
+// WithVariables has attached to the event.
 func (l Logged) Difference(e *Execution) string {
 	switch {
 	case l.query.Text != string(e.Text):
@@ -211,8 +212,8 @@ func (l Logged) Difference(e *Execution) string {
 	}
 	// Tolerate NO_AUTO_VALUE_ON_ZERO if the running statement's session had it, but the logged
 	// statement does not. The server temporarily adds that mode while ALTER TABLE copies an
-	// AUTO_INCREMENT column, and removes it before it logs the statement. The mode affects only the
-	// copy.
+	// AUTO_INCREMENT column, and removes it before it logs the statement. The mode affects only how
+	// the rows are copied.
 	if bytes.Equal(logged[statusSQLMode], binary.LittleEndian.AppendUint64(nil, e.SQLMode&^(1<<sqlModeBits["NO_AUTO_VALUE_ON_ZERO"]))) {
 		logged[statusSQLMode] = binary.LittleEndian.AppendUint64(nil, e.SQLMode)
 	}

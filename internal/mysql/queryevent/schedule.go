@@ -29,8 +29,8 @@ type EventChange struct {
 }
 
 // ReadEventChange returns how a transaction changes scheduled events, given the transaction's first
-// bytes. A prefix of a long statement is enough, because the relevant clauses precede the event's
-// body.
+// bytes. A prefix of a long statement is enough, because the name, RENAME TO, ENABLE and DISABLE
+// all precede the DO clause.
 func ReadEventChange(head []byte) (EventChange, bool) {
 	body, _ := leadingQuery(head)
 	schema, text := SplitBody(body)

@@ -9,10 +9,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// Session variables that MySQL does not log are added to a query event as an extra, last status
-// variable. Servers ignore this variable, because they skip the remaining status variables when
-// they meet an unknown type. This package reads it backward from the end of the status variables,
-// so that it is found even after a variable that this package does not know.
+// MySQL does not log every session variable that a statement depends on. WithVariables adds the
+// missing values to a query event, as an extra status variable after all others. Servers ignore the
+// extra variable, because they stop reading status variables at an unknown type. This package finds
+// it by reading backward from the end of the status variables, which works even if an earlier
+// variable has an unknown type.
 //
 //	+-----------+-------------+------------------------+----------+
 //	| type 0xf0 | JSON object | size of the object u16 | "phxsql" |

@@ -115,8 +115,9 @@ const (
 )
 
 // mode returns the lexer settings for the logged statement. With these settings, the lexer reads
-// the content of every executable comment, whatever version it names. That is correct, because a
-// server that skips such a comment logs it as an ordinary comment.
+// the content of every executable comment (/*!80000 ... */), regardless of the version number. That
+// is correct, because the server logs each executable comment that it has skipped as an ordinary
+// comment.
 func (st queryStatus) mode() sqltext.Mode {
 	m := sqltext.Mode{ANSIQuotes: st.sqlMode&modeANSIQuotes != 0, NoBackslashEscapes: st.sqlMode&modeNoBackslashEscapes != 0, Version: math.MaxInt32}
 	if st.client != nil {

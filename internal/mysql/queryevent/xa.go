@@ -16,8 +16,9 @@ import (
 //	XA START X'..',X'..',N | rows | XA END .. | XA_PREPARE event          the prepared rows
 //	XA COMMIT X'..',X'..',N   or   XA ROLLBACK X'..',X'..',N              the decision
 //
-// XA COMMIT .. ONE PHASE is a single transaction that differs from the first form only by one byte
-// in its last event. The first form may be entirely inside a compressed payload.
+// XA COMMIT .. ONE PHASE is logged as a single transaction, with the same events as the prepared
+// rows above. Only the one-phase flag in the XA_PREPARE event differs. In both cases, these events
+// may be inside a compressed payload.
 
 // XAKind classifies a transaction by its role in XA.
 type XAKind uint8
