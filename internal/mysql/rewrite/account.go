@@ -14,8 +14,8 @@ const DropUserProcedure = "phxsql_drop_user"
 // reservedUsers are the accounts at localhost that belong to the server or to the agent.
 var reservedUsers = []string{"mysql.infoschema", "mysql.session", "mysql.sys", "phxsql_agent", "phxsql_copy"}
 
-// soleAccount returns the rest of an account statement, beginning at the account name, if the
-// statement affects exactly one account.
+// soleAccount returns the tokens of an account statement, such as CREATE USER or GRANT, from the
+// account name onward. It returns nil unless the statement affects exactly one account.
 func soleAccount(s sqltext.Tokens) sqltext.Tokens {
 	at := 0
 	switch {
@@ -80,7 +80,7 @@ func nativePassword(account sqltext.Tokens) (from, to int) {
 }
 
 // lockAccount appends ACCOUNT LOCK to the options of a CREATE USER. The added clause overrides any
-// earlier ACCOUNT UNLOCK. The last parameter is the index of the first option token.
+// earlier ACCOUNT UNLOCK. The parameter options is the index of the first option token.
 func (r *rewriter) lockAccount(s sqltext.Tokens, options int) {
 	end := len(s)
 	if end-2 >= options && s.Is(end-2, "comment", "attribute") {

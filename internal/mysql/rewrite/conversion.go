@@ -6,11 +6,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// These constants name the place where a cluster records that it no longer needs partial_revokes.
-// Earlier PhxSQL releases run with that setting on. Once a cluster has converted its grants to work
-// without the setting, it sets the attribute ConversionAttribute on the account ConversionUser.
-// That account exists on every server, and clients cannot alter it, because it has the SYSTEM_USER
-// privilege.
+// These constants name the account attribute in which a cluster records that it no longer needs
+// partial_revokes. Earlier PhxSQL releases run with partial_revokes=ON. Once a cluster has
+// converted its grants to work without that setting, it executes ALTER USER ... ATTRIBUTE to set
+// ConversionAttribute on the account ConversionUser. This account exists on every server, and has
+// the SYSTEM_USER privilege, so clients cannot alter it.
 const (
 	ConversionUser      = "mysql.session" // at localhost
 	ConversionAttribute = "phxsql_grants"

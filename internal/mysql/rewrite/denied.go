@@ -2,10 +2,11 @@ package rewrite
 
 import "strings"
 
-// MissingPrivilege takes the server's access-denied message for a rewritten statement, and returns
-// the privilege that the client should be told it lacks. Some statements are rewritten to procedure
-// calls, so the server's message names a procedure that the client never called. The result is ""
-// if the message names none of these procedures.
+// MissingPrivilege helps to correct the access-denied error for a statement that was rewritten to a
+// procedure call, such as LOCK INSTANCE FOR BACKUP. The server's message names a procedure that the
+// client never called. Given that message, MissingPrivilege returns the privilege to report to the
+// client instead. It returns "" if the message is not about one of the procedures that replace
+// statements.
 func MissingPrivilege(message string) string {
 	switch lock := systemSchema + "." + InstanceLocks["lock"]; {
 	case strings.Contains(message, systemSchema+"."+SetProcedure("")):

@@ -7,9 +7,9 @@ import "slices"
 // footer restores them. Several markers are needed, because each of them can be suppressed by an
 // option of mysqldump.
 //
-// Ordinary scripts save the same variables. Saving a variable therefore counts as the start of a
-// dump in only two cases: the SET is in an executable comment, or the user variable has a name that
-// only mysqldump uses.
+// Ordinary scripts save the same variables. A SET that saves a variable therefore counts as the
+// start of a dump in only two cases: the SET is in an executable comment (/*!40101 ... */), or the
+// user variable has a name that only mysqldump uses.
 var dumpMarkers = [...]struct {
 	user, system string
 	plain        bool // the marker counts even outside an executable comment
@@ -42,10 +42,10 @@ func (s *Session) trackDump(item setItem, versioned bool) {
 	}
 }
 
-// pumpHeader describes the first statements of mysqlpump output. Each entry lists the variables
-// that one statement sets. This list is needed because mysqlpump writes no executable comments, so
-// its output does not match dumpMarkers. MySQL Workbench scripts begin similarly, but do not match
-// pumpHeader, because they save and set sql_mode in one statement.
+// pumpHeader lists the SET statements by which the output of mysqlpump is recognized. Each element
+// holds the variables that one statement sets. The rules for mysqldump do not recognize this
+// output, because mysqlpump does not put these statements in executable comments. MySQL Workbench
+// scripts begin similarly, but do not match, because they save and set sql_mode in one statement.
 var pumpHeader = [...][]string{
 	{"old_unique_checks", "unique_checks"},
 	{"old_foreign_key_checks", "foreign_key_checks"},

@@ -13,8 +13,8 @@ import (
 var equivalents = map[string][]string{
 	// RELOAD is replaced, because it would also allow RESET BINARY LOGS AND GTIDS.
 	"RELOAD": {"FLUSH_OPTIMIZER_COSTS", "FLUSH_STATUS", "FLUSH_TABLES", "FLUSH_USER_RESOURCES"},
-	// BACKUP_ADMIN is removed from the statement. Clients call the procedures in InstanceLocks
-	// instead.
+	// BACKUP_ADMIN is removed from the statement. Clients take the backup lock through stored
+	// procedures, which do not require it; see InstanceLocks.
 	"BACKUP_ADMIN": nil,
 	// REPLICATION SLAVE is replaced, because it would let a client acknowledge commits as a
 	// semi-sync replica.
@@ -53,8 +53,8 @@ func (r *rewriter) globalGrant(s sqltext.Tokens, dumped bool) {
 	}
 	if list := s[first:on]; s.Is(0, "revoke") && list.Is(0, "all") && list.Skip(1, "privileges") == len(list) {
 		// REVOKE ALL ON *.* has the same effect as the statement "REVOKE ALL, GRANT OPTION": it
-		// revokes every privilege at every level. Rewrite it to the latter, because the former
-		// requires the revoking account to hold all of those privileges.
+		// revokes every privilege at every level. Use the second form, because REVOKE ALL ON *.*
+		// requires the revoking account to hold all privileges itself.
 		r.replace(s[first:level+3], "ALL, GRANT OPTION", rulePrivileges)
 	} else {
 		r.globalPrivileges(list, dumped)

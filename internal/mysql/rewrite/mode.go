@@ -7,13 +7,12 @@ import (
 )
 
 // modeTracker tracks changes to sql_mode and character_set_client within a multi-statement text.
-// These changes affect how the next statement is parsed, but the server cannot report them until it
-// has executed the text.
+// These changes affect how the next statement is parsed, but the text must be rewritten before the
+// server executes any of its statements.
 type modeTracker struct {
 	sqlModeUnknown, charsetUnknown bool
-	// saved holds the lexer modes that a dump has saved. Each key is a user variable to which the
-	// dump assigned sql_mode or character_set_client. The value is the lexer mode at the time of
-	// that assignment.
+	// saved holds the lexer modes that a dump may restore later. For example, SET @old_sql_mode =
+	// @@sql_mode stores the current lexer mode under the key "old_sql_mode".
 	saved map[string]sqltext.Mode
 }
 

@@ -9,12 +9,12 @@ import (
 
 // When ALTER TABLE adds an AUTO_INCREMENT column, each server numbers the existing rows in the
 // order in which it reads them. If members number them differently, later row events change the
-// wrong rows. To get the same order on all members, the statement must copy the table, because an
-// in-place rebuild reads with several threads.
+// wrong rows. To get the same order on all members, the statement must use ALGORITHM=COPY, because
+// an in-place rebuild reads with several threads.
 //
-// That is enough if the table has a primary key, or a unique key that InnoDB clusters the rows by.
-// For other tables, followers must first delete the rows and insert them again in the master's
-// order; see package inputs.
+// ALGORITHM=COPY is enough if the table has a primary key, or a unique key that serves as InnoDB's
+// clustered index. For other tables, followers must first delete the rows and insert them again in
+// the master's order; see package inputs.
 
 // numbering forces ALGORITHM=COPY on an ALTER TABLE that adds an AUTO_INCREMENT column. Its
 // argument is the tokens after the table name.

@@ -11,9 +11,9 @@ import (
 // also removes ALGORITHM and LOCK, whose support varies by release.
 func FromOlderVersion(text string, mode sqltext.Mode, version int) string {
 	text = sqltext.QuoteReserved(text, mode, version)
-	// If the source's version has the old default collation of utf8mb4, write that collation into
-	// the text of stored programs. Table DDL does not need this, because the replica itself applies
-	// the old default to such statements.
+	// If the statement comes from a version in which utf8mb4 defaults to utf8mb4_general_ci, write
+	// that collation into the text of stored programs. Table DDL does not need this, because the
+	// replica itself applies the old default to table DDL.
 	if version < NewUTF8MB4Default && sqltext.Tokenize(text, mode).DefinesProgram() {
 		text = ExplicitCollation(text, mode)
 	}

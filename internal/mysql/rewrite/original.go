@@ -2,9 +2,9 @@ package rewrite
 
 import "slices"
 
-// OriginalPrivileges maps the cluster's replacement privileges back to the global privileges that
-// they replace, such as RELOAD. The result is meant for a server outside the cluster. Names are in
-// uppercase.
+// OriginalPrivileges undoes the rewriting of global privileges in GRANT, for use on a server
+// outside the cluster. For example, it replaces the four FLUSH_* privileges that a cluster grants
+// in place of RELOAD with RELOAD. Names are in uppercase.
 func OriginalPrivileges(names []string) []string {
 	has := func(list []string) bool {
 		return !slices.ContainsFunc(list, func(p string) bool { return !slices.Contains(names, p) })

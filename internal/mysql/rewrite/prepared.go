@@ -32,8 +32,8 @@ func (r *rewriter) prepare(s stmt) {
 	}
 }
 
-// skipPrepared replaces a prepared statement with one that has no effect and the same number of
-// parameters. SIGNAL, which replaces other skipped statements, cannot be prepared.
+// skipPrepared replaces a prepared statement with DO 0, ?, ..., which has no effect and the same
+// number of parameters. SIGNAL, the usual replacement for a skipped statement, cannot be prepared.
 func (r *rewriter) skipPrepared(s stmt, why rule) {
 	parameters := 0
 	for _, t := range s.Tokens {

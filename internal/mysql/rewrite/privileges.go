@@ -6,7 +6,7 @@ import (
 )
 
 // AdminPrivileges are the static privileges that a client administrator has on all schemas. The
-// cluster refuses their use for changing the mysql schema; see package systemschema.
+// cluster still refuses statements that change the mysql schema; see package systemschema.
 //
 // The list deliberately omits these privileges:
 //

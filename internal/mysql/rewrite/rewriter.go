@@ -37,8 +37,8 @@ func newRewriter(text string, c Context, s Session) rewriter {
 }
 
 // run rewrites the statements of the text. It stops at the first statement whose end cannot be
-// found with certainty. If the session was loading a dump at that point, run turns off the rules
-// for dumps, because the dump's footer might be in the unread text.
+// found with certainty. In that case, it also assumes that the session is no longer loading a dump,
+// because the statements that end the dump might be in the unread text.
 func (r *rewriter) run() {
 	text := r.editor.Text
 	for from := 0; from < len(text); {

@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Session is the state that rewriting keeps between the commands of one connection. It can be
-// copied. The zero value is a new or reset session.
+// Session records whether a client connection is loading a dump, in which case additional rules
+// apply. A Session can be copied. The zero value is a new or reset session.
 type Session struct {
 	// saved has one bit for each system variable in dumpMarkers. A bit is set while a dump that is
 	// being loaded has saved that variable in a user variable, and has not yet restored it.

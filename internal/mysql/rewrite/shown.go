@@ -10,8 +10,8 @@ const ReadPrivilege = "GROUP_REPLICATION_STREAM"
 const ShownGrantWarning = "phxsql: the equivalents of RELOAD and REPLICATION SLAVE are shown under those names"
 
 // DisplayGrant rewrites a row of SHOW GRANTS so that it lists RELOAD and REPLICATION SLAVE, instead
-// of the narrower privileges that the cluster granted in their place. The user granted the original
-// privileges, and tools check for their names.
+// of the narrower privileges that the cluster granted in their place. Users expect the names that
+// they wrote in GRANT, and tools check for these names.
 func DisplayGrant(grant string) string {
 	privileges := GlobalPrivileges(grant)
 	if privileges == nil {

@@ -9,8 +9,8 @@ import (
 const ReasonNoEffect = "it has no effect in the cluster"
 
 // FromExternalSource rewrites a statement from the binary log of an external source server, so that
-// the members can execute the statement. If the members must skip the statement, the second result
-// gives the reason. For example, some statements would stop replication on the members.
+// the members can execute the statement. If the members must skip the statement, for example
+// because it would stop their replication, the second result gives the reason.
 func FromExternalSource(schema, text string, mode sqltext.Mode) (instead, why string) {
 	s := sqltext.Head(text, mode, maxTokens)
 	switch d := ddl.Parse(s); {

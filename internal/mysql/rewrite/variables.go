@@ -8,9 +8,9 @@ import (
 )
 
 // Settable maps the names of harmless session variables to their SQL types. MySQL lets only
-// privileged users set these variables. Clients do not get the required privilege, because it also
-// covers harmful variables. Instead, clients set each listed variable through a procedure in the
-// mysql schema.
+// privileged users set these variables. Clients do not get the required privilege,
+// SESSION_VARIABLES_ADMIN, because it also covers harmful variables such as sql_log_bin. Instead,
+// clients set each listed variable through a procedure in the mysql schema.
 var Settable = map[string]string{
 	"internal_tmp_mem_storage_engine": "VARCHAR(64)",
 	"max_error_count":                 "BIGINT",
