@@ -23,20 +23,21 @@ const (
 // the row changes that cascades make, and replicas do not repeat the cascades. In three cases,
 // replicas reject what MySQL 9.7 logs:
 //
-//   - A trigger changes a child row, and then the key of the parent row changes. Both changes of the
-//     child are logged before the parent's change, in an event that checks foreign keys. The
-//     rewriter disables these checks in every statement that changes several tables; the source has
-//     already checked the keys.
+//   - A trigger changes a child row, and then the key of the parent row changes. Both changes of
+//     the child row are logged before the parent's change, in a row event with foreign key checks
+//     enabled. The rewriter disables these checks in every statement that changes several tables;
+//     the source has already checked the keys.
 //   - The BEFORE DELETE trigger of a row deletes the parent row, or rows refer to each other in a
 //     cycle. The row's deletion is logged twice. The rewriter omits the second deletion.
-//   - The BEFORE UPDATE trigger of a row changes the key of the parent row. The update is logged with
-//     images that were read before the cascade, but InnoDB has written only the columns in which the
-//     images differ. The rewriter removes the unchanged columns from the after image. A minimal
-//     before image does not show which columns are unchanged, so in that case the event keeps its
-//     foreign key checks. The replica then stops instead of restoring the old key.
+//   - The BEFORE UPDATE trigger of a row changes the key of the parent row, which cascades back to
+//     the first row. The update is logged with row images from before the cascade, so a replica
+//     would restore the old key. The source does not, because InnoDB writes only the columns in
+//     which the images differ. The rewriter therefore removes the unchanged columns from the after
+//     image. With binlog_row_image=MINIMAL, these columns are unknown. The rewriter then leaves
+//     foreign key checks enabled, so that the replica stops with an error.
 //
-// The last two corrections need a primary key. Without a key, the second image could belong to a
-// duplicate row.
+// The last two corrections need a primary key. Without one, two equal row images could belong to
+// two identical rows instead of the same row.
 type cascadeRewriter struct {
 	out      func([]byte) error
 	sameSize bool // each event must keep its size, because the output is for external readers; see Corrector
@@ -53,8 +54,8 @@ type cascadeRewriter struct {
 	tables  []mappedTable
 	history rowHistory
 	held    binlog.Event // the latest row event; held back because it may need the end-of-statement flag
-	// fillers holds the headers of the ignorable events to write after the row event in the field
-	// held. If event sizes must be kept (sameSize), these events take up the space of omitted rows.
+	// fillers holds the headers of the ignorable events that must follow the held-back row event.
+	// If event sizes must be kept (sameSize), these events take up the space of omitted rows.
 	fillers []binlog.Header
 }
 
@@ -121,10 +122,10 @@ func (m *cascadeRewriter) rows(r rowsHead, body []byte) error {
 		return m.out(m.event)
 	}
 	m.events++
-	// If the row history has overflowed, this UPDATE may have undetected stale images, which were
-	// read before a cascade changed the row. For an external reader (sameSize), keep the event's
-	// foreign key checks, so that the reader stops instead of restoring an old key. No consistency
-	// check would repair that reader's data.
+	// If some of the statement's earlier row changes are not remembered, this UPDATE may have
+	// undetected stale images, which were read before a cascade changed the row. For an external
+	// replica (sameSize), leave foreign key checks enabled, so that the replica stops instead of
+	// restoring an old key. The cluster's consistency check does not repair external replicas.
 	m.mayBeStale = m.sameSize && m.history.incomplete && isUpdate(m.header.Type)
 	bodies, corrected := m.correct(r, body)
 	flags := r.flags
@@ -203,10 +204,11 @@ func (m *cascadeRewriter) keyedTable(id uint64) *Table {
 	return mapped.table
 }
 
-// correct compares the rows of the current event with the statement's earlier changes, and adds
-// them to that history. If any row needs a correction, it returns the bodies of the events that
-// replace the current event. There are no bodies if the correction removes all rows. If event sizes
-// must be kept (sameSize), there is at most one body, which is not larger than the original.
+// correct compares the rows of the current event with the statement's earlier row changes in
+// m.history, and then records them there. If any row needs a correction, it returns the bodies of
+// the events that replace the current event. There are no bodies if the correction removes all
+// rows. If event sizes must be kept (sameSize), there is at most one body, which is not larger than
+// the original.
 func (m *cascadeRewriter) correct(r rowsHead, body []byte) (bodies [][]byte, corrected bool) {
 	kind := m.header.Type
 	if m.history.size == 0 && (kind == binlog.WriteRows || isUpdate(kind) && r.flags&rowsEnd != 0) {

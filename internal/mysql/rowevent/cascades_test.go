@@ -100,7 +100,7 @@ func TestRewriteCascadesCorrectsEventsThatStopReplicas(t *testing.T) {
 }
 
 // A transaction that is too large for RewriteCascades gets the same corrections from KeylessRewriter.
-func TestCascadesAreRewrittenInStream(t *testing.T) {
+func TestKeylessRewriterAlsoCorrectsCascades(t *testing.T) {
 	for i, logged := range cascades(t) {
 		rewritten, ok := RewriteCascades(logged)
 		if !ok {

@@ -9,12 +9,14 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// Corrector corrects the foreign key cascades in a stream of events, for external replicas and
-// other readers. It makes the corrections of cascadeRewriter and DeleteMarker, but keeps the size of
-// each event, so that positions stay valid:
+// Corrector corrects the row events that MySQL logs for foreign key cascades, so that external
+// replicas and other binary log readers can apply them. It disables foreign key checks where
+// needed, omits deletions that are logged twice, and updates stale row images; cascadeRewriter and
+// DeleteMarker describe these cases. Each event keeps its size, so that binary log positions stay
+// valid:
 //
-//   - The space of an omitted row becomes extra data of an unknown type, which readers skip. An event
-//     without remaining rows becomes an ignorable event.
+//   - An omitted row is replaced by padding in the row event's extra data field, which readers
+//     skip. A row event without remaining rows becomes an ignorable event.
 //   - If the row images of an update were read before a cascade changed the row, they get the values
 //     from after the cascade. This works only if the images contain all columns and do not become
 //     longer. Otherwise the event is left unchanged, and a replica stops at it.

@@ -16,9 +16,9 @@ const rowsFlagsAt = rowsHeadEnd - 2
 //
 // In MySQL 9.7, a REPLACE that keeps the referenced key does not change the child rows, but is
 // logged as a deletion and an insertion. A replica would cascade that deletion. REPLACE and DELETE
-// IGNORE can also leave rows without a parent, which a replica would reject. If the source logs its
-// cascades, DeleteMarker therefore marks each deletion, and the later insertions of the same
-// statement.
+// IGNORE can also leave rows without a parent, which a replica would reject. DeleteMarker therefore
+// marks each DELETE event, and the later INSERT events of the same statement. It does so only if
+// the source logs the rows that cascades change, as MySQL 9.6 and later do.
 //
 // DeleteMarker reads a stream of events in constant memory. The zero value expects the start of an
 // event.

@@ -13,8 +13,8 @@ import (
 const crcResidue = 0x2144df1c
 
 // expander replaces each transaction payload (a compressed transaction) in a stream of events with
-// the events that the payload contains, in constant memory. It passes these inner events through a
-// DeleteMarker, because a DeleteMarker cannot process compressed events.
+// the events that the payload contains, in constant memory. It also disables foreign key checks in
+// the inner DELETE events (see DeleteMarker), which is possible only after decompression.
 //
 // The checksum of the last inner event is withheld until the payload's checksum is verified, so a
 // replica never commits a corrupt transaction.

@@ -41,26 +41,29 @@ const (
 	mapReferenced = 0x02
 )
 
-// KeylessRewriter rewrites a stream of events so that a replica needs only one scan for each
-// statement on a table without a primary key. Otherwise MySQL scans the table, or a range of an
-// index, for each UPDATE and DELETE event, and an event holds only 8 KiB.
+// KeylessRewriter rewrites a stream of events so that a replica needs only one table scan for each
+// statement on a table without a primary key. Without rewriting, the replica scans the table, or a
+// range of an index, once for each UPDATE or DELETE event. A row event holds only 8 KiB by default,
+// so a large statement would cause many scans.
 //
 // The changes of a statement are replaced by their net effect: one event that deletes rows,
-// followed by insertions. The net effect depends neither on indexes nor on order: the table first
-// shrinks to the rows that the statement leaves unchanged, and then grows to its final rows.
+// followed by events that insert rows. A replica gets the same result with any index and in any row
+// order, because the table first shrinks to the rows that the statement leaves unchanged, and then
+// grows to its final rows.
 //
 // Merging the changes into larger UPDATE events would be incorrect, for two reasons. A replica
 // updates rows in the order of its scan, which can violate a unique key on nullable columns. It
 // also updates a row twice if the row's new values equal another before image in the event.
 //
 // Small statements keep their UPDATE events, because a reinserted row would move to the end of the
-// table. They are converted only if the replica could apply them incorrectly (see exactUpdates) or
-// would need many scans. Partial JSON updates always keep their UPDATE events, as do changes that
-// the replica must cascade itself. An UPDATE event that is kept is split wherever a row depends on
-// an earlier row. A table's events pass through unchanged if its table map lacks full metadata or
-// has an FTS_DOC_ID column.
+// table. Their updates become deletions and insertions only if the replica could update the wrong
+// row (see exactUpdates) or would need many scans. Partial JSON updates always keep their UPDATE
+// events, as do changes whose foreign key cascades the replica must execute itself. An UPDATE event
+// that is kept is split wherever a row depends on an earlier row. A table's events pass through
+// unchanged if its table map lacks full metadata or has an FTS_DOC_ID column.
 //
-// KeylessRewriter also makes the corrections of RewriteCascades, for transactions of any size.
+// KeylessRewriter also corrects the row events of foreign key cascades, as RewriteCascades does,
+// but for transactions of any size.
 type KeylessRewriter struct {
 	out      func([]byte) error
 	inexact  bool // the replica's MySQL version predates exactUpdates, so it may update the wrong row
@@ -166,8 +169,8 @@ func (k *KeylessRewriter) body(b []byte) error {
 
 // readMap parses a table map, and returns its table ID and flags. It also returns the table if the
 // table's changes may be rewritten: the table has no primary key and no FTS_DOC_ID column, and the
-// map has full metadata. The server can report a unique key as the primary key, if that key
-// consists of complete NOT NULL columns.
+// map has full metadata. A unique key counts as a primary key if the server reports it as one,
+// which requires NOT NULL columns and no prefix.
 func (k *KeylessRewriter) readMap(event binlog.Event) (id uint64, flags uint16, keyless *Table) {
 	if len(event) < rowsHeadEnd+binlog.ChecksumSize {
 		return 0, 0, nil

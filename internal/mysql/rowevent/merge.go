@@ -33,9 +33,10 @@ type Merger struct {
 //
 //   - Changes to a table with an FTS_DOC_ID column. InnoDB limits how far a new ID may be from the last
 //     committed ID.
-//   - Changes of a primary key. InnoDB can fail to index a row if one transaction changes first its text
-//     and then its key. Table maps do not show FULLTEXT indexes, so this rule applies to all tables, and
-//     also to updates with unlogged cascades.
+//   - Changes of a primary key. InnoDB can fail to index a row if one transaction changes first its
+//     text and then its key. Table maps do not show FULLTEXT indexes, so this rule applies to all
+//     tables. It also applies to updates that may cause foreign key cascades that are not in the
+//     binary log.
 func (m *Merger) Check(events []byte) (rowEvents int, ok bool) {
 	if m.mapped == nil {
 		m.mapped = map[uint64]*Table{}
@@ -114,9 +115,9 @@ func (m *Merger) examine(events []byte) (size int, fits bool) {
 	return size, fits
 }
 
-// mapOf searches the merged statement for a table map that has the given table's ID or its name. It
-// compares both, because IDs alone are unreliable: a master assigns a new ID when it reopens a
-// table, and another master uses the same IDs for other tables.
+// mapOf searches the merged statement for a table map with the same table ID or the same table name
+// as head. Table IDs alone are unreliable: a master assigns a new ID when it reopens a table, and
+// another master uses the same IDs for other tables.
 func (m *Merger) mapOf(head MapHead) binlog.Event {
 	for _, event := range m.maps {
 		if known, _ := ReadMapHead(event); known.ID == head.ID || bytes.Equal(known.Name, head.Name) && bytes.Equal(known.Schema, head.Schema) {
@@ -158,8 +159,8 @@ func (m *Merger) End(b []byte) []byte {
 
 // mergedFlags returns the flags that a row event gets when its statement is merged with others.
 // Statements can be merged only if their flags agree. If the master logs the rows that foreign key
-// cascades change, DeleteMarker has already disabled foreign key checks in the DELETE events.
-// mergedFlags then disables these checks in the other events too.
+// cascades change, foreign key checks are already disabled in the DELETE events (see DeleteMarker).
+// mergedFlags then disables them in INSERT and UPDATE events too, so that all flags agree.
 func mergedFlags(flags uint16) uint16 {
 	if flags&rowsCascades != 0 {
 		flags |= rowsNoForeignKeys

@@ -33,8 +33,8 @@ type omission struct {
 
 // NewColumnOmitter returns a ColumnOmitter that passes the rewritten events to out. The callback
 // "columns" must return the lowercase names of the columns to remove from a table's before images.
-// That callback is called between two events, before the first UPDATE or DELETE event that follows
-// the table's map.
+// It is called after the table's table map event, just before the next UPDATE or DELETE event is
+// processed, and never in the middle of an event.
 func NewColumnOmitter(out func([]byte) error, columns func(t *Table) ([]string, error)) *ColumnOmitter {
 	return &ColumnOmitter{out: out, columns: columns, mapped: map[uint64]*omission{}, known: map[string]*omission{}}
 }

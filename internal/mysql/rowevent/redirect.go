@@ -33,11 +33,11 @@ func ReadMapHead(event binlog.Event) (MapHead, bool) {
 	return m, !c.Bad
 }
 
-// Reinsertion rewrites a stream of row events, so that a replica stores the rows of a table in a
-// given order without changing any row. The input is a transaction of two statements, each of which
-// inserts all rows of the table into a scratch table with the same columns. In the output, the
-// first statement deletes those rows from the original table, and the second inserts them there
-// again.
+// Reinsertion builds a transaction that makes a replica store the rows of a table in a given order,
+// without changing any values. Its input is the row events of two statements, each of which inserts
+// all rows of the target table into a scratch table with the same columns. In the output, the first
+// statement deletes those rows from the target table, and the second inserts them into the target
+// table again.
 //
 // Reinsertion reads a stream of events, and buffers only table maps.
 type Reinsertion struct {

@@ -12,7 +12,7 @@ import (
 // MayCascade reports whether a transaction consists of a single statement in which MySQL may have
 // executed a foreign key action, such as ON DELETE CASCADE. It takes the events after BEGIN. The
 // parameter whole is false if they are only the beginning of the transaction. The callback
-// recursive must report whether a table has a foreign key to itself.
+// recursive must report whether a table has a self-referencing foreign key.
 func MayCascade(events []byte, whole bool, recursive func(MapHead) bool) bool {
 	var target MapHead // the first table
 	maps, referenced, others, changes, deletes, ended := 0, false, false, false, !whole, false
