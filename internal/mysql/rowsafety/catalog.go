@@ -80,8 +80,8 @@ func (c *catalog) loadSettings() {
 	}
 }
 
-// load reads the server's settings, routines and foreign keys. Triggers and primary keys are loaded
-// separately.
+// load reads the server's settings, routines and foreign keys. It does not read triggers (see
+// loadTriggers) or primary keys, which are read on demand.
 func (c *catalog) load() {
 	c.loadSettings()
 	c.routines, c.primaryKeys = map[routine]*body{}, map[name][]string{}

@@ -72,17 +72,18 @@ type cycle struct {
 	corrected bool
 }
 
-// within reports whether an existing cycle already accounts for c, so that c is no reason to reject
-// a statement. Both cycles must belong to the same trigger, and c must not be worse. It is worse if
-// followers can apply the changes of the existing cycle, but not those of c.
+// within reports whether a cycle that existed before the statement already covers c, so that c is
+// no reason to reject the statement. This is the case if both cycles belong to the same trigger,
+// unless followers can apply the changes of the existing cycle but not those of c.
 func (c cycle) within(known cycle) bool {
 	return known.trigger.name == c.trigger.name && (c.corrected || !known.corrected)
 }
 
-// warnOfReaders warns the client that an UPDATE trigger which changes its own row through a foreign
-// key can break external readers of the binary log. Followers are not affected, because they get
-// corrected row events. External readers get that correction only if it does not enlarge the row.
-// The parameter subject names the trigger or statement in the warning.
+// warnOfReaders warns the client that external readers of the binary log can fail if an UPDATE
+// trigger changes its own row through a foreign key. Followers are not affected, because they get
+// corrected row events. Events for external readers must keep their size, so they are corrected
+// only if the row does not grow. The parameter subject names the trigger or statement in the
+// warning.
 func (s Session) warnOfReaders(subject string, c cycle) {
 	if s.Warn != nil && c.trigger.event == updates {
 		s.Warn(fmt.Sprintf("phxsql: if %s updates a row of %s also through the foreign key to %s, and the new key is a longer string, "+
@@ -191,10 +192,11 @@ func (k foreignKey) effects(ch change) (effects []change) {
 	return effects
 }
 
-// replicates reports whether followers can correctly apply the given change, which a trigger makes
-// to the row that fired it. At a minimum, followers must still be able to find the row by its
-// primary key. Some changes also need package rowevent to omit a repeated deletion, or to correct
-// the columns of an update. That is possible only if the server logs the rows that cascades change.
+// replicates reports whether followers can correctly apply a change that a trigger makes, through a
+// cascade, to the row that fired the trigger. Followers must still be able to find the row by its
+// primary key. For some changes, package rowevent must also omit a repeated deletion, or correct
+// the columns of an update. It can do so only if the server logs the rows that cascades change, as
+// MySQL 9.6 and later do.
 func (w *walk) replicates(effect change) bool {
 	key := w.catalog.primaryKey(effect.table)
 	switch {

@@ -25,8 +25,8 @@ func mayCloseCycle(s sqltext.Tokens) bool {
 	return false
 }
 
-// apply updates the in-memory catalog with the effects of a statement, without executing the
-// statement.
+// apply simulates a statement: it updates the triggers, routines and keys in c as the statement
+// would change them on the server.
 func (c *catalog) apply(s sqltext.Tokens) {
 	if s.Is(0, "use") {
 		c.session.Schema = s.At(1).Value()

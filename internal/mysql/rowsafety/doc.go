@@ -5,6 +5,6 @@
 // systemschema.
 //
 // The package reads the data dictionary through the client's session, so it sees only the objects
-// that are visible to that session. It does not follow views, renamed tables or dynamic SQL.
-// Package rowevent corrects the cases that can be corrected from the log.
+// that are visible to that session. It does not follow views, renamed tables or dynamic SQL. Some
+// faulty row events can be corrected after they are logged; package rowevent does that.
 package rowsafety

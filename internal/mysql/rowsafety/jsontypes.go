@@ -50,9 +50,10 @@ func typeCalls(s sqltext.Tokens) (calls []string) {
 }
 
 // hasAmbiguousRows reports whether a table without a key has rows that a replica treats as equal,
-// but for which the given JSON_TYPE calls return different results. It finds out by running the
-// calls in a query of the table. The server refuses that query if a call refers to something
-// outside the table. In that case, the result is whether the table has any duplicate rows.
+// but for which the given JSON_TYPE calls return different results. It runs a query that evaluates
+// the calls on the table's rows. The server refuses the query if a call refers to something outside
+// the table, such as another table of a join. hasAmbiguousRows then reports whether the table has
+// any duplicate rows.
 func (s Session) hasAmbiguousRows(r reference, calls []string) (bool, error) {
 	columns, err := s.columns(r.table)
 	if err != nil || slices.ContainsFunc(columns, func(c column) bool { return c.key }) ||

@@ -46,8 +46,9 @@ const (
 	noLimit      = " LIMIT 1000000000"
 )
 
-// list runs a SELECT of the given expressions. The first parameter is the rest of the query, after
-// the select list. The results are in UTF-8, whatever the session's character sets are.
+// list runs a SELECT of the given expressions. The parameter rest is the text after the select
+// list, such as the FROM clause. The results are in UTF-8, whatever the session's character sets
+// are.
 func (s Session) list(rest string, expressions ...string) ([][]string, error) {
 	columns := make([]string, len(expressions))
 	for i, e := range expressions {

@@ -111,8 +111,8 @@ func (f *systemFinder) body(s sqltext.Tokens, schema string) {
 }
 
 // grant checks whether a GRANT includes a dynamic privilege that clients cannot have, and records
-// that privilege. It ignores a statement that also grants a forbidden static privilege, because the
-// server itself refuses that statement.
+// that privilege. It ignores a GRANT that also includes a forbidden static privilege, such as
+// SUPER, because the server itself refuses that GRANT.
 func (f *systemFinder) grant(s sqltext.Tokens, schema string) {
 	if all := systemschema.Withheld(s, schema); len(all) > 0 && !slices.ContainsFunc(all, systemschema.Privilege.Static) {
 		f.withheld = all[0]
