@@ -7,7 +7,7 @@ import (
 
 // Lexer returns the tokens of a text one by one, without allocating. It skips comments and
 // optimizer hints, but tokenizes the contents of the executable comments that the server would
-// execute. A copy of a Lexer continues independently, which allows lookahead.
+// execute. To look ahead, copy the Lexer value and read from the copy.
 type Lexer struct {
 	// The caller may change Mode between tokens, because the server's settings can also change
 	// between the statements of one text.

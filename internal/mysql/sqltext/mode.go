@@ -36,8 +36,9 @@ func ParseVersion(text string) int {
 	return major*10000 + minor*100 + patch
 }
 
-// Encoding is a class of client character sets that are tokenized alike. In some character sets,
-// the second byte of a character can equal a backslash or a backtick.
+// Encoding is a class of client character sets that are tokenized alike. The class matters because
+// in some character sets, such as gbk, the second byte of a character can equal a backslash or a
+// backtick.
 type Encoding uint8
 
 // The classes of character sets.
