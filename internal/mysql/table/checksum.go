@@ -16,9 +16,9 @@ import (
 type Checksum int
 
 const (
-	// ChecksumCRC32 is used with members that support no other version. It cannot detect three
-	// kinds of difference: different low digits in floating-point numbers, different types inside
-	// JSON documents, and text that has moved from one column to the next.
+	// ChecksumCRC32 is used with cluster members that support no other version. It cannot detect
+	// three kinds of difference: different low digits in floating-point numbers, different types
+	// inside JSON documents, and text that has moved from one column to the next.
 	ChecksumCRC32 Checksum = iota
 	// ChecksumSHA256 is the first 64 bits of a SHA-256 over all values and their boundaries.
 	ChecksumSHA256
@@ -126,9 +126,9 @@ func (d Definition) Sum(ctx context.Context, s Session, version Checksum, f Filt
 	return sum, nil
 }
 
-// Digest is a hash of a row's values. Unlike a Checksum, it is computed by the client, and does not
-// depend on how a server version prints floating-point numbers. Digests are only for immediate
-// comparison, and must not be stored.
+// Digest is a hash of a row's values that this package computes in Go. Unlike the checksums that
+// the server computes, it does not depend on how a server version prints floating-point numbers.
+// Digests are only for immediate comparison, and must not be stored.
 type Digest uint64
 
 // Digests calls f for each selected row, with the row and its digest. The row is valid only until f

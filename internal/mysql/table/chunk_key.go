@@ -66,9 +66,10 @@ func (d Definition) chunkKeyOf(key Key) chunkKey {
 	return k
 }
 
-// chooseKey selects the key that divides a table into chunks. It prefers a complete unique index,
-// and falls back to the leading columns of the primary key. If the parameter extended is false, it
-// uses only the primary key, in ascending order; see AscendingPrimaryKey.
+// chooseKey selects the key that divides a table into chunks. It prefers a unique index whose
+// columns can all be used in a chunk boundary, and falls back to the leading columns of the primary
+// key. If the parameter extended is false, it uses only the primary key, in ascending order; see
+// AscendingPrimaryKey.
 func chooseKey(keys []chunkKey, extended bool) (key chunkKey) {
 	if i := slices.IndexFunc(keys, func(k chunkKey) bool { return !k.partial && (extended || k.index == PrimaryKey) }); i >= 0 {
 		key = keys[i]
@@ -93,9 +94,9 @@ func (k chunkKey) throughPrefix() chunkKey {
 	return k
 }
 
-// exact reports whether chunks of this key have about the requested number of rows. That requires
-// the key to be unique, and nearly every key value to be usable as a chunk boundary. A key with a
-// prefix index or with very long values is therefore not exact.
+// exact reports whether dividing a table by this key gives chunks with about the requested number
+// of rows. The key must be unique, and nearly every key value must be usable as a chunk boundary.
+// The result is therefore false for a key with a prefix index or with very long values.
 func (k chunkKey) exact() bool {
 	return len(k.parts) > 0 && !k.partial && !slices.ContainsFunc(k.parts, func(p keyColumn) bool { return p.prefix > 0 || p.long() })
 }

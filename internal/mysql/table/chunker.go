@@ -59,8 +59,8 @@ func NewChunker(ctx context.Context, s Session, name Name, choice KeyChoice) (*C
 
 // NextChunk reads the table's current definition, and returns it together with the next range (see
 // Chunker.Next). It is meant for callers that keep a digest of each row in memory, and therefore
-// need chunks of limited size. It uses WholeKey, and returns ErrNoChunkKey for a large table
-// without a suitable unique index.
+// need chunks of limited size. It therefore divides the table only by a complete unique index, and
+// returns ErrNoChunkKey for a large table that has none.
 func NextChunk(ctx context.Context, s Session, name Name, rest Range, size int) (Definition, Range, error) {
 	c, err := NewChunker(ctx, s, name, WholeKey)
 	if err != nil {

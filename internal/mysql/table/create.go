@@ -97,8 +97,9 @@ func (d Definition) withExactMembers(ctx context.Context, s Session, create stri
 }
 
 // members returns the permitted values of an ENUM or SET column as hexadecimal literals. To find
-// them, it inserts each possible numeric value into a temporary copy of the column. A number that
-// matches no member is stored as 0 and skipped.
+// them, it creates a temporary table with the same column, and inserts the number of each possible
+// member: 1, 2, 3 for an ENUM, and 1, 2, 4 for a SET. A number that matches no member is stored as
+// 0 and skipped.
 func (d Definition) members(ctx context.Context, s Session, c Column) (members []string, err error) {
 	var numbers []string
 	for i := range uint64(strings.Count(c.Type, ",") + 1) {

@@ -23,8 +23,8 @@ func mayBeConverted(text string) bool {
 }
 
 // withExactDefault corrects a column's literal default in the output of SHOW CREATE TABLE, which
-// can be inexact in two ways. A FLOAT has only six digits. And before MySQL 8.0.29, characters
-// outside utf8mb3 are replaced or printed as raw bytes.
+// can be inexact in two ways. The default of a FLOAT is printed with only six digits. Also, before
+// MySQL 8.0.29, characters outside utf8mb3 are replaced or printed as raw bytes.
 func (d Definition) withExactDefault(ctx context.Context, s Session, create string, c Column) (string, error) {
 	clause := c.Clause(create)
 	tokens := sqltext.Tokenize(clause, sqltext.Mode{})

@@ -33,13 +33,12 @@ func (v Variables) With(ctx context.Context, s Session, f func() error) error {
 }
 
 // PlanEvents returns, for each row, the session variables that reproduce the row's stored generated
-// values. It prefers the server's defaults. Unlike Plan, it is meant for rows that are written in
-// order within one transaction.
+// values. It prefers the server's defaults. It is meant for rows that are applied as row events, in
+// order and within one transaction.
 //
-// If the defaults do not reproduce a row, PlanEvents returns ErrInexact in three cases: no other
-// values reproduce the row either, the row needs a different sql_mode, or it needs a different
-// div_precision_increment. Changing that variable requires reopening the table, which is impossible
-// within a transaction.
+// PlanEvents returns ErrInexact if no settings reproduce a row, or if a row needs a different
+// sql_mode or div_precision_increment. Changing div_precision_increment requires reopening the
+// table, which is impossible within a transaction.
 func (p *Planner) PlanEvents(ctx context.Context, s Session, rows []Row) ([]Variables, error) {
 	positions, rest, err := p.tryDefaults(ctx, s, rows)
 	list := make([]Variables, len(rows))
@@ -68,8 +67,8 @@ func (p *Planner) Replicates(ctx context.Context, s Session, rows []Row) (bool, 
 }
 
 // tryDefaults finds the rows whose generated columns get different values when they are computed
-// with the server's default variables. The second result holds these rows. The first result gives
-// the index of each of them in the input, keyed by the address of the row's first value.
+// with the server's default variables. It returns these rows in rest. The map positions gives each
+// one's index in the input, and is keyed by &row[0].
 func (p *Planner) tryDefaults(ctx context.Context, s Session, rows []Row) (positions map[*[]byte]int, rest []Row, err error) {
 	if err := p.prepare(ctx, s); err != nil {
 		return nil, nil, err

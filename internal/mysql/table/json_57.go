@@ -8,14 +8,15 @@ import (
 // storageSizeVersion is the first version with JSON_STORAGE_SIZE.
 const storageSizeVersion = 50722
 
-// jsonTypes57 is the variant of jsonTypes for MySQL 5.7, which has no JSON_TABLE. The expression
-// looks up each value separately, which takes quadratic time. It handles at most 4,096 object
-// members and 4,096 array elements; parseDocument rejects an incomplete list of type codes.
+// jsonTypes57 returns the SQL expression for the type codes of a JSON column on MySQL 5.7, which
+// has no JSON_TABLE. The expression looks up each value separately, which takes quadratic time. It
+// handles at most 4,096 object members and 4,096 array elements; parseDocument rejects an
+// incomplete list of type codes.
 //
-// To save time, a document gets no type codes if its text alone preserves the types. This is
-// assumed if parsing the text again gives the same storage size. A DECIMAL can have the same size
-// as a DOUBLE, so a short document that contains a fraction always gets its codes. The size does
-// not show whether an integer is unsigned, so integers never get a type code.
+// To save time, a document gets no type codes if its text alone preserves the types. The expression
+// assumes this if the document and its text have the same JSON_STORAGE_SIZE. A DECIMAL can have the
+// same size as a DOUBLE, so a short document that contains a fraction always gets its codes. The
+// size does not show whether an integer is unsigned, so integers never get a type code.
 func jsonTypes57(name string, version int) string {
 	parts := []string{typeCode(name, scalarTypes)}
 	for _, path := range descendantPaths {

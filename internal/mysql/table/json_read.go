@@ -16,8 +16,9 @@ import (
 //	| text | 0x00 | the root | all object members | all array elements  |
 //	+------+------+----------+--------------------+---------------------+
 //
-// Members and elements are in the order of the paths $**.* and $**[*]: containers in preorder, and
-// all children of one container together. If there are no codes, the text determines all types.
+// Object members and array elements are in the order of the paths $**.* and $**[*]: containers in
+// preorder, and all children of one container together. If there are no codes, the text determines
+// all types.
 var typesSeparator = []byte{0}
 
 // These lists define the type codes. A value's code is the position of its JSON_TYPE in the list,

@@ -7,8 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// A Definition that was read from MariaDB is used on that server and on the MySQL server that holds
-// its copy. Its queries must therefore be valid on both, and return the same values.
+// A Definition that was read from MariaDB is used to query both the original table on MariaDB and
+// the copy of the table on MySQL. Its queries must therefore be valid on both servers, and return
+// the same values.
 
 // exactFloat returns an expression that prints a floating-point value with all its digits. Without
 // the cast, a FLOAT would print only six digits, and MySQL would round a DOUBLE to 22 characters.

@@ -10,9 +10,9 @@ import (
 // PinnedVariable is a session variable that a session must not change while it uses a table whose
 // stored expressions depend on the variable. An example is div_precision_increment, for a generated
 // column with a division. The server takes the value from whichever session opens the table, even
-// for a read. Later sessions and the applier then reuse that open table, and with it the value. The
-// replicated log therefore cannot carry the value along with the rows, and all sessions must use
-// the global value.
+// for a read. The open table stays in the table cache with that value, and later sessions and the
+// applier reuse it. A replica therefore cannot apply each row with the value of the session that
+// wrote the row, so all sessions must use the global value.
 type PinnedVariable struct {
 	Name string
 

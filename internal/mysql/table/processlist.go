@@ -20,8 +20,8 @@ const processlistColumns = `id BIGINT UNSIGNED PATH '$[0]', user TEXT CHARSET ut
 	db TEXT CHARSET utf8mb4 PATH '$[3]', command TEXT CHARSET utf8mb4 PATH '$[4]', time BIGINT PATH '$[5]',
 	state TEXT CHARSET utf8mb4 PATH '$[6]', info TEXT CHARSET utf8mb4 PATH '$[7]'`
 
-// Inspect is like Each, for a query that may read information_schema.processlist. The query must
-// not give that table an alias.
+// Inspect calls f for each row of a query that may read information_schema.processlist. The query
+// must not give that table an alias.
 //
 // While any session runs a statement with a character outside utf8mb3, such as an emoji, the server
 // fails every query of that table, whichever columns it selects. Inspect then runs the query on the

@@ -27,8 +27,8 @@ func Each(ctx context.Context, s Queryer, query string, args []any, f func(*sql.
 }
 
 // Collect returns one T for each row of a query. The callback returns the destinations for the
-// columns, as for sql.Rows.Scan. Collect runs the query through Inspect, so the query can safely
-// read the process list. The same is true of the functions that call Collect.
+// columns, as for sql.Rows.Scan. Collect, Values, Strings and Records can safely read
+// information_schema.processlist; see Inspect.
 func Collect[T any](ctx context.Context, q Queryer, query string, args []any, fields func(*T) []any) ([]T, error) {
 	return collect(ctx, q, query, args, func(rows *sql.Rows) (item T, err error) {
 		err = rows.Scan(fields(&item)...)

@@ -17,8 +17,8 @@ const (
 )
 
 // Range is a chunk of a table: the rows whose key is greater than After and at most Through. A nil
-// bound means unbounded, and a range without Key is the whole table. Members exchange ranges as JSON,
-// so their form must stay compatible.
+// bound means unbounded, and a range without Key is the whole table. Cluster members exchange
+// ranges as JSON, so the JSON form must stay compatible between releases.
 type Range struct {
 	Key     []string   `json:"key,omitempty"` // the columns, in the order of the key
 	After   []KeyValue `json:"after,omitempty"`

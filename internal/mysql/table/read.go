@@ -12,9 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Row holds one value for each column of Definition.Stored. A nil value is NULL. Values beyond
-// those columns are ignored. Members exchange rows during a repair, so the encoding must stay
-// compatible between releases.
+// Row holds one value for each column of a table, except virtual generated columns (see
+// Definition.Stored). A nil value is NULL. Any further values are ignored. Cluster members exchange
+// rows during a repair, so the encoding must stay compatible between releases.
 type Row [][]byte
 
 // Clone returns a copy that shares no memory with the row.

@@ -2,8 +2,8 @@
 // without changing a value. Row repair, table restore, import and the consistency check all use it.
 // It also provides general helpers for reading query results, such as Each and Collect.
 //
-// Values travel through SQL, because a client account cannot read or apply row images. Where the
-// server's usual text loses information, the package uses another form:
+// Values are read and written with SQL statements, because a client account cannot read or apply
+// row images. Where the server's usual text loses information, the package uses another form:
 //
 //   - Strings are the stored bytes, in the character set of the column.
 //   - ENUM, SET and BIT values are numbers.
@@ -12,8 +12,9 @@
 //   - A stored generated column cannot be assigned. A Planner finds the session variables with
 //     which the server computes the same value again.
 //
-// Sessions must execute Settings first. The SQL mode is not strict, because tables can hold values
-// that strict mode rejects. A caller that writes rows must therefore compare checksums afterward.
+// A session must first execute the SET statement in Settings. That statement disables strict SQL
+// mode, because tables can hold values that strict mode rejects. A caller that writes rows must
+// therefore compare checksums afterward.
 //
 // The physical layout of a JSON document is neither copied nor compared: the space freed by partial
 // updates, the leading zeros of a decimal, and whether a JSON null is stored as zero bytes.

@@ -45,8 +45,8 @@ func TestUnusualValuesAreCopiedExactly(t *testing.T) {
 	}
 }
 
-// Members of different releases compare checksums, so the bytes that each checksum version hashes
-// must never change.
+// Cluster members that run different PhxSQL releases compare checksums, so the bytes that each
+// checksum version hashes must never change.
 func TestChecksumVersionsAreStable(t *testing.T) {
 	conn := session(t)
 	tablegen.Exec(t, conn, "CREATE TABLE t (a CHAR(9), b CHAR(9), f FLOAT, n INT, e ENUM('x'), bits BIT(9), j JSON, s TEXT, d DATE, v INT AS (1))",
