@@ -61,8 +61,8 @@ func NewCompressed(c net.Conn, capabilities uint32) *Compressed {
 }
 
 // LoggedIn switches the connection to the compressed protocol. Call it just before the Write that
-// completes the login. That Write is still uncompressed, but all later data is compressed, in both
-// directions. Only the first call has an effect.
+// sends the client the last response of the login. That Write is still uncompressed, but all later
+// data is compressed, in both directions. Only the first call has an effect.
 func (c *Compressed) LoggedIn() {
 	if !c.decompressing.Swap(true) {
 		c.loginEnding.Store(true)

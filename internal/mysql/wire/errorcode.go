@@ -21,16 +21,16 @@ const (
 	CodeCannotConvert        = 3854 // a string cannot be converted to another character set
 )
 
-// HasCode reports whether err is a server's response to a database/sql call and has one of the
-// given error codes. It does not match this package's *Error type.
+// HasCode reports whether err is a MySQL error that the database/sql driver has returned, with one
+// of the given error codes. It does not match this package's *Error type.
 func HasCode(err error, codes ...uint16) bool {
 	response, ok := errors.AsType[*mysql.MySQLError](err)
 	return ok && slices.Contains(codes, response.Number)
 }
 
-// IsServerError reports whether err is a server's response to a database/sql call, rather than a
-// connection failure. It returns false for this package's *Error type, which a replication stream
-// can return.
+// IsServerError reports whether err is a MySQL error that the database/sql driver has received from
+// the server, rather than a connection failure. It returns false for this package's *Error type,
+// which a replication stream can return.
 func IsServerError(err error) bool {
 	_, ok := errors.AsType[*mysql.MySQLError](err)
 	return ok

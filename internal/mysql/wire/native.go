@@ -11,10 +11,10 @@ import (
 const NativePassword = "mysql_native_password"
 
 // BridgedPassword lets a client log in with mysql_native_password although the server lacks that
-// plugin. For the client's password p, it returns the plugin's hash SHA1(SHA1(p)), and a password
-// that is derived from SHA1(p). The account on the server gets the derived password. At each login,
-// RecoverBridgedPassword computes the derived password from the hash and the client's
-// authentication response. The hash alone is not enough to compute it.
+// plugin. For the client's password p, it returns the plugin's hash SHA1(SHA1(p)), and a second
+// password that is derived from SHA1(p). The account on the server is given this derived password.
+// At each login, RecoverBridgedPassword computes the derived password from the hash and the
+// client's authentication response. The hash alone does not reveal the derived password.
 func BridgedPassword(p string) (hash []byte, derived string) {
 	once := sha1.Sum([]byte(p)) //nolint:gosec // see the import
 	twice := sha1.Sum(once[:])  //nolint:gosec // see the import
