@@ -32,15 +32,15 @@ import (
 //     creator's session, which the other members do not know. No member is authoritative, so the
 //     difference is only reported.
 
-// The rule names for accounts and privileges. A rule is a named selection of rows and columns from
-// a system table; see the type source. The master sends only the name, and each member looks up
-// what to read.
+// The names of the comparisons of accounts and privileges. Each name, called a rule, stands for a
+// fixed selection of rows and columns from the grant tables; see the type source. The master sends
+// only the name, and each member looks up what to read.
 const (
 	accountRule = "accounts/1"
 	revokeRule  = "partial_revokes/1"
-	// nonASCII is the name prefix for the comparisons of grant table rows that contain non-ASCII
-	// characters. The comparisons named accountRule and revokeRule cover only the ASCII rows. The
-	// rows are split in this way so that earlier releases can still compare the ASCII rows.
+	// nonASCII is a prefix for rule names. For example, "accounts/1" compares the grant table rows
+	// that are pure ASCII, and "non_ascii_accounts/1" compares the other rows. The split lets
+	// earlier releases still compare the ASCII rows.
 	nonASCII = "non_ascii_"
 )
 
@@ -155,9 +155,10 @@ func hasNonASCII(v sql.NullString) bool {
 // revoked.
 const partialRevokes = "Restrictions"
 
-// attributes normalizes an account's attributes for comparison. It removes partial revokes and
-// comments. It also removes multi-factor authentication state, because each member holds a
-// different random value while a factor is being registered. An empty object is treated as NULL.
+// attributes normalizes a value of mysql.user.user_attributes for comparison. It removes partial
+// revokes and account comments. It also removes the multi-factor authentication data, because each
+// member holds a different random value while a factor is being registered. An empty JSON object is
+// treated as NULL.
 func attributes(v sql.NullString) sql.NullString {
 	var all map[string]any
 	if !v.Valid || json.Unmarshal([]byte(v.String), &all) != nil {

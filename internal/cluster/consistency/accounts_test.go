@@ -63,8 +63,8 @@ func TestOrderOfPartialRevokesIsIgnored(t *testing.T) {
 	}
 }
 
-// The description of a chunk that compares accounts is written to the log. Its encoding must stay
-// readable by all releases; see docs/internals/entry.md.
+// The master writes each Chunk to the replicated log as JSON. The JSON of a chunk that compares
+// accounts must stay readable by all releases; see docs/internals/entry.md.
 func TestAccountsChunkEncoding(t *testing.T) {
 	b, err := json.Marshal(Chunk{Table: Table{"mysql", "user"}, Range: table.Range{Key: []string{noKey}}, Rule: accountRule, Engine: "9.7.4"})
 	want := `{"schema":"mysql","name":"user","key":["(rule)"],"rule":"accounts/1","engine":"9.7.4"}`

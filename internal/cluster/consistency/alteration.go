@@ -14,14 +14,15 @@ type risk uint8
 
 const (
 	riskNone risk = iota
-	// riskGenerated means that the statement changes no values, except that ALGORITHM=COPY
-	// recomputes stored generated columns. The statement may have used that algorithm: if it names
-	// none, the log does not show which one the server chose.
+	// riskGenerated means that the statement can change only stored generated columns, which
+	// ALGORITHM=COPY recomputes. A statement without an ALGORITHM clause has at least this risk,
+	// because the binary log does not show which algorithm the server chose.
 	riskGenerated
 	// riskValues means that the statement converts existing values, or could not be parsed.
 	riskValues
-	// riskExpression means that the statement defines a column by an expression. The stored
-	// expression can differ between members, even if the table is empty.
+	// riskExpression means that the statement defines a generated column or an expression default.
+	// The expression that the server stores depends on session settings, so it can differ between
+	// members even if the table is empty.
 	riskExpression
 	// riskKnown means that the table is already known to need a comparison, regardless of the
 	// statement.

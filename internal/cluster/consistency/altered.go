@@ -23,9 +23,9 @@ const (
 	maxAltered = 100_000
 )
 
-// alteredTable is an entry that tracks one altered table. The entry is kept until the table is
-// known to be the same on all members as on the master. Tables with the same folded name (see
-// foldName) share an entry. A later statement on the table replaces the entry.
+// alteredTable tracks one table that DDL has altered, until the table is known to be the same on
+// all members as on the master. Tables with the same normalized name (see foldName) share one
+// alteredTable. Further DDL on the table replaces the alteredTable with a new one.
 type alteredTable struct {
 	name  Table
 	began time.Time // start time of the oldest statement that altered the table
@@ -75,8 +75,8 @@ func (l *alteredTables) observe(s journal.Statement, now time.Time) {
 	}
 }
 
-// retry schedules a comparison of the given tables, even if no DDL has altered them. It is used,
-// for example, if a member's rows differ from the master's and could not be repaired yet.
+// retry schedules a comparison of the given tables, even if no DDL has altered them. For example, a
+// check calls retry for a table whose repair had to be postponed.
 func (l *alteredTables) retry(tables []Table, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -130,8 +130,8 @@ func (l *alteredTables) expire(now time.Time) {
 	}
 }
 
-// due returns the tables that are due for comparison. A table that gh-ost is still filling is not
-// due until it has been renamed.
+// due returns the tables that are due for comparison. It omits a table such as _orders_gho, which
+// gh-ost is still filling, until gh-ost has renamed that table.
 func (l *alteredTables) due(now time.Time) (list []*alteredTable) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -144,9 +144,9 @@ func (l *alteredTables) due(now time.Time) (list []*alteredTable) {
 	return list
 }
 
-// update calls f with the lock held, and removes the entry t if f returns false. It reports whether
-// it has called f. It does not call f if t has been removed, or replaced because of a later
-// statement.
+// update calls f with the lock held, and stops tracking t if f returns false. If t is no longer in
+// the list, for example because further DDL has replaced it, update returns false without calling
+// f.
 func (l *alteredTables) update(t *alteredTable, f func() (keep bool)) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -24,8 +24,8 @@ const (
 	urgentRetry = 200 * time.Millisecond
 )
 
-// comparison tracks the master's progress in comparing one altered table. Only serveAltered uses
-// it.
+// comparison tracks the master's progress in comparing one altered table. Only the goroutine that
+// runs serveAltered accesses a comparison.
 type comparison struct {
 	tables  []Table
 	pass    *pass          // nil between passes
@@ -93,10 +93,10 @@ func (a *Auditor) waitAltered(ctx context.Context, d time.Duration) {
 	}
 }
 
-// resolve prepares a comparison for each newly altered table. An entry in the list of altered
-// tables holds only a normalized name (see foldName), so resolve looks up the server's tables that
-// have that name. It drops an entry if none of them needs to be compared. It postpones an entry if
-// the server has not yet committed the DDL statement that altered the table.
+// resolve prepares a comparison for each newly altered table. An alteredTable holds only a
+// normalized name (see foldName), so resolve looks up the exact names in information_schema. If no
+// table with that name needs a comparison, resolve stops tracking the name. If the local server has
+// not committed the DDL statement yet, resolve leaves the name for a later call.
 func (a *Auditor) resolve(ctx context.Context, due []*alteredTable, running map[*alteredTable]*comparison) error {
 	due = slices.DeleteFunc(slices.Clone(due), func(t *alteredTable) bool { return running[t] != nil })
 	if len(due) == 0 {
@@ -157,8 +157,8 @@ func readCatalog(ctx context.Context, server Database) (tableListing, error) {
 	return found, nil
 }
 
-// toCompare returns the tables that must be compared because of the DDL statement that t tracks:
-// those whose rows may differ between members as a result of that statement.
+// toCompare returns the exact names of the tables whose rows may differ between members as a result
+// of the DDL that t tracks.
 func (c tableListing) toCompare(t *alteredTable) (tables []Table) {
 	for _, e := range c[t.name] {
 		// Several tables can have the same normalized name (see foldName). In that case, use their
@@ -180,14 +180,15 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	a.altered.update(t, func() bool {
 		wanted, urgent, t.due = without(without(others, t.agreed), c.failed), t.urgent, time.Now().Add(alteredAfter)
 		// Keep tracking the table while some member still has to be compared. After a failed
-		// repair, keep it a while longer, so that the affected member learns that it must be
-		// rebuilt.
+		// repair, keep tracking the table for alteredMemberTimeout, so that the member whose repair
+		// failed has time to learn that it must be rebuilt.
 		return len(wanted) > 0 || time.Since(c.failure) < alteredMemberTimeout
 	})
 	wanted = slices.DeleteFunc(wanted, func(n paxos.NodeID) bool { return !a.alive(n) })
 	c.members = intersect(c.members, wanted)
-	// The pass may have dropped members that were not responding. If it now stalls on the remaining
-	// members, restart it with all of them, because the dropped members may be ready by now.
+	// The comparison may have continued without members that were not responding. If the remaining
+	// members now stall too, start again with all members, because the ones that were left out may
+	// be ready by now.
 	stuck := !c.stalled.IsZero() && time.Since(c.stalled) > alteredMemberTimeout && len(c.members) < len(wanted)
 	if len(c.members) == 0 || stuck || !c.pass.leads() {
 		c.finish()
@@ -227,8 +228,8 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 // step compares the next chunks of an altered table, and reports whether the comparison has
 // advanced. If a member does not take part, the same chunks are normally compared again later.
 //
-// If another follower did take part, the comparison can instead continue without the missing
-// member. It does so after alteredMemberTimeout, or at once if skipMissing is set.
+// If at least one follower did take part, the comparison continues without the missing member after
+// alteredMemberTimeout, or at once if skipMissing is set.
 func (c *comparison) step(ctx context.Context, skipMissing bool) (status string, progressed bool) {
 	p := c.pass
 	before, rows := p.position, p.res.Rows

@@ -75,12 +75,14 @@ func descends(key []table.KeyValue) bool {
 
 // Chunk is the unit of comparison, normally the rows in a key range of a table.
 //
-// If the field Rule is set, the chunk covers other data, which Rule names: accounts, object
-// definitions or index entries. Such a chunk is compared only by servers of the MySQL version in
-// the field Engine. For accounts and definitions, the Key field is a placeholder; see noKey.
+// If the field Rule is set, the chunk covers accounts, object definitions or secondary index
+// entries instead of rows. For example, the rule "accounts/1" selects accounts and grants. A member
+// compares a chunk with a Rule only if its MySQL version equals the field Engine. For accounts and
+// definitions, the Key field is a placeholder; see noKey.
 //
-// A chunk with Large set is read by one query, in a separate round. A large chunk is never
-// repaired, because the repair would pause replication for too long.
+// Large is set if the table has too many rows for a normal chunk, but no key by which to divide
+// them. A large chunk is read by one query, in a separate round. It is never repaired, because the
+// repair would pause replication for too long.
 type Chunk struct {
 	Table
 	table.Range
@@ -90,9 +92,9 @@ type Chunk struct {
 	Checksum table.Checksum `json:"checksum,omitempty"`
 }
 
-// extended reports whether earlier releases would misread the chunk, because it uses newer fields
-// or a newer Rule. Only members that have announced support for these take part in a comparison
-// that includes such a chunk.
+// extended reports whether earlier releases would misread the chunk, for example because it uses a
+// descending key or compares indexes. A member is asked to compare an extended chunk only if the
+// member has declared that its release supports extended chunks.
 func (p Chunk) extended() bool {
 	return p.Rule == indexRule || p.Rule == objectRule || p.Secondary || p.Large || descends(p.After) || descends(p.Through)
 }
@@ -180,9 +182,9 @@ type Sum struct {
 	Indexes IndexSum `json:"indexes,omitzero"`
 }
 
-// same reports whether a member's checksums of a chunk match the master's. Two parts count only
-// when they are comparable. The checksum of the column expressions counts only between servers of
-// the same version. The index checksums count only if both servers looked up the same keys.
+// same reports whether a member's checksums of a chunk match the master's. It ignores the field
+// Computed unless both servers run the same MySQL version. It ignores the field Indexes unless both
+// servers looked up the same keys in the secondary indexes.
 func (s Sum) same(master Sum) bool {
 	if s.Indexes.Searched != master.Indexes.Searched {
 		s.Indexes, master.Indexes = IndexSum{}, IndexSum{}
@@ -193,8 +195,8 @@ func (s Sum) same(master Sum) bool {
 	return s == master
 }
 
-// keyChanged explains an unknown checksum: the table no longer has the key by which the chunk is
-// defined.
+// keyChanged is the value of Sum.Unknown if the table no longer has one of the key columns that
+// bound the chunk.
 const keyChanged = "its key has changed"
 
 // Why returns the reason that a chunk's checksum is unknown, or "" if the checksum is known.
@@ -207,10 +209,10 @@ func (s Sum) Why(p Chunk) string {
 
 // Result is one member's answer to a Round: a Sum for each of the round's chunks.
 //
-// The field Named lets the master tell which account or schema object differs. It maps an index in
-// Round.Chunks to one checksum per account or object, sorted by name. It is set only when chunks
+// The field Named lets the master tell which account or schema object differs. For Round.Chunks[i],
+// Named[i] holds one checksum per account or object, sorted by name. Named is set only when chunks
 // that differed are compared again (Round.Confirm), and only for chunks whose Rule is set. Lists
-// that exceed the size limit are omitted.
+// are omitted once their total size exceeds maxNamesBytes.
 type Result struct {
 	Node  paxos.NodeID    `json:"node"`
 	Sums  []Sum           `json:"sums"`

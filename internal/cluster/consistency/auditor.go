@@ -32,10 +32,10 @@ type Server interface {
 	Database
 	// Repair pauses replication, and calls f with a session that does not write to the binary log.
 	//
-	// With the callback named promise, f stores recovery statements: SQL that must run even if the
-	// repair is interrupted, such as CREATE TRIGGER for a trigger that the repair drops. Calling
-	// promise with an empty list clears them. Statements that are still stored are executed when f
-	// returns, or after the server has stopped.
+	// Through the callback named promise, f stores recovery statements: SQL that must run even if
+	// the repair is interrupted, such as CREATE TRIGGER for a trigger that the repair drops.
+	// Calling promise with an empty list clears the stored statements. If any are still stored when
+	// f returns, or after the server has stopped, the node executes them.
 	Repair(ctx context.Context, f func(s *sql.Conn, promise func(statements []string) error) error) error
 }
 
@@ -58,9 +58,9 @@ type Membership interface {
 // State holds the facts about a member that determine whether it can take part in a round.
 type State struct {
 	Master bool // the node accepts client writes
-	// IsReference is true if this member's data is the reference against which other members verify
-	// their new data. Normally that is the master. While the cluster replicates from an external
-	// server, there is no master, and it is the leader.
+	// IsReference is true if other members verify their new data, such as a fresh clone, against
+	// this member's data. Normally this is true on the master. While the cluster replicates from an
+	// external server, there is no master, and IsReference is true on the Paxos leader.
 	IsReference bool
 	// Unverified is set if the member's data is new and has not yet been verified against the
 	// master's.
@@ -93,8 +93,9 @@ type Options struct {
 	Findings string
 	// Overwritten is the directory for the rows that repairs remove.
 	Overwritten string
-	// Enforce takes the node out of service if Eligibility.Differences reports a difference.
-	// Otherwise it returns the node to service. Enforce waits until the change has taken effect,
+	// Enforce takes the node out of service if its data is known to differ from the master's (see
+	// Eligibility.Differences), and otherwise returns the node to service. A node that is out of
+	// service serves no reads and is not promoted. Enforce waits until the change has taken effect,
 	// and is the only function in Options that is allowed to block.
 	Enforce func(context.Context) error
 	// Rebuild requests a rebuild of this member's data, because a difference cannot be repaired.
@@ -158,8 +159,8 @@ func New(ctx context.Context, o Options) *Auditor {
 	return a
 }
 
-// Observe tells the Auditor about a statement in the log. It must be called for each statement,
-// before any server commits that statement. It does not block.
+// Observe lets the Auditor track DDL. The node must call Observe for each SQL statement in the
+// replicated log, before any server commits that statement. Observe does not block.
 func (a *Auditor) Observe(s journal.Statement) {
 	a.rounds.observe(s.Query)
 	a.altered.observe(s, time.Now())

@@ -26,15 +26,16 @@ type extent struct {
 	computed string // checksum of the column expressions; see Sum.Computed
 }
 
-// extentOf reads the table definition for a chunk of ordinary rows, that is, a chunk without a
-// rule. If the rows cannot be read, for example because the table is missing, it returns a nonzero
-// Sum. The caller uses that Sum as the chunk's result.
+// extentOf reads the table definition for a chunk of table rows (Chunk.Rule is empty). If the rows
+// cannot be read, for example because the table is missing, extentOf returns a nonzero Sum that
+// gives the reason. The caller reports that Sum in place of the chunk's checksum.
 func extentOf(ctx context.Context, s Session, p Chunk) (extent, Sum, error) {
 	return (&reader{Session: s}).extent(ctx, p)
 }
 
 // extentIn combines a chunk with the already loaded definition of its table. If the chunk's rows
-// cannot be read, it returns a nonzero Sum, which the caller uses as the chunk's result.
+// cannot be read, extentIn returns a nonzero Sum that gives the reason. The caller reports that Sum
+// in place of the chunk's checksum.
 func extentIn(d table.Definition, p Chunk) (extent, Sum) {
 	if p.Checksum < 0 || p.Checksum > table.LatestChecksum {
 		return extent{}, Sum{Unknown: fmt.Sprintf("this release does not support checksum version %d", p.Checksum)}
@@ -154,8 +155,8 @@ func (r *reader) sumAll(ctx context.Context, chunks []Chunk, rate int, naming bo
 			}
 		}
 		pause := time.Duration(sum.Rows)*time.Second/time.Duration(max(rate, 1)) - time.Since(began)
-		// Skip the rate-limiting pause after the last chunk, and after a chunk that has a Rule
-		// (accounts, definitions or indexes). The master makes up for those pauses after the round.
+		// Do not pause after the last chunk, or after a chunk of accounts, definitions or index
+		// entries. The rate limit still holds, because the master pauses before the next round.
 		if i == len(chunks)-1 || p.Rule != "" {
 			continue
 		}

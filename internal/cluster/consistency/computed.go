@@ -29,9 +29,10 @@ func definitionsOf(ctx context.Context, s Session, t Table) (map[string]string, 
 	return found, nil
 }
 
-// redefine replaces the local column expressions with the master's, and reports whether any
-// expression differed. Expressions can differ because the server embeds some session settings in
-// them. For example, WEEK(d) can become week(d, 3).
+// redefine copies the master's definitions of generated columns and expression defaults to the
+// local table, with ALTER TABLE. It reports whether any definition differed. Definitions can differ
+// because the server embeds some session settings in them. For example, with default_week_format =
+// 3, WEEK(d) is stored as week(d, 3).
 func (r *repair) redefine(ctx context.Context, master RowSums) (bool, error) {
 	e, sum, err := extentOf(ctx, r.s, r.chunk)
 	if err != nil || sum != (Sum{}) || e.shape != master.Sum.Shape || (Sum{Computed: e.computed}).same(Sum{Computed: master.Sum.Computed}) {

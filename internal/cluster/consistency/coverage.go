@@ -18,8 +18,9 @@ func noResult(node paxos.NodeID, chunks int, err error) Result {
 	return Result{Node: node, Sums: slices.Repeat([]Sum{{Unknown: fmt.Sprintf("no checksums were returned: %v", err)}}, chunks)}
 }
 
-// unknown returns the positions of the chunks to retry: those for which a member returned no
-// checksum. A member that does not support the kind of chunk causes no retry.
+// unknown returns the indexes in chunks of the chunks to retry: those for which a member returned
+// no checksum. A chunk is not retried for a member whose release or MySQL version cannot compare
+// it.
 func unknown(chunks []Chunk, results []Result) (at []int) {
 	for i := range chunks {
 		if slices.ContainsFunc(results, func(r Result) bool { return r.Sums[i].Unknown != "" && !r.Sums[i].unsupported() }) {
@@ -29,9 +30,10 @@ func unknown(chunks []Chunk, results []Result) (at []int) {
 	return at
 }
 
-// merge overwrites the results at the given chunk positions with the results of a later round. If a
-// member missed the later round, its checksums for these chunks become unknown, because checksums
-// from different rounds are not comparable.
+// merge copies the checksums from a retry (later) into the results of the original round. The retry
+// covered only the chunks whose indexes are listed in at. If a member missed the retry, its
+// checksums for these chunks become unknown, because checksums from different rounds are not
+// comparable.
 func merge(results, later []Result, at []int) {
 	for n := range results {
 		r, again := &results[n], noResult(results[n].Node, len(at), errNotReached)
@@ -51,9 +53,10 @@ func merge(results, later []Result, at []int) {
 	}
 }
 
-// requireIdle keeps a member's new data from counting as verified although a locked table was
-// skipped. It returns an error if a lock or DDL kept a member from computing a checksum, so that
-// the chunk is requested again. In a pass that does not verify new data, it returns nil.
+// requireIdle prevents a member's new data from counting as verified when a locked table was
+// skipped. It returns an error if a metadata lock or DDL kept any member from computing a checksum.
+// The member with the new data then repeats its request. In other kinds of check, requireIdle
+// returns nil.
 func (p *pass) requireIdle(chunks []Chunk, results []Result) error {
 	for _, r := range results {
 		if i := slices.IndexFunc(r.Sums, Sum.busy); i >= 0 && p.verifying != 0 {
@@ -63,9 +66,9 @@ func (p *pass) requireIdle(chunks []Chunk, results []Result) error {
 	return nil
 }
 
-// note records which members returned a checksum for every chunk of a comparison, and how many rows
-// were read. The parameter second is true if the comparison repeats chunks that differed. In that
-// case, members can only be removed from s.agreed.
+// note sets s.agreed to the members that returned a checksum for every chunk, and adds the rows
+// read to s.rows. The parameter second is true if the results come from comparing differing chunks
+// a second time. In that case, note only removes members from s.agreed.
 func (s *stepResult) note(chunks []Chunk, results []Result, second bool) {
 	var present []paxos.NodeID
 	var most uint64
@@ -113,8 +116,9 @@ func (p *pass) noteGaps(chunks []Chunk, results []Result) {
 	}
 }
 
-// unmatched returns the chunks whose indexes could not be compared. Indexes cannot be compared if a
-// member's rows differ from the master's, because the two servers look up different keys.
+// unmatched returns the chunks whose secondary indexes could not be compared, because a member
+// looked up different keys than the master. The keys are computed from the rows, so this happens if
+// the member's rows differ from the master's.
 func (p *pass) unmatched(chunks []Chunk, results []Result) (found []Chunk) {
 	master := slices.IndexFunc(results, func(r Result) bool { return r.Node == p.a.o.Self })
 	for i, chunk := range chunks {
@@ -145,9 +149,9 @@ func (p *pass) noteMembers(withData []paxos.NodeID) {
 	}
 }
 
-// miss records why some rows could not be compared, and marks the check as incomplete. Summaries
-// show only the first entry of res.Skipped, so miss inserts its reason before the minor omissions
-// that pass.skip has recorded.
+// miss records why some rows could not be compared, and marks the check as incomplete. It inserts
+// the reason into res.Skipped ahead of all minor omissions (see pass.skip), because summaries show
+// only the first reason in that list.
 func (p *pass) miss(why string) {
 	p.res.Incomplete = true
 	if p.missed < maxSkipped && !slices.Contains(p.res.Skipped, why) {

@@ -9,10 +9,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// definitionRule names the comparison of object definitions that earlier releases support, a subset
-// of the comparison named objectRule. It covers routines and triggers, without their parameters and
-// SQL modes. It also omits non-ASCII names and comments if the client that wrote them did not use
-// UTF-8.
+// definitionRule names the limited comparison of object definitions that earlier releases support;
+// objectRule names the full comparison. The limited comparison covers routines and triggers,
+// without their parameters and SQL modes. If an object's character_set_client is not UTF-8, its
+// comment is omitted, and the whole object is omitted if its routine name or definer has non-ASCII
+// characters.
 const definitionRule = "definitions/1"
 
 // definitions lists the system tables that definitionRule compares. In each table, the first two

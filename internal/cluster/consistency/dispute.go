@@ -29,9 +29,10 @@ func (e *Eligibility) Problem() (api.Problem, bool) {
 	}, true
 }
 
-// resolveDisputes resolves this member's disputed tables in favor of the followers, once another member has
-// become the master. It marks those tables as differing and takes this member out of service, so
-// that the member is repaired.
+// resolveDisputes handles the tables in which the followers agreed with each other against this
+// member while it was the master. Once another member is the master, the followers' rows count as
+// correct. resolveDisputes then records that these tables differ on this member, and takes this
+// member out of service to be repaired.
 func (e *Eligibility) resolveDisputes(ctx context.Context) {
 	list := e.findings.where(disputed)
 	if len(list) == 0 {
@@ -49,8 +50,8 @@ func (e *Eligibility) disputes(t Table) bool {
 	return len(e.findings.where(func(f finding) bool { return f.Disputed && f.Table == t })) > 0
 }
 
-// accepts reports whether the operator who started the pass has declared the master's rows correct
-// for the given table.
+// accepts reports whether the operator who started this consistency check has declared the master's
+// rows of table t correct; see api.AuditRequest.AcceptMaster.
 func (p *pass) accepts(t Table) bool {
 	return slices.Contains(p.accept, t.String()) || slices.Contains(p.accept, api.AllTables)
 }
@@ -122,8 +123,8 @@ func (p *pass) acceptDisputed() {
 	}
 }
 
-// dropResolved clears the disputed state of the tables that a complete pass has found equal on all
-// members.
+// dropResolved runs after a check of all tables. If the check has found a table equal on all
+// members, the table no longer counts as disputed.
 func (p *pass) dropResolved() {
 	for _, node := range p.a.withData() {
 		if p.nodes[node] < p.rounds {

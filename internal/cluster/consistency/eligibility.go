@@ -36,8 +36,9 @@ type Eligibility struct {
 // Differences describes how this member's data is known to differ from the master's, or returns ""
 // if no difference is known. It does not block.
 //
-// The parameter master must be true if another member is the master. The result then also includes
-// disputed tables: those in which the followers agreed against this member while it was the master.
+// Despite its name, the parameter master must be true if a different member is the master. The
+// result then also includes disputed tables: those in which the followers agreed with each other
+// against this member while this member was the master.
 func (e *Eligibility) Differences(master bool) string {
 	list := e.findings.where(func(f finding) bool { return master || differs(f) })
 	if len(list) == 0 {
@@ -48,8 +49,8 @@ func (e *Eligibility) Differences(master bool) string {
 
 // Authoritative is called if this member becomes the master although some of its tables differed
 // from the old master's. This member's rows now count as correct, so the other members may be
-// wrong. Those tables are therefore compared on all other members, including members that are down
-// and return later. Authoritative does not block.
+// wrong. Authoritative therefore schedules a comparison of the differing tables on all other
+// members, including members that are down and return later. It does not block.
 func (e *Eligibility) Authoritative() {
 	for _, f := range e.findings.remove(differs) {
 		if e.a.soon.Store(true); f.Table != allTables {
@@ -106,9 +107,10 @@ func (e *Eligibility) onDiffers(ctx context.Context, _ paxos.NodeID, req differs
 	return peers.Nothing{}, e.withdraw(ctx, req.Findings...)
 }
 
-// announce tells each differing member which of its tables differ, so that it goes out of service.
-// The message can be missed: the call can fail, and a master of an earlier release does not send
-// it. That is safe, because a member also goes out of service by itself before it repairs a row.
+// announce tells each differing member which of its tables differ, so that the member goes out of
+// service. A member may not be told: the call can fail, and a master of an earlier release does not
+// make the call. That is safe, because a member also goes out of service by itself before it
+// repairs a row.
 func (p *pass) announce(ctx context.Context, verdicts []Verdict) {
 	for _, v := range verdicts {
 		var req differsRequest

@@ -146,10 +146,9 @@ func (f *findings) where(match func(finding) bool) []finding {
 func differs(f finding) bool  { return !f.Disputed }
 func disputed(f finding) bool { return f.Disputed }
 
-// renamed keeps the record of differing tables valid when DDL renames tables. If a table that
-// differs from the master's is renamed, all tables are marked as differing. Marking only the
-// renamed table would need its exact new name, but an alteration holds a normalized name; see
-// foldName.
+// renamed keeps track of differing tables across RENAME TABLE. If a table that differs from the
+// master's is renamed, all tables are marked as differing. The new name alone cannot be marked,
+// because only its normalized form is known, for example "gr?e" for "Größe"; see foldName.
 func (f *findings) renamed(list []alteration) {
 	for _, a := range list {
 		if a.from == (Table{}) {

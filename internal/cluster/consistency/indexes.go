@@ -14,11 +14,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// indexRule is the rule that compares the secondary indexes for the rows of a chunk. SQL cannot
-// read the entries of a functional index. Each member therefore computes the key of each row, looks
-// the key up in the index, and reports which rows it has found. A failed lookup is not an error in
-// itself, because the row may have been written in another time zone. The result only has to be the
-// same as on the master.
+// indexRule is the value of Chunk.Rule for chunks that compare the secondary index entries of a
+// range of rows. SQL cannot read the entries of a functional index. Each member therefore computes
+// the key of each row, looks the key up in the index, and reports which rows it has found. A lookup
+// can fail on a healthy server: a key such as DATE(ts) depends on the time zone of the session that
+// wrote the row. A member's results therefore only have to equal the master's.
 //
 // The first chunk of a table also compares FULLTEXT parsers, the defaults of TIMESTAMP columns, and
 // the stopword configuration; see layout.details.
@@ -174,9 +174,10 @@ const partitionsPerRow = 8
 // finds also has the same values in the given identity columns. If the table has no clustered key,
 // probe instead counts the matching rows for each distinct key.
 //
-// The result must not depend on index entries whose stored key differs from the key that the
-// session computes. InnoDB skips such an entry only if its row has changed since the snapshot, and
-// those changes vary by member.
+// An index entry can hold a different key than this session computes for the row, for example if
+// the row was written in another time zone. The result must not depend on these entries. InnoDB
+// skips one only if its row has changed since the snapshot, and each member has applied different
+// changes since then.
 func (p *prober) probe(ctx context.Context, x index, hint string, identity []string) (r search, err error) {
 	var selected, hashed, matches, grouped, groups []string
 	filter, parts, counts := p.filter, len(x.parts), len(p.clustered) == 0 && p.whole
@@ -246,8 +247,8 @@ func (p *prober) through(x index) string {
 }
 
 // requirePlan runs EXPLAIN on a query, and returns errUnsearchable unless every lookup uses the
-// given index. If the parameter parts is positive, every lookup must also use that many key parts,
-// or a unique key.
+// index x. If the parameter parts is positive, the join type of every lookup must also be eq_ref,
+// or ref with at least that many key parts.
 func (p *prober) requirePlan(ctx context.Context, query string, args []any, x index, parts int) error {
 	plan, err := table.Records[map[string]string](ctx, p.s, "EXPLAIN FORMAT = TRADITIONAL "+query, args...)
 	for _, step := range plan {

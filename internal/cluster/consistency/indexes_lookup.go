@@ -95,9 +95,9 @@ func (p *prober) sample(ctx context.Context, x index) (*keySample, error) {
 		k.column.Virtual = false // clear the flag, because Read would omit a virtual column
 		leading.Columns = append(leading.Columns, k.column)
 	}
-	// Skip an index on a TIMESTAMP expression if the table has no clustered key. In such a table,
-	// MySQL 9.7 stops an index search as soon as it meets an entry that was written in another time
-	// zone.
+	// Skip an index on a TIMESTAMP expression if the table has neither a primary key nor a unique
+	// key that InnoDB uses in its place. In that case, MySQL 9.7 stops an index search at the first
+	// index entry that was written in another time zone.
 	if len(p.clustered) == 0 && slices.ContainsFunc(p.Columns,
 		func(c table.Column) bool { return isTimestamp(c) && strings.Contains(value, sqltext.Name(c.Name)) }) {
 		return nil, errUnsearchable

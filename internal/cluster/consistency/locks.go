@@ -25,7 +25,7 @@ import (
 // lock_wait_timeout is a full second.
 const lockPoll = 50 * time.Millisecond
 
-// The temporary reasons for which a checksum can be unknown; a retry may succeed. Members send
+// These values of Sum.Unknown describe temporary conditions, so a retry may succeed. Members send
 // these exact texts to each other.
 const (
 	tableLocked  = "another statement holds or waits for a lock on the table"
@@ -112,9 +112,9 @@ func (r *reader) read(ctx context.Context, t Table, f func() error) error {
 	return errors.Join(err, watchErr)
 }
 
-// abort kills the reader's query after the query's context is canceled. On cancellation, the driver
-// only closes the connection. Without the KILL, the server would hold the lock until the table scan
-// had finished.
+// abort sends KILL QUERY for the reader's query after the query's context is canceled. On
+// cancellation, the driver only closes the connection. Without the KILL, the server would hold the
+// table's metadata lock until the scan had finished.
 func (r *reader) abort(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), watchLimit)
 	defer cancel()
@@ -137,8 +137,8 @@ func (r *reader) abort(ctx context.Context) error {
 // watchLimit is the timeout for each statement that reader.watch executes.
 const watchLimit = 5 * time.Second
 
-// watch kills the reader's queries whenever a lock request for the table is pending. It runs until
-// the context ends. If watch returns without an error, no KILL is still in flight.
+// watch kills the reader's query whenever any session waits for a metadata lock on table t. It runs
+// until the context ends. If watch returns without an error, no KILL QUERY is still in flight.
 func (r *reader) watch(running context.Context, t Table) (killed bool, err error) {
 	if retry.Sleep(running, lockPoll) != nil {
 		return false, nil //nolint:nilerr // the query has ended
@@ -186,9 +186,10 @@ func (r *reader) waitsQuery(t Table) (string, []any) {
 // isGhost reports whether t is a table that gh-ost may be about to swap with the original table.
 // Such a table is named _NAME_gho, or _NAME_del when gh-ost reverts a migration.
 //
-// A consistency check must not read it, because even a brief lock can delay gh-ost's RENAME TABLE.
-// gh-ost could then unblock the application's writes before the RENAME TABLE has queued for the
-// original table, and those writes would be lost.
+// A consistency check must not read these tables, because even a brief metadata lock can delay
+// gh-ost's RENAME TABLE. gh-ost could then unblock the application's writes before the RENAME TABLE
+// has requested its lock on the original table. The writes would go to the original table just
+// before it is replaced, and would be lost.
 func isGhost(t Table) bool { return hasToolSuffix(t, "_gho", "_del") }
 
 // isShadow reports whether a table is the working copy of gh-ost or pt-online-schema-change. These

@@ -19,18 +19,18 @@ import (
 const (
 	// roundArrivalTimeout is how long a member waits for an announced round to arrive in the log.
 	roundArrivalTimeout = 5 * time.Second
-	// holdReplication limits how long replication is paused for a comparison round. The node stops
-	// sending transactions at the round's log position, and waits until its server has applied
-	// those that it has already received. The limit is long enough for a server that lags by
-	// peers.NearLag, and is shorter than replica_net_timeout.
+	// holdReplication limits how long replication is paused for a comparison round. The node sends
+	// its mysqld no transactions beyond the round's log position, and waits until mysqld has
+	// applied all earlier ones. The limit is long enough for a server that lags by peers.NearLag,
+	// and is shorter than replica_net_timeout.
 	holdReplication = peers.NearLag + 2*time.Second
 	// repairBudget is how long a member may spend on repairs in one round. Replication is paused
 	// during that time.
 	repairBudget = 2 * time.Second
 	// sumLimit is the timeout for reading the chunks of one round, which a slow disk may exceed.
 	sumLimit = 2 * time.Minute
-	// scanLimit is the timeout for reading a large chunk, which is compared in a round of its own.
-	// It is used instead of sumLimit.
+	// scanLimit replaces sumLimit in a round that reads a large table with a single query; see
+	// Chunk.
 	scanLimit = time.Hour
 )
 
@@ -99,8 +99,8 @@ func (a *Auditor) onPrepare(_ context.Context, _ paxos.NodeID, req request) (rea
 	return ready{Able: true, Explained: explained, Checksum: table.LatestChecksum, Extended: true}, nil
 }
 
-// register records a round that the master has announced. The round fails if it does not appear in the
-// log in time.
+// register records that the master is about to write a comparison round to the replicated log. The
+// round fails on this member unless it arrives within roundArrivalTimeout.
 func (m *roundTracker) register(ctx context.Context, req request) *localRound {
 	t := &localRound{id: req.ID, done: make(chan struct{})}
 	t.ctx, t.end = context.WithTimeout(ctx, roundLimit(req.Large))
@@ -184,9 +184,9 @@ func (a *Auditor) runLocalRound(ctx context.Context, t *localRound, r *Round) {
 		if rec := a.recording.Load(); rec != nil && t.err == nil {
 			rec.add(r, certain)
 		}
-		// In a confirming comparison or a repair, discard the checksums that concurrent DDL may
-		// have affected. A first comparison keeps them, because a false difference there only
-		// causes the chunk to be compared again.
+		// Discard the checksums that concurrent DDL may have affected if this round is a repair, or
+		// the second comparison of chunks that differed. A first comparison can keep these
+		// checksums, because a false difference only causes the chunk to be compared again.
 		if r.Confirm || r.Repair {
 			t.res.Sums = certain
 		}

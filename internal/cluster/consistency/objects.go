@@ -72,9 +72,10 @@ func object(kind, view, columns, condition string) source {
 		}}
 }
 
-// normalized maps column names to SQL expressions that are selected instead of the raw columns, to
-// remove harmless differences. For example, a follower can hide a SPATIAL index temporarily (see
-// sqladmin.SpatialIndexes). Such an index is reported as visible.
+// normalized maps information_schema columns to SQL expressions that are selected in their place,
+// to remove harmless differences. For example, a follower can make a SPATIAL index invisible
+// temporarily (see sqladmin.SpatialIndexes), so the expression for is_visible returns YES for that
+// index.
 var normalized = map[string]string{
 	"column_default": "IF(t.extra LIKE '%DEFAULT_GENERATED%' OR t.data_type = 'timestamp', t.column_default IS NULL, t.column_default)",
 	"is_visible": `IF(t.is_visible = 'NO' AND t.index_type = 'SPATIAL' AND EXISTS (SELECT 1 FROM information_schema.tables_extensions x

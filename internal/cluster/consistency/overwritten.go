@@ -31,8 +31,8 @@ SET NAMES utf8mb4;
 // saved first.
 var errNotKept = errors.New("the rows that it would overwrite cannot be kept")
 
-// overwritten saves the rows that repairs remove, as SQL statements in a file. The same file is
-// used until the member is back in service. It is safe for concurrent use.
+// overwritten saves the rows that repairs remove, as SQL statements in a file. All repairs append
+// to the same file until the member is back in service. The type is safe for concurrent use.
 type overwritten struct {
 	dir   string
 	limit int64

@@ -62,8 +62,8 @@ func (p *pacer) adapt(now time.Time, commit time.Duration, lagging bool, maxRate
 	}
 }
 
-// beginStep records that a step of a consistency check has started. It returns the maximum amount
-// of work that the step may do, which endStep adapts to the measured speed.
+// beginStep records that a step of a consistency check has started. It returns the limit on the
+// work in that step, where one unit of work is about one row read.
 func (p *pacer) beginStep() (work int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,7 +87,7 @@ func (p *pacer) endStep(began, now time.Time, work int) {
 }
 
 // rates returns the effective values of audit.rate and audit.prove_rate, which the pacer may have
-// raised. A rate that is configured below its default is never raised.
+// raised. The pacer never raises a rate that the operator has set below its default.
 func (p *pacer) rates(c config.Audit) (rate, verifyRate int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -51,8 +51,8 @@ type pass struct {
 	accept          []string     // see api.AuditRequest.AcceptMaster
 	explainedTables []Table      // tables in which the followers have reported that the master's rows are correct; see ready.Explained
 	rate            int          // rows per second that each member reads
-	// noRetry makes a failed comparison round fail the whole step, instead of being retried. It is
-	// set if the caller repeats the step itself.
+	// noRetry makes pass.step return an error as soon as a comparison round fails, instead of
+	// retrying the round. Callers that repeat a failed step themselves set noRetry.
 	noRetry bool
 	stored  bool // the members have stored a checkpoint of this pass
 	last    stepResult
@@ -77,8 +77,8 @@ func (a *Auditor) newPass(n uint64) *pass {
 	return &pass{a: a, n: n, began: time.Now(), leader: a.o.Membership.Leadership(), nodes: map[paxos.NodeID]int{}, found: map[paxos.NodeID]*Verdict{}}
 }
 
-// runPass compares all tables once. If it is given a checkpoint, it compares only the remaining
-// tables. It ends early if leadership changes.
+// runPass runs a consistency check of all tables. If from is not nil, it resumes an interrupted
+// check at that checkpoint. The check ends early if the leader changes.
 func (a *Auditor) runPass(ctx context.Context, from *checkpoint, req api.AuditRequest) outcome {
 	if !a.o.Readable() {
 		return outcome{err: errOldMembers()}
@@ -132,8 +132,8 @@ func Uncompared(reasons []string) string {
 	return fmt.Sprintf("not compared: %s (and %d more)", reasons[0], len(reasons)-1)
 }
 
-// list determines what a full pass compares: all tables, and the chunks for accounts and object
-// definitions.
+// list collects everything that a full consistency check compares: all tables, the accounts, and
+// the object definitions.
 func (p *pass) list(ctx context.Context) error {
 	session, end, err := openReader(ctx, p.a.o.Server)
 	if err != nil {
@@ -184,8 +184,9 @@ func (p *pass) run(ctx context.Context, from *checkpoint) error {
 
 func (p *pass) done() bool { return len(p.ruleChunks) == 0 && p.next == len(p.tables) }
 
-// step compares the next chunks of rows, and repairs those that differ. Several passes (runs over a
-// list of tables) can be in progress at once, but only one of them executes a step at a time.
+// step compares the next chunks of rows, and repairs those that differ. Several checks can be in
+// progress at once, for example a full check and the comparison of an altered table. Their steps
+// run one at a time.
 func (p *pass) step(ctx context.Context) error {
 	select {
 	case p.a.stepLock <- struct{}{}:
@@ -232,9 +233,9 @@ func (p *pass) step(ctx context.Context) error {
 
 var errPreempted = errors.New("the comparison was interrupted by a switchover")
 
-// compareLarge compares a chunk that is so large that reading it can take a long time. Unlike
-// compareAll, it stops early if leadership changes, or if a switchover is waiting for recently
-// altered tables to be compared.
+// compareLarge compares a chunk that can take a long time to read. It stops early if the leader
+// changes. A full check also stops early, with errPreempted, if a switchover is waiting for
+// recently altered tables to be compared.
 func (p *pass) compareLarge(ctx context.Context, chunks []Chunk) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -395,9 +396,9 @@ func (p *pass) failed(ctx context.Context, err error) error {
 	return retry.Sleep(ctx, passPause)
 }
 
-// leads reports whether this node may continue to direct the comparison. The node must have been
-// the leader without interruption since the comparison began. Its rows must also be the reference
-// against which other members are compared.
+// leads reports whether this node may continue to run the check. The node must have been the leader
+// without interruption since the check began, and must be the master. To verify new data or recheck
+// a differing table, State.IsReference is sufficient in place of being the master.
 func (p *pass) leads() bool {
 	s := p.a.o.State()
 	return p.a.o.Membership.Leadership().Term == p.leader.Term && (s.Master || s.IsReference && (p.verifying != 0 || p.rechecks != 0))

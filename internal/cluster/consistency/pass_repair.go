@@ -78,8 +78,8 @@ func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 }
 
 // postpone records which members must repair chunks of the given batch later. A member's repair of
-// a chunk is postponed in two cases: the member asked to retry it later, or the member differs in
-// the chunk's table and missed the last attempt.
+// a chunk is postponed in two cases: the member has asked for a retry (Repaired.Later), or the
+// member's copy of the table differs and the member missed the last repair round.
 func (p *pass) postpone(batch []Chunk, results []Result, by map[paxos.NodeID]*Verdict, why string) {
 	for node, v := range by {
 		at := slices.IndexFunc(results, func(r Result) bool { return r.Node == node })
@@ -253,8 +253,9 @@ func allLater(chunks []Chunk, why string) Result {
 	return res
 }
 
-// reportVerdicts reports the outcome of the pass for each member whose rows differed. If a member was
-// repaired or must be rebuilt, an event is recorded, which all members receive through the log.
+// reportVerdicts reports the outcome of the check for each member whose rows differed. If a member
+// was repaired or must be rebuilt, reportVerdicts adds this to the cluster's event history, which
+// all members receive through the replicated log.
 func (p *pass) reportVerdicts() {
 	for _, v := range p.found {
 		p.report(v)

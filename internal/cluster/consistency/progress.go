@@ -81,12 +81,12 @@ func (a *Auditor) interrupted(ctx context.Context) *checkpoint {
 	return nil
 }
 
-// checkpoint returns the position from which an interrupted check can resume, and whether it is
-// safe to store that position.
+// checkpoint returns the table and key at which an interrupted check can resume, and whether it is
+// safe to store this checkpoint.
 //
-// Storing is unsafe while p.found holds a member that needs a rebuild or a further repair, because
-// that member has not been reported yet. A resumed check would start after the differing rows, and
-// would never report the member.
+// Storing is unsafe while the check has found, but not yet reported, a member that needs a rebuild
+// or a further repair. A resumed check would start after the differing rows, and would never report
+// the member.
 func (p *pass) checkpoint() (checkpoint, bool) {
 	c := checkpoint{At: time.Now(), Rounds: p.rounds, Nodes: p.nodes, Result: api.AuditResult{
 		Rows: p.res.Rows, Incomplete: p.res.Incomplete, Skipped: p.res.Skipped[:min(len(p.res.Skipped), checkpointSkipped)],
@@ -99,8 +99,8 @@ func (p *pass) checkpoint() (checkpoint, bool) {
 	return c, !slices.ContainsFunc(slices.Collect(maps.Values(p.found)), unreported)
 }
 
-// resume positions the pass at a checkpoint. Accounts and object definitions are compared again
-// regardless of the checkpoint.
+// resume makes the check continue at the table and key in a checkpoint. Accounts and object
+// definitions are compared again regardless of the checkpoint.
 func (p *pass) resume(c *checkpoint) {
 	ruleChunks := p.ruleChunks
 	p.seek(*c.From)

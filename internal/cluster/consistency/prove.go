@@ -15,7 +15,8 @@ import (
 // A node's data is new if it was cloned or replayed from the log, or if the node has just joined.
 // New data is unverified until all its rows have been compared with the master's.
 //
-// The node requests one round at a time and supplies the cursor. As a result, the node knows its
+// The node with the new data drives the verification. It asks the master for one round at a time,
+// and each request names the table and key at which to continue. As a result, the node knows its
 // progress, a new master resumes where the previous master stopped, and the rounds of several nodes
 // interleave.
 //
@@ -30,10 +31,10 @@ import (
 // unknown.
 const verifyRetries = 3
 
-// verifyLimit returns the timeout for one request to verify part of a member's new data. The request
-// covers a comparison, a second comparison of any chunks that differ, and their repair. Two kinds
-// of request get a longer timeout: one for a large chunk, and the first one, which compares all
-// object definitions.
+// verifyLimit returns the timeout for one request to verify part of a member's new data. The
+// request covers a comparison, a second comparison of any chunks that differ, and their repair. The
+// timeout is longer if the next chunk is large. It is also longer for the first request (from is
+// nil), which compares all object definitions.
 func verifyLimit(from *Cursor) time.Duration { return 2 * roundLimit(from == nil || from.Large) }
 
 // VerifyRequest asks the master to compare the next rows of the requesting member with its own
@@ -141,9 +142,9 @@ func (a *Auditor) onProve(ctx context.Context, from paxos.NodeID, req VerifyRequ
 	return ans, nil
 }
 
-// listReuse determines how long the list of tables is cached: the time that it took to build the
-// list, multiplied by listReuse. Without the cache, each step in verifying a member's data would
-// list all tables, and the total time would be quadratic in their number.
+// listReuse determines how long the master caches the list of tables. A list that took one second
+// to read is cached for listReuse seconds. Without the cache, each step in verifying a member's
+// data would list all tables, and the total time would be quadratic in the number of tables.
 const listReuse = 20
 
 // tableList is a recent list of all tables. It is never changed.
@@ -170,8 +171,8 @@ func (p *pass) listToVerify(ctx context.Context, from *Cursor) error {
 	return nil
 }
 
-// seek positions a pass at a cursor. If the cursor's table no longer exists, the pass continues
-// with the next table.
+// seek makes the check continue at the given table and key. If that table no longer exists, the
+// check continues with the next table.
 func (p *pass) seek(from Cursor) {
 	next, found := slices.BinarySearchFunc(p.tables, from.Table, Table.Compare)
 	p.ruleChunks, p.next, p.from = nil, next, Cursor{} // accounts and definitions are compared before all tables, so they are already done

@@ -23,8 +23,9 @@ import (
 const (
 	recheckPoll     = 50 * time.Millisecond
 	recheckRetryMax = 2 * time.Second
-	// claimGrace is how long a comparison keeps its claim on a table after its next step was due.
-	// While the claim lasts, other members' rechecks of that table must wait; see the type claims.
+	// claimGrace is how long a table stays reserved for a comparison whose next step is overdue.
+	// Meanwhile, other members' requests to compare that table again must wait; see the type
+	// claims.
 	claimGrace = 3 * time.Second
 	// failedReportDelay is how long a check of all tables waits before it reports that a member
 	// needs a rebuild. The delay lets the check find further differences of that member first.
@@ -129,8 +130,8 @@ func (e *Eligibility) rechecked(f finding) {
 	_ = e.a.o.Enforce(e.a.running) // fails only if the node is stopping
 }
 
-// recheckStep compares the next part of a table that has differed on the requesting member, and returns
-// the response for that member.
+// recheckStep runs on the master. The member named by from has asked for a table that differed to
+// be compared again, and recheckStep compares the next part of that table.
 func (p *pass) recheckStep(ctx context.Context, from paxos.NodeID, req VerifyRequest) (VerifyAnswer, error) {
 	a, ans := p.a, VerifyAnswer{Extended: true}
 	_, p.rate = a.pacer.rates(a.o.Settings())
@@ -173,8 +174,8 @@ func (s *stepResult) why() string {
 	return s.gap
 }
 
-// listToRecheck sets up the pass to compare the next part of table t, which has differed before. If
-// the table does not exist, the pass has nothing to compare.
+// listToRecheck prepares the comparison of the next part of table t, which has differed before. If
+// the table no longer exists, p is left with nothing to compare.
 func (p *pass) listToRecheck(ctx context.Context, t Table, from *Cursor) error {
 	if t == allTables {
 		err := p.listToVerify(ctx, from)
@@ -248,8 +249,8 @@ func (c *claims) admit(p *pass, now time.Time) error {
 	return nil
 }
 
-// update renews or releases a pass's claims after each step. The parameter began is the table in
-// which the step started.
+// update renews or releases the tables and members that the check p has reserved. It runs after
+// each step. The parameter began is the table in which the step started.
 func (c *claims) update(p *pass, began Table, pause time.Duration, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -68,9 +68,9 @@ var ErrDiffered = errors.New("rows of this member differed from the master")
 // Record runs a consistency check and returns this member's checksums. If the timeout expires, it
 // returns the checksums recorded so far.
 //
-// Successive partial recordings cover different tables. On a cluster that is large enough to reach
-// the timeout, a check is nearly always in progress already, and the recording starts at that
-// check's current position.
+// If the data is too large to check within the timeout, successive calls still cover different
+// tables. On a cluster of that size, a check is nearly always in progress already, and the
+// recording starts at the table that this check has reached.
 func (a *Auditor) Record(ctx context.Context, timeout time.Duration) (*Recording, error) {
 	r := &Recording{rounds: map[string]recorded{}}
 	a.recording.Store(r)

@@ -232,11 +232,11 @@ func (r *repair) fetch(ctx context.Context, sums []uint64) ([]table.Row, error) 
 
 // rewrite replaces the differing rows with the master's, normally in one transaction.
 //
-// Generated values can depend on session settings, such as div_precision_increment. Each group
-// holds the rows whose values are reproduced by the same settings. Switching to another group's
-// settings can require reopening the table, which causes an implicit commit. In that case, the
-// first transaction writes all rows, and each further transaction corrects the generated columns of
-// one group.
+// The values of generated columns can depend on session settings, such as div_precision_increment.
+// The master's rows are therefore divided into groups, by the settings that reproduce their
+// generated values. Switching to another group's settings can require FLUSH TABLES, which causes an
+// implicit commit. In that case, the first transaction writes all rows, and each further
+// transaction corrects the generated columns of one group.
 func (r *repair) rewrite(ctx context.Context, own map[uint64]int, groups []table.Group) (err error) {
 	flush := "FLUSH LOCAL TABLES " + name(r.chunk.Table)
 	defer func() { err = errors.Join(err, table.Group{}.Reopen(ctx, r.s, r.local.Definition, flush)) }()
@@ -284,9 +284,9 @@ const removeStep = 50_000
 // remove deletes the local rows that differ from the master's. It updates the map own, which counts
 // the local rows for each row checksum.
 //
-// A table without a unique key can hold a row more or less often than the master does. In that
-// case, remove normally deletes all copies of the row, because that is faster. If surplusOnly is
-// true, it deletes only the extra copies.
+// A table without a unique key can hold duplicate rows, for example three copies of a row of which
+// the master has two. By default, remove deletes all three copies, because that is faster. If
+// surplusOnly is true, it deletes only the extra copy.
 func (r *repair) remove(ctx context.Context, own map[uint64]int, surplusOnly bool) error {
 	remove := func(sums []uint64, limit string) error {
 		f := r.local.having(sums)

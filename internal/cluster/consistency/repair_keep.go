@@ -32,9 +32,9 @@ const (
 // the given checksums, and any rows outside the chunk whose unique key conflicts with a row from
 // the master.
 //
-// It returns the verb with which the master's rows must be written: REPLACE if all conflicting rows
-// could be identified and saved, and otherwise INSERT. Writing therefore never removes an unsaved
-// row.
+// keepRows returns the kind of statement with which the master's rows must be written: REPLACE if
+// all conflicting rows could be identified and saved, and otherwise INSERT. The repair therefore
+// never removes an unsaved row.
 func (r *repair) keepRows(ctx context.Context, sums []uint64, rows []table.Row) (table.Verb, error) {
 	var filters []table.Filter
 	for part := range slices.Chunk(sums, removeStep) {
@@ -105,9 +105,9 @@ func (r *repair) conflicts(ctx context.Context, rows []table.Row) (filters []tab
 	return filters, verb, nil
 }
 
-// matching returns a SQL condition for finding duplicates of the given rows. The condition compares
-// only the given columns. A given row is skipped if it has a NULL in one of these columns. If all
-// rows are skipped, matching returns "".
+// matching returns a SQL condition that selects the rows that equal one of the given rows in the
+// given columns, for example (a,b) IN ((1,2),(3,4)). It omits a row that has a NULL in one of these
+// columns, and returns "" if no row remains.
 func matching(stored []table.Column, columns []int, rows []table.Row) string {
 	var names, tuples []string
 	for _, c := range columns {

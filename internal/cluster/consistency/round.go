@@ -57,7 +57,7 @@ func (p *pass) round(ctx context.Context, r Round) ([]Result, error) {
 	return a.collect(ctx, r, append(others, a.o.Self))
 }
 
-// collect waits for the members' results of a round. This node must be last in the given list of
+// collect waits for the members' results of a round. The caller must put this node's own ID last in
 // members.
 func (a *Auditor) collect(ctx context.Context, r Round, members []paxos.NodeID) ([]Result, error) {
 	var known, failed []Result
@@ -124,10 +124,10 @@ func (p participants) toRead(chunks []Chunk) (members []paxos.NodeID, checksum t
 	return members, checksum
 }
 
-// prepareRound announces a comparison round to the other live members that store data, and returns
-// those that can take part. If the parameter only is not 0, just that member is asked. A request
-// without a round ID starts no comparison: it ends the previous round, and asks which features the
-// members support.
+// prepareRound tells the other live members that store data to expect a comparison round in the
+// replicated log, and returns the members that can take part. If the parameter only is a node ID,
+// just that member is asked. If req has no round ID, no comparison follows: the members end the
+// previous round, and report which features they support.
 func (a *Auditor) prepareRound(ctx context.Context, req request, only paxos.NodeID) participants {
 	able := participants{ready: map[paxos.NodeID]ready{}}
 	req.Verify = only != 0
@@ -183,8 +183,9 @@ func (a *Auditor) appendRound(ctx context.Context, own *localRound, r *Round) er
 type request struct {
 	ID string `json:"id"`
 	// Verify is true if the round verifies a member's new data, for example after a clone. A member
-	// with unverified data takes part only in such rounds. In other rounds, its checksums would not
-	// be independent evidence, because a clone has the same errors as its donor.
+	// with unverified data takes part only if Verify is true. In other rounds, the member's
+	// checksums would not be independent evidence, because a clone has the same errors as its
+	// donor.
 	Verify bool `json:"prove,omitempty"`
 	// Large announces a round with a large chunk.
 	Large bool `json:"large,omitempty"`
@@ -197,10 +198,10 @@ type ready struct {
 	Checksum table.Checksum `json:"checksum,omitempty"`
 	// Extended means that the member can read every kind of chunk; see Chunk.extended.
 	Extended bool `json:"extended,omitempty"`
-	// Explained lists the tables in which this member differs, and in which the master's rows are
-	// known to be correct; see finding.Explained. The list lets a repair continue after a change of
-	// master. Without it, the new master would not know the cause of the differences, and could
-	// treat the tables as disputed.
+	// Explained lists the tables in which this member differs and the master's rows are known to be
+	// correct, for example because DDL caused the difference. The list lets a repair continue after
+	// a change of master. The new master would otherwise not know the cause, and would wait for an
+	// operator if the followers agreed with each other against it.
 	Explained []Table `json:"explained,omitempty"`
 }
 

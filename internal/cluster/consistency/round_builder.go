@@ -17,8 +17,8 @@ const (
 	// boundsAttempts is how many times the master tries to find the bounds of a chunk while the
 	// table is locked. After that, the master skips the rest of the table.
 	boundsAttempts = 10
-	// maxChunkRows limits the number of rows per chunk. A round has at most MaxChunks chunks, so
-	// chunks grow toward this limit at high comparison rates.
+	// maxChunkRows limits the number of rows per chunk. At a high comparison rate, a round must
+	// cover more rows with at most MaxChunks chunks, so the chunks grow up to this limit.
 	maxChunkRows = 10 * ChunkRows
 	// Reading a row costs one unit of work, plus one unit for every rowBytes bytes of the row. The
 	// work per chunk is limited to maxChunkWork, so a chunk of long rows has fewer than ChunkRows

@@ -33,9 +33,9 @@ type rowsAnswer struct {
 // third larger.
 const answerBytes = 2 << 20
 
-// sumsBytes limits the size of the row checksums in the master's first response. Any remaining
-// checksums are fetched with further requests. The limit is large enough for all 32-bit checksums
-// of a chunk, because older releases expect all checksums in one response.
+// sumsBytes limits the size of the row checksums in the master's first response. The follower
+// fetches any remaining checksums with further requests. Older releases, which use 32-bit
+// checksums, expect all checksums in one response, so the limit leaves room for maxSums of those.
 const sumsBytes = 4 * maxSums
 
 // repairSource serves rows to the other members, from the snapshot that the master took for a repair

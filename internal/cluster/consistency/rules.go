@@ -30,10 +30,10 @@ const (
 	maxShownNames = 5         // names shown to the user
 )
 
-// source defines how a system table, such as a grant table, is compared between members: which rows
-// and which columns. Each such definition has a name, called its rule. Members exchange only that
-// name, and report an unknown checksum for a name that they do not know. Any change to a definition
-// therefore requires a new rule name.
+// source defines which rows and columns of a system table, such as mysql.user, are compared between
+// members. The field rule gives this selection a name, such as "accounts/1". The master sends only
+// the name, and a member that does not know the name reports an unknown checksum. Any change to the
+// selected rows or columns therefore requires a new name.
 type source struct {
 	Table
 	rule    string
@@ -178,8 +178,8 @@ type Named struct {
 	Sum  uint64 `json:"sum,string"` // sum of the line checksums, modulo 2^64
 }
 
-// The prefixes of the permanent reasons for which a checksum can be unknown; a retry would not
-// help. Members send these exact texts to each other.
+// These prefixes of Sum.Unknown describe permanent conditions, so a retry would not help. Members
+// send these exact texts to each other.
 const (
 	unknownRule  = "it knows no rule "
 	otherVersion = "its server has version "

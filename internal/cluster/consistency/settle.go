@@ -21,11 +21,13 @@ const UnverifiedName = "altered_table_unverified"
 
 const settlePoll = 10 * time.Millisecond
 
-// AwaitSwitchoverTarget waits until the target of a planned switchover is ready. A target is ready
-// if it is not being repaired, and matches the master in all altered tables. The wait is needed
-// because the switchover makes the target's rows authoritative. AwaitSwitchoverTarget returns the
-// target, or an error at the deadline. A target of 0 means any member. In that case, if only some
-// members are ready, AwaitSwitchoverTarget chooses a ready member.
+// AwaitSwitchoverTarget waits until the target of a planned switchover is ready, because the
+// switchover makes the target's rows authoritative. A member is ready if it is not being repaired,
+// and matches the master in all recently altered tables. The method returns the target, or an error
+// at the deadline.
+//
+// If the parameter to is 0, any member may become the master. If only some members are ready in
+// that case, the method returns one of them.
 func (a *Auditor) AwaitSwitchoverTarget(ctx context.Context, to paxos.NodeID, deadline time.Time) (paxos.NodeID, error) {
 	target, refusal := a.readyTarget(to)
 	if refusal == nil {
@@ -44,8 +46,9 @@ func (a *Auditor) AwaitSwitchoverTarget(ctx context.Context, to paxos.NodeID, de
 	return target, nil
 }
 
-// readyTarget checks once whether the target of a switchover is ready; see AwaitSwitchoverTarget.
-// It does not validate the request in any other way, because the switchover itself validates it.
+// readyTarget checks, without waiting, that the target of a switchover is not being repaired and
+// matches the master in all recently altered tables. Other problems, such as a target that is down,
+// are left for the switchover itself to report.
 func (a *Auditor) readyTarget(to paxos.NodeID) (paxos.NodeID, *api.Error) {
 	if !a.o.State().Master {
 		return to, nil

@@ -25,8 +25,9 @@ func (r *repair) triggers(ctx context.Context) (list []catalog.Object, err error
 	}
 	for _, e := range entries {
 		t, err := catalog.Read(ctx, r.s, e.ID)
-		// Refuse a trigger with non-ASCII text in a character set other than UTF-8. The recovery
-		// statements are stored as UTF-8, so they could not recreate that trigger.
+		// Refuse to repair the table if a trigger has non-ASCII text in a character set other than
+		// UTF-8. The CREATE TRIGGER statements for crash recovery are stored as UTF-8, so they
+		// could not recreate that trigger.
 		if hasNonASCII(sql.NullString{String: t.Text, Valid: true}) && !strings.HasPrefix(t.Client, "utf8") {
 			return nil, fmt.Errorf("trigger %s was written in %s: %w", t.Name, t.Client, errStillDiffers)
 		}
