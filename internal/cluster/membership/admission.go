@@ -77,8 +77,8 @@ func (u idSet) taken(why string) *api.Error {
 type newcomer struct {
 	used    idSet
 	replace paxos.NodeID // the member that the new node replaces, or 0
-	// dead is set if the new node has taken over the replaced member's address. The replaced member
-	// is unreachable without its address, so it is removed immediately.
+	// dead is set if the new node has the same peer address as the member that it replaces. The old
+	// member can then no longer be reached, so the leader removes it immediately.
 	dead bool
 }
 
@@ -198,8 +198,9 @@ func (s *Service) retire(ctx context.Context, gone ...paxos.NodeID) error {
 		for _, id := range gone {
 			former[id] = true
 		}
-		// If an earlier removal of a member failed, the member is already recorded, but it may have
-		// received a new secret since. The secrets are therefore always recorded for a current member.
+		// Record the compromised secrets again if a departing member is still in the member list.
+		// An earlier attempt to remove the member may have recorded its ID and then failed, and the
+		// member may have received a new secret since.
 		leaving := slices.ContainsFunc(ms.List, func(m paxos.Member) bool { return slices.Contains(gone, m.ID) })
 		if len(former) == known && !leaving {
 			return entry.Change{}, nil

@@ -15,8 +15,8 @@ import (
 
 const bindingFileName = "address.json"
 
-// Binding ties a data directory to the address that its member advertises, so that a copy of the
-// directory on another machine cannot act as that member.
+// Binding ties a data directory to the peer address that its member advertises. If the directory is
+// copied to another machine, the node there cannot act as that member.
 type Binding struct {
 	Format int    `json:"format"` // file format version, currently 1
 	Peer   string `json:"peer"`
@@ -69,10 +69,10 @@ func hostOf(addr string) string {
 // directory cannot be used elsewhere. It fails if the directory belongs to a member at another
 // address.
 //
-// A directory from an earlier release has no recorded address. The parameter automatic is true if
-// the membership was created from the setting bootstrap.members. In that case, the member's address
-// in the membership is checked instead. Otherwise the check is skipped, because an operator may
-// have entered another name for the same machine.
+// A directory from an earlier release has no recorded address. If the parameter automatic is true,
+// the cluster was created from the setting bootstrap.members, and Bind compares peer with this
+// member's address in the member list. If automatic is false, Bind accepts any address, because an
+// operator may have entered another name for the same machine in the member list.
 func Bind(dir string, ms paxos.Members, self paxos.NodeID, peer string, automatic bool) (Binding, error) {
 	b, err := ReadBinding(dir)
 	if err != nil || b.Peer == peer {

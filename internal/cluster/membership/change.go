@@ -86,8 +86,8 @@ func (s *Service) transferLeadershipFrom(ctx context.Context, id paxos.NodeID) e
 	}
 }
 
-// onAdd adds a new, running node as a learner. The node then obtains the data, and requests its
-// final role once it has caught up.
+// onAdd runs on the leader, and adds a new, running node as a learner. The node then obtains the
+// data. Once it has caught up, it asks for the role that it is meant to have, such as voter.
 func (s *Service) onAdd(ctx context.Context, _ paxos.NodeID, req api.AddRequest) (api.MembersResult, error) {
 	if err := s.Admit(ctx, req); err != nil { // may block, so it runs outside the change lock
 		return api.MembersResult{}, err
@@ -155,8 +155,8 @@ func (s *Service) invite(ctx context.Context, ms paxos.Members, req api.AddReque
 	return ans, nil
 }
 
-// onPromote assigns a joining member its final role. The member sends this request when it
-// considers itself caught up.
+// onPromote runs on the leader, and gives a joining member the role that it requested, such as
+// voter. The member sends this request when it considers itself caught up.
 func (s *Service) onPromote(ctx context.Context, _ paxos.NodeID, req promoteRequest) (peers.Nothing, error) {
 	if req.Replace == s.o.Self {
 		if err := s.o.Members.StepDown(ctx, s.o.Self); err != nil {

@@ -108,10 +108,10 @@ func (s *Service) finishInit(ctx context.Context, ms paxos.Members, members []ap
 	return s.firstUser(ctx, req, res)
 }
 
-// resumeInit resumes an init that was interrupted after the membership was written, by creating the
-// first client account. Without that account, the cluster is unusable. The request must list the
-// same members as the interrupted init. The master rejects the request if any client account
-// exists.
+// resumeInit completes a 'phxsql init' that was interrupted after it had written the member list.
+// The remaining step is to create the first client account, without which the cluster is unusable.
+// The request must list the same members as the interrupted command. The master rejects the request
+// if any client account exists.
 func (s *Service) resumeInit(ctx context.Context, ms paxos.Members, members []api.InitMember, req api.InitRequest) (api.InitResult, error) {
 	same := req.User != "" && len(members) == len(ms.List)
 	for i := 0; same && i < len(members); i++ {

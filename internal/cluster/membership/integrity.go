@@ -44,9 +44,10 @@ func conflictWith(v host.View, id paxos.NodeID) error {
 	return nil
 }
 
-// Fenced returns an error if this node's log conflicts with the logs of so many members that the
-// other members, including this node, cannot form a quorum. The node must then stop, to preserve
-// its version of the log, of which it may have the only copy.
+// Fenced returns an error if this node's replicated log conflicts with the logs of too many
+// members: the voting members without a conflict, including this node, are fewer than a quorum. The
+// node must then stop to preserve its version of the log, because it may have the only copy of that
+// version.
 func (r *Roster) Fenced() error {
 	v := r.o.Group.Leader()
 	votes := 0
@@ -79,9 +80,10 @@ func (r *Roster) Problems() []api.Problem {
 	return ps
 }
 
-// WatchIntegrity writes a log message about lost Paxos state, and about each member with a
-// conflicting log. It also disconnects from conflicting members. It runs until ctx ends. If
-// Roster.Fenced returns an error, WatchIntegrity stops and returns that error.
+// WatchIntegrity logs a warning if this node has lost Paxos state, for example after a disk
+// snapshot was restored. It also reports and disconnects each member whose replicated log conflicts
+// with this node's. It runs until ctx ends, or until the conflicts require this node to stop; it
+// then returns the error from Roster.Fenced.
 func (r *Roster) WatchIntegrity(ctx context.Context) error {
 	var was replica.Integrity
 	refusals := time.NewTicker(conflictPollInterval)
@@ -117,8 +119,9 @@ func (r *Roster) WatchIntegrity(ctx context.Context) error {
 	}
 }
 
-// noteRefusals records log conflicts that only a peer has detected. The peer rejects the connection
-// without sending its history, so this node learns of the conflict only from the transport's error.
+// noteRefusals records conflicts between replicated logs that only the peer has detected. The peer
+// then rejects the connection without describing its own log, so this node learns of the conflict
+// only from transport.ErrHistoryConflict.
 func (r *Roster) noteRefusals() {
 	v := r.o.Group.Leader()
 	for _, p := range r.o.Transport.Status().Peers {

@@ -20,8 +20,8 @@ const joinPollInterval = 500 * time.Millisecond
 const joinRetryInterval = 10 * time.Second
 
 // RunJoin executes the steps of a pending join until this node is a member with the requested role.
-// It also commits address changes, and records lost members as former members. It runs until ctx
-// ends. Each step is idempotent.
+// On the leader, it also commits the new addresses of moved members, and records the IDs in
+// lost-members.json as those of former members. It runs until ctx ends. Each step is idempotent.
 func (s *Service) RunJoin(ctx context.Context) {
 	for range retry.Every(ctx, joinPollInterval) {
 		if err := s.retireLost(ctx); err != nil && ctx.Err() == nil {

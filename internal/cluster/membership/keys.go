@@ -56,8 +56,9 @@ type Keys struct {
 	written bool   // the file has that content
 }
 
-// trustFileName is the file that caches the trust settings across restarts. The cache is needed
-// because a restart replays the log from an earlier position, and a removed member must not be
+// trustFileName is the file that caches the members' public keys, the IDs of former members, and
+// the compromised secrets. After a restart, the node replays the replicated log from an earlier
+// position, possibly from before a member was removed. The cache keeps that member from being
 // admitted during the replay.
 const trustFileName = "trust.json"
 
@@ -96,8 +97,9 @@ func NewKeys(o KeysOptions) (*Keys, error) {
 }
 
 // current returns the members' public keys and the list of compromised secrets, from the cluster
-// settings in the log. After a restart, the node reads the log again from an earlier position.
-// Until it has reached the position of the copy in the trust file, current returns that copy.
+// settings in the replicated log. After a restart, the node reads the log again from an earlier
+// position. While the settings read so far are older than those cached in trust.json, current
+// returns the cached values.
 func (k *Keys) current() *trust {
 	s, _ := k.o.Settings()
 	k.mu.Lock()
@@ -111,8 +113,9 @@ func (k *Keys) current() *trust {
 // storeRetryInterval is the interval at which Follow checks that the trust file has been written.
 const storeRetryInterval = 10 * time.Second
 
-// Follow applies key changes from the log and persists them for the next start, until ctx ends. It
-// invokes the callback whenever the trust state has changed.
+// Follow saves the members' keys and the compromised secrets from the replicated log in trust.json,
+// for the next start. It invokes the callback whenever these values have changed, and runs until
+// ctx ends.
 func (k *Keys) Follow(ctx context.Context, changed func()) {
 	for {
 		_, more := k.o.Settings()
@@ -247,9 +250,10 @@ func (k *Keys) acceptedSecrets() []string {
 // Secrets returns the fingerprints of the secrets that this node uses; see api.MemberStatus.
 func (k *Keys) Secrets() []string { return fingerprintsOf(k.o.Secret).list() }
 
-// SigningKeyFor returns a key that only members can derive, with which this node proves its
-// membership to member id. The key is derived from the cluster secret or, if a former member knows
-// that secret, from the two nodes' own keys. The label names the key's purpose.
+// SigningKeyFor returns the key with which this node proves to member id that this node is a member
+// too. The key is normally derived from the cluster secret. If a former member knows that secret,
+// the key is instead derived from this node's private key and the public key of member id. The
+// label names the key's purpose.
 func (k *Keys) SigningKeyFor(id paxos.NodeID, label string) []byte {
 	t := k.current()
 	if t.isCompromised(k.o.Secret.Fingerprint()) {
@@ -261,8 +265,9 @@ func (k *Keys) SigningKeyFor(id paxos.NodeID, label string) []byte {
 }
 
 // VerificationKeysOf returns the keys with which node id may prove to this node that it is a
-// member; see SigningKeyFor. They are derived from the cluster secrets or from the two nodes' own
-// keys. A compromised secret counts only for a member that has no registered key.
+// member; see SigningKeyFor. There is one key for each cluster secret that this node accepts, and
+// one derived from this node's private key and the member's public key. A secret that a former
+// member knows is used only if id is a member without a registered public key.
 func (k *Keys) VerificationKeysOf(id paxos.NodeID, label string) [][]byte {
 	t := k.current()
 	key, known := t.keys[id]

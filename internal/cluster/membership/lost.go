@@ -12,14 +12,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// lostFileName is the file that lists removed members that the log does not record as former
-// members yet. Either the cluster had no quorum (see package quorumloss), or the settings change
-// failed when they were removed.
+// lostFileName is the file that lists removed members whose IDs are not yet in the setting
+// members.retired. Either the cluster had no quorum when they were removed (see package
+// quorumloss), or the change of that setting failed.
 const lostFileName = "lost-members.json"
 
-// WriteLost stores the IDs of lost members in a node's data directory, in addition to those already
-// stored. When the node is the leader, it records those members in the log as former members. Other
-// packages may call WriteLost only while the node is stopped.
+// WriteLost adds the IDs of removed members to lost-members.json in a node's data directory. When
+// the node is the leader, it records these IDs in the replicated log as those of former members.
+// Other packages may call WriteLost only while the node is stopped.
 func WriteLost(dir string, ids []paxos.NodeID) error {
 	return updateLost(dir, func(lost []paxos.NodeID) []paxos.NodeID {
 		return slices.Compact(slices.Sorted(slices.Values(append(lost, ids...))))
@@ -50,9 +50,10 @@ func updateLost(dir string, edit func([]paxos.NodeID) []paxos.NodeID) error {
 
 // recordRemoval retires a member that is about to be removed. It does nothing if id is 0.
 //
-// A failed settings change does not prevent the removal, because the member itself can be the
-// cause, for example if it runs an older release. The ID is then stored in a file, and retireLost
-// records it later. If recordRemoval returns an error, the member must not be removed.
+// The member must remain removable even if its ID cannot be written to the replicated log, because
+// the member itself can be the cause, for example by running an older release. In that case,
+// recordRemoval stores the ID in lost-members.json, and retireLost writes it to the log later. If
+// recordRemoval returns an error, the member must not be removed.
 func (s *Service) recordRemoval(ctx context.Context, id paxos.NodeID) error {
 	if id == 0 {
 		return nil
@@ -71,9 +72,9 @@ func (s *Service) recordRemoval(ctx context.Context, id paxos.NodeID) error {
 	return nil
 }
 
-// retireLost records in the log that the members listed by WriteLost are former members. It does
-// nothing unless this node is the leader. It skips current members, whose removal has failed or is
-// still in progress.
+// retireLost records in the replicated log that the members in lost-members.json are former
+// members. It does nothing unless this node is the leader. It skips IDs that are still in the
+// member list, because their removal has failed or is still in progress.
 func (s *Service) retireLost(ctx context.Context) error {
 	v := s.o.Group.Leader()
 	if !v.Ready {

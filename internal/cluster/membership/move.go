@@ -30,10 +30,10 @@ func (r *Roster) latest(m paxos.Member) paxos.Member {
 	return m
 }
 
-// checkAddress rejects a connection from an outdated copy of the data directory of a member that
-// has moved to another host. A copy is outdated if its move count is lower than the member's. If
-// two copies have the same nonzero count, only the one at the member's recorded address is
-// accepted.
+// checkAddress rejects a node that runs from an old data directory of a member that has moved to
+// another host. Each data directory records how often its member has moved, and a directory is old
+// if its count is lower than m.Moves. If the counts are equal and nonzero, the node is accepted
+// only at the address m.Addr.
 func checkAddress(m paxos.Member, h transport.Hello) error {
 	if h.Peer != "" && (h.Moves < m.Moves || h.Moves == m.Moves && m.Moves > 0 && h.Peer != m.Addr) {
 		return fmt.Errorf("member %d has moved to %s, but this node is at %s: %w", m.ID, m.Addr, h.Peer, transport.ErrDuplicateNode)

@@ -32,8 +32,9 @@ const (
 	rotationPeerTimeout = 30 * time.Second
 )
 
-// fingerprints identifies the cluster secrets that a node uses: the secret that it presents to
-// peers, and optionally a second secret that it also accepts.
+// fingerprints identifies the cluster secrets that a node uses: the secret with which it
+// authenticates to its peers (presented), and optionally a second secret that it also accepts from
+// them.
 type fingerprints struct{ presented, secondary string }
 
 func fingerprintsOf(s *identity.Secret) fingerprints {
@@ -55,10 +56,12 @@ func (n fingerprints) list() []string {
 var errOtherSecret = &api.Error{Problem: api.Problem{Name: "other_secret", Reason: "the secret file differs from the secret that this node uses",
 	Hint: "restore the old secret next to it, with " + identity.SecondSuffix + " appended to the file name; or restart all nodes with the new secret"}}
 
-// nextRotationStep returns the secrets that the node should use next, on the way from its current
-// secrets to the secrets in its files. If the node must wait, it returns an error that gives the
-// reason. The parameter others lists the secrets of each running member, starting with the secret
-// that the member presents. A member of an older release has an empty list.
+// nextRotationStep returns the secrets that the node should use next. The node uses the secrets in
+// now, and must eventually use those in files. If the node must wait for another member,
+// nextRotationStep returns an error that gives the reason.
+//
+// The parameter others lists the secrets of each running member, starting with the secret that the
+// member presents. A member of an older release has an empty list.
 func nextRotationStep(now, files fingerprints, others map[paxos.NodeID][]string) (fingerprints, error) {
 	all := func(what string, good func(list []string) bool) error {
 		for id, list := range others {

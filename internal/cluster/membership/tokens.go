@@ -160,9 +160,10 @@ func (t *TokenService) admit(ctx context.Context, token identity.Token, node *ap
 	return t.o.Admit(ctx, *node)
 }
 
-// markRepeated replaces the error "token_used" if a node is only repeating its own request, which
-// is the case if the node's key is already registered. The original error would be misleading,
-// because it warns that someone else may have used the join token.
+// markRepeated replaces the error "token_used" with api.TokenRepeated if the same node redeems its
+// join token a second time. It recognizes the node by its public key, which the first request has
+// registered. The original error would be misleading, because it warns that someone else may have
+// used the token.
 func markRepeated(err error, s *journal.Settings, node paxos.NodeID, key identity.PublicKey) error {
 	if refusal, ok := errors.AsType[*api.Error](err); !ok || refusal.Name != "token_used" || !key.Valid() || trustOf(s).keys[node] != key {
 		return err

@@ -17,8 +17,8 @@ import (
 // knows as compromised. A node that presents a compromised secret must also authenticate with its
 // own key, which is registered in the log.
 //
-// Enforcement starts only when the log has the keys of all members. Members of an older release
-// have no key, and an upgrade must not lock them out.
+// Secrets are marked as compromised only once the log has the keys of all members. Members of an
+// older release have no key, and an upgrade must not lock them out.
 
 // These settings cannot be set in a configuration file, and older releases ignore them.
 const (
@@ -93,8 +93,9 @@ func (t *trust) proves(id paxos.NodeID, by identity.Proof) bool {
 
 func (t *trust) isCompromised(secret string) bool { return slices.Contains(t.compromised, secret) }
 
-// mayUseAPI reports whether a proof identifies a member, or a node that may become a member. The
-// key of a joining node is registered when the node redeems its join token, before it is a member.
+// mayUseAPI reports whether the credentials of an admin API client identify a member, or a node
+// that is joining. A joining node can be identified before it is a member, because its key is
+// registered when it redeems its join token.
 func (t *trust) mayUseAPI(ms paxos.Members, id paxos.NodeID, by identity.Proof) bool {
 	_, member := ms.Find(id)
 	key, known := t.keys[id]
@@ -107,9 +108,8 @@ func (t *trust) mayUseAPI(ms paxos.Members, id paxos.NodeID, by identity.Proof) 
 	return key.Proves(by) && (member || !t.former[id])
 }
 
-// missing returns a settings change with the trust information that is not in the log yet. That
-// information consists of the keys that members have announced, and the secrets that former members
-// know.
+// missing returns a settings change that adds what the replicated log still lacks: the public keys
+// that members have announced, and the fingerprints of the secrets that former members know.
 func (t *trust) missing(now *journal.Settings, ms paxos.Members, announced map[paxos.NodeID]identity.PublicKey, secrets []string) (entry.Change, error) {
 	var c entry.Change
 	for id, key := range announced {
