@@ -71,8 +71,9 @@ func choose(found []api.Statement, schema string) (s api.Statement, otherSchemas
 // planTimeout limits the time in which one member finds and explains a sample.
 const planTimeout = 2 * callTimeout
 
-// Plan returns the EXPLAIN output for a sample of a statement. It asks the members in turn for a
-// sample, beginning with the master. It serves api.GetPlan.
+// Plan returns the EXPLAIN output for a statement digest. EXPLAIN needs a sample query with literal
+// values, so Plan asks the members in turn for one, beginning with the master. It serves
+// api.GetPlan.
 func (r *Recorder) Plan(ctx context.Context, q api.PlanQuery) (api.StatementPlan, error) {
 	members, err := servers(ctx, r.o)
 	if err != nil {
@@ -98,12 +99,12 @@ func (r *Recorder) Plan(ctx context.Context, q api.PlanQuery) (api.StatementPlan
 	return res, nil
 }
 
-// dataStatement matches the digest text of statements that read or change rows. Other statements,
-// like the node's own, can hold passwords.
+// dataStatement matches the digest text of statements that read or change rows. Plan returns a
+// sample query only for these statements, because others, such as CREATE USER, can hold passwords.
 var dataStatement = regexp.MustCompile(`^(PREPARE |EXECUTE )?(\( )*(SELECT|WITH|TABLE|INSERT|REPLACE|UPDATE|DELETE|CALL) `)
 
-// ownPlan explains this server's sample of a statement. It returns the zero value if the server has
-// no sample.
+// ownPlan runs EXPLAIN for the sample query that this node's mysqld has stored for a statement
+// digest. It returns the zero value if mysqld has no sample.
 func (r *Recorder) ownPlan(ctx context.Context, _ paxos.NodeID, q api.PlanQuery) (api.StatementPlan, error) {
 	if r.o.Server == nil {
 		return api.StatementPlan{}, nil

@@ -28,8 +28,9 @@ func (r *Recorder) FindStatement(ctx context.Context, prefix string) (api.Statem
 // statements of the last few minutes come first, ordered by the time that they took.
 func (r *Recorder) search(ctx context.Context, prefix string) (found []api.Statement, incomplete []string) {
 	for _, res := range statementResolutions {
-		// Search every resolution. A time step keeps only its most expensive statements, so a
-		// statement can be kept in a short step but be missing from a longer step.
+		// Search the 10-second, 1-minute and 10-minute statistics. Each interval keeps only its
+		// most expensive statements, so a statement can be listed for 10 seconds but be missing
+		// from the enclosing minute.
 		now := time.Now()
 		q := newTopQuery(api.TimeRange{From: now.Add(-res.length), To: now}, now)
 		q.Digest = prefix

@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// resolution describes a time series: the duration of each time step, and how long the values are
-// kept.
+// resolution describes a time series that has one value per time step. For example, {10 *
+// time.Second, time.Hour} has one value for every 10 seconds of the last hour.
 type resolution struct{ step, length time.Duration }
 
 // finest returns the index of the finest resolution that still has values for the given start time.
@@ -101,8 +101,8 @@ func (h *history) add(now time.Time, members []api.MemberLoad) {
 	}
 }
 
-// extend copies the time steps that this member has missed from another member's history. If both
-// histories have a step, extend keeps the version that covers more members.
+// extend fills the gaps in this member's load history from another member's history. If both
+// histories have values for the same time step, extend keeps the values that cover more members.
 func (h *history) extend(other *history, now time.Time) {
 	for i, r := range loadResolutions {
 		all := slices.Concat(h[i], other[i])

@@ -17,10 +17,10 @@ import (
 // predecessor.
 const copiedMasters = 2
 
-// masterCopies holds local copies of the statement statistics of the current and the previous
-// master, the current one first. The copies keep these statistics available after the master has
-// failed. Each copy covers the last five minutes in which that member was the master. A copy is
-// used only while the member itself does not respond, so that its statements are not counted twice.
+// masterCopies keeps a master's statement statistics available after that master has failed. It
+// holds local copies of the statistics of the current and the previous master, in that order. Each
+// copy covers the last five minutes in which that member was the master. A copy is used only while
+// the member itself does not respond, so that no statement is counted twice.
 type masterCopies []masterCopy
 
 type masterCopy struct {
@@ -42,8 +42,8 @@ func (c *masterCopies) add(id paxos.NodeID, start time.Time, list []stats) {
 	*c = append(masterCopies{m}, (*c)[:min(len(*c), copiedMasters-1)]...)
 }
 
-// read answers a query from the copy of a member's statistics, after the member itself has failed
-// to respond.
+// read answers a query from the local copy of the statistics of member id. It is used when the call
+// to that member has failed with the given error.
 func (c masterCopies) read(q topQuery, id paxos.NodeID, failure error) topAnswer {
 	a := topAnswer{Incomplete: []string{fmt.Sprintf("member %d: %v", id, failure)}}
 	for _, m := range c {
@@ -77,8 +77,8 @@ func (r *Recorder) copyMaster(ctx context.Context) {
 	}
 }
 
-// finishedSteps yields the end time of each time step of length digestsEvery, shortly after the
-// last sample of that step has been taken.
+// finishedSteps yields the end time of each 10-second interval of the statement statistics. It
+// yields shortly after the interval has ended, when the interval's digests have been sampled.
 func finishedSteps(ctx context.Context) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {
 		for now := range retry.Every(ctx, digestsEvery) {

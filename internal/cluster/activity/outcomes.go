@@ -16,7 +16,7 @@ import (
 var reportAfter = []time.Duration{2 * time.Second, 30 * time.Second, 10 * time.Minute}
 
 // sessionOutcomes reports how many client sessions migrated or were closed at each change of
-// master. It summarizes the proxy's counters in a few events.
+// master. It turns the proxy's counters into a few records for the cluster's event history.
 type sessionOutcomes struct {
 	epoch    uint64
 	since    time.Time

@@ -40,8 +40,8 @@ const (
 	// callTimeout is how long a member may take to respond, so that a hung member does not fail the
 	// whole request.
 	callTimeout = 3 * time.Second
-	// histogramsWithin limits the time that one sample spends reading latency histograms. The limit
-	// matters on an overloaded server.
+	// histogramsWithin limits the time spent reading latency histograms each time the statement
+	// digests are read. The limit matters on an overloaded server.
 	histogramsWithin = time.Second
 
 	callHistory  = "load_history"    // nothing -> history
@@ -207,8 +207,9 @@ func (r *Recorder) sampleDigests(ctx context.Context) error {
 			break // record the totals without histograms; api.Percentiles reports how many executions were measured
 		}
 	}
-	// A periodic sample is taken at the start of a time step, but describes the previous step.
-	// Subtract a second so that the sample is recorded in the previous step.
+	// The digests are read just after a time step begins, but their growth belongs to the previous
+	// step. Subtract a second, so that a reading at 12:00:10 is recorded in the step that began at
+	// 12:00:00.
 	if full := r.statements.add(now.Add(-time.Second), digests); full && now.Sub(r.reset) > resetEvery {
 		r.reset = now
 		return r.o.Server.ResetDigests(ctx)

@@ -128,16 +128,16 @@ func thousandths(x float64) float64 { return math.Round(x*1000) / 1000 }
 
 const resourceMetrics = 9
 
-// metrics lists the fields of r. The order is part of the format of the history, which members
-// exchange: add new metrics at the end.
+// metrics returns pointers to the fields of r. Members exchange their load history with the metrics
+// in this order, so add new metrics at the end.
 func metrics(r *api.Resources) [resourceMetrics]**float64 {
 	return [...]**float64{
 		&r.CPUs, &r.CPULimit, &r.Memory, &r.MemoryLimit, &r.DiskRead, &r.DiskWritten, &r.BufferPoolUsed, &r.BufferPoolSize, &r.BufferPoolMisses,
 	}
 }
 
-// meanResources holds the mean of each metric over the samples in which that metric was known. It is
-// compact, because the history of all members must fit into one call between members.
+// meanResources holds the mean of each metric over the samples in which that metric was known. It
+// uses small types, because the load history of all members must fit into one RPC response.
 type meanResources struct {
 	Means   [resourceMetrics]float32 `json:"mean"`
 	Samples [resourceMetrics]uint8   `json:"n"`

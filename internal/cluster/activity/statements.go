@@ -34,14 +34,15 @@ var systemStatement = regexp.MustCompile("(?i)^(SELECT ((IF \\( )?@@|`(WAIT_FOR_
 	"(SHOW|SET|FLUSH|KILL|CLONE|INSTALL|GRANT|REVOKE|XA RECOVER) |(START|STOP|RESET) REPLICA|CHANGE REPLICATION|(CREATE|ALTER|DROP) (SYSTEM_)?USER )|" +
 	"^USE `performance_schema`$|`(performance_schema|information_schema|mysql|sys)` \\.")
 
-// proxyStatement matches the digest text of the statements with which the proxy inspects or sets up a client's
-// session. They have the client's default database.
+// proxyStatement matches the digest text of the statements that the proxy itself issues to inspect
+// or set up a client's session. They run with the client's default database, so only their text
+// identifies them.
 var proxyStatement = regexp.MustCompile("^SET (@@SESSION |`session_track_|`collation_connection` = \\? , `character_set_c)|^SELECT " +
 	regexp.QuoteMeta("/*+ MAX_EXECUTION_TIME (?) ") +
 	"(SET_VAR \\( `sql_big_selects`|\\*/ (CAST \\( CON(VERT|CAT) |\\? LIMIT \\?$|`n` FROM JSON_TABLE))")
 
-// appliedStatement matches the digest text of the statements that replication executes. Row events
-// have no digest.
+// appliedStatement matches the digest text of the statements that the replication applier executes.
+// It lists no DML, because the applier receives row events, which have no digest.
 var appliedStatement = regexp.MustCompile(
 	`^(BEGIN|COMMIT|ROLLBACK|SAVEPOINT|XA|CREATE|ALTER|DROP|RENAME|TRUNCATE|GRANT|REVOKE|ANALYZE|OPTIMIZE|REPAIR|FLUSH)\b`)
 
@@ -67,15 +68,15 @@ func sum(a, b measures) measures {
 	}, a.Latency.plus(b.Latency)}
 }
 
-// others returns the key of the aggregate entry to which s is added if s is not listed
-// individually. There are two such entries: one for system statements, and one for the
-// application's statements.
+// others returns the key under which a statement is counted if it is not listed individually. There
+// are two of these catch-all keys: one for system statements, and one for the application's
+// statements.
 func others(s api.Statement) api.Statement { return api.Statement{System: s.System} }
 
-// trimmed returns totals that list at most n statements individually. The remaining statements are
-// merged into aggregate entries, so the overall sums do not change. If statements must be merged,
-// at most a quarter of the n entries are system statements, so that they do not displace the
-// application's statements.
+// trimmed returns totals that list at most n statements individually, the most expensive ones. The
+// remaining statements are added to catch-all entries, so the overall sums do not change. If t has
+// more than n statements, at most n/4 system statements stay listed, so that they do not displace
+// the application's statements.
 func (t totals) trimmed(n int) totals {
 	if len(t) <= n {
 		return t
@@ -117,9 +118,10 @@ type reading struct {
 	latency histogram
 }
 
-// before returns the baseline for a digest: the counters that must be subtracted from its current
-// counters to get the growth since the last sample. In the first sample, a digest that is older
-// than this process is its own baseline, so that its executions are not counted twice.
+// before returns the counters that must be subtracted from a digest's current counters to get the
+// growth since the last sample. In the first sample, it returns the current counters if mysqld saw
+// the digest before this process started. The growth is then zero, so executions that an earlier
+// process has recorded are not counted twice.
 func (s *statements) before(d sqladmin.Digest) reading {
 	if s.last == nil && !s.started.IsZero() && d.FirstSeen < float64(s.started.UnixMicro())/1e6 {
 		return reading{Digest: d}
@@ -187,9 +189,9 @@ func identify(d sqladmin.Digest) api.Statement {
 	}
 	text := strings.ToValidUTF8(display.Prefix(d.Text, maxText), "")
 	s := api.Statement{Schema: d.Schema, Digest: d.Digest, Text: text, Truncated: truncated(text)}
-	// On a read-only server, recognize the statements of the replication applier by their text. The
-	// default database does not identify them, because the applier uses that of the client on the
-	// master.
+	// On a read-only server, recognize the statements of the replication applier by their text.
+	// Their default database does not identify them, because the applier uses the same default
+	// database as the client that ran the statement on the master.
 	applied := d.ReadOnly && appliedStatement.MatchString(text) && !temporaryTable.MatchString(text)
 	if applied || d.Schema == sqladmin.OwnSchema || d.Schema == "" && systemStatement.MatchString(text) || proxyStatement.MatchString(text) {
 		s.Schema, s.System = "", true
@@ -237,8 +239,9 @@ func (s *statements) read(q topQuery, member paxos.NodeID) ([]stats, bool) {
 	return rankSteps(s.steps[i].within(statementResolutions[i], q.TimeRange), q, member), true
 }
 
-// rankSteps answers a query from the given time steps, which lie within the query's time range.
-// These steps may be shorter than the step length that the query requests.
+// rankSteps adds up the statement statistics of the given time steps, and returns the most
+// expensive statements. The steps lie within the query's time range, and may be shorter than
+// q.Step. For example, six 10-second steps then make up one minute of the result.
 func rankSteps(steps series[totals], q topQuery, member paxos.NodeID) []stats {
 	all := ranking{}
 	for _, step := range steps {

@@ -63,7 +63,7 @@ func (r ring) name(file int) string {
 }
 
 // encodeSince encodes the history files that must be rewritten: those that hold time steps at or
-// after the given time. It adds the JSON of each file to the map named files.
+// after the given time. It stores the JSON of each file in the map files, keyed by file name.
 func encodeSince[T any](files map[string][]byte, r ring, s series[T], node paxos.NodeID, since time.Time) (err error) {
 	for len(s) > 0 && err == nil {
 		from := s[0].Start.Truncate(r.period())
