@@ -12,9 +12,10 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// actionVariables are global variables for which an assignment is a command to one server, rather
-// than a setting. They cannot be stored as settings, for two reasons: each assignment adds to the
-// earlier ones, and assigning the same value again must repeat the action.
+// actionVariables are global variables for which an assignment triggers an action on one server, as
+// in SET GLOBAL innodb_buffer_pool_dump_now = ON. They cannot be stored as settings, for two
+// reasons. Assigning the same value again must repeat the action. Also, an assignment to a variable
+// such as innodb_monitor_enable adds to the earlier ones instead of replacing them.
 var actionVariables = []string{
 	"innodb_buffer_pool_dump_now", "innodb_buffer_pool_load_abort", "innodb_buffer_pool_load_now", "innodb_ft_aux_table",
 	"innodb_monitor_disable", "innodb_monitor_reset", "innodb_monitor_reset_all", "innodb_monitor_enable",

@@ -63,8 +63,9 @@ var alternatives = map[string]string{
 	"gtid_purged":                    "create the dump with --set-gtid-purged=OFF, or use 'phxsql import'",
 }
 
-// SetGlobals changes the settings that correspond to global variables, and returns when the change
-// is in effect on this node's server. ClientError converts its error.
+// SetGlobals executes a client's SET GLOBAL by changing the corresponding cluster settings, and
+// returns when the change is in effect on this node's server. Use ClientError to convert the
+// returned error to a MySQL error.
 func (sh *Shared) SetGlobals(ctx context.Context, c proxy.GlobalChange) error {
 	c, actions := cutActions(c)
 	if len(c.Set)+len(c.Reset) > 0 {
@@ -147,8 +148,8 @@ func variableKey(name string) string {
 	return config.OptionKey(name)
 }
 
-// persistedVariables returns the global variables that correspond to stored settings. It is the
-// inverse of variableKey and settingValue.
+// persistedVariables converts stored cluster settings to the names and values of global variables.
+// For example, engine.run_events = true becomes event_scheduler = ON.
 func persistedVariables(values map[string]string) map[string]string {
 	variables := config.SharedOptions(values)
 	for key, value := range values {
@@ -192,8 +193,9 @@ func listItems(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-// mergeFlags returns the flags of a variable such as optimizer_switch after an assignment, which
-// leaves the flags that it does not name unchanged.
+// mergeFlags returns the value of a variable such as optimizer_switch after an assignment. Flags
+// that the assignment does not name keep their values: assigning "mrr=on" to
+// "mrr=off,skip_scan=off" gives "skip_scan=off,mrr=on".
 func mergeFlags(before, assigned string) string {
 	flags := listItems(strings.ToLower(assigned))
 	if slices.Contains(flags, "default") {
@@ -234,10 +236,10 @@ func isTrue(value string) bool {
 	return slices.Contains([]string{"ON", "1", "TRUE"}, strings.ToUpper(value))
 }
 
-// tryOption asks the running server whether SET GLOBAL would accept the new value of an option. The
-// check is needed because the value is stored in an option file, which also accepts read-only
-// variables. A SET GLOBAL of such a variable would then make the followers restart instead of
-// failing.
+// tryOption asks the running server whether SET GLOBAL would accept the new value of an option.
+// Validating the option file in which the value is stored is not enough, because an option file
+// also accepts read-only variables. Without tryOption, SET GLOBAL of a read-only variable would
+// restart the followers instead of failing with ER_INCORRECT_GLOBAL_LOCAL_VAR.
 func (sh *Shared) tryOption(ctx context.Context, key string, values map[string]string) error {
 	name, isOption := strings.CutPrefix(key, config.OptionKey(""))
 	if !isOption {

@@ -20,9 +20,10 @@ import (
 )
 
 // The mysqld options that affect query results must be the same on all members; see config.Common.
-// The master therefore stores their values in the log. It first stores its own values, and changes
-// them only when all members are configured with the same new values. An operator can thus edit the
-// configuration files one member at a time, and clients see no change until the last one is done.
+// The master therefore stores their values in the replicated log. The first master stores the
+// values from its own configuration. After that, the stored values change only when all members are
+// configured with the same new values. An operator can thus edit the configuration files one member
+// at a time, and clients see no change until the last file is edited.
 
 // CommonKey is the key of the setting that holds the mysqld options shared by all members.
 const CommonKey journal.Key[config.Common] = "engine.common"
@@ -72,8 +73,8 @@ func (k optionKeeper) run(ctx context.Context) {
 }
 
 // applyOptions sets the configured mysqld options on the running server. It returns the options
-// that are still not in effect, and whether they need a restart of the server. It also saves that
-// list for Shared.Problems.
+// that are still not in effect, and whether they need a restart of the server. It also remembers
+// these options, so that Shared.Problems can report them.
 func (sh *Shared) applyOptions(ctx context.Context) (left []string, restart bool) {
 	limited, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
@@ -100,8 +101,8 @@ func (k optionKeeper) restartDelay() time.Duration {
 	return restartStagger * time.Duration(max(turn, 0)+1)
 }
 
-// agree stores the members' common options in the log if the options have changed. It runs only on
-// the master.
+// agree updates the mysqld options in the replicated log that must be equal on all members, once
+// every member is configured with the same new values. It runs only on the master.
 func (k optionKeeper) agree(ctx context.Context) error {
 	all, complete := k.announcedOptions()
 	if all == nil {

@@ -20,8 +20,8 @@ import (
 // election. The pause is stored in the log and expires automatically.
 //
 // Ending a pause early requires a log entry, and therefore a leader. If the master has failed, the
-// pause itself prevents the election of that leader. Every reachable member is therefore first told
-// directly to disregard the pause.
+// pause itself prevents the election of a new leader. The member that receives the operator's
+// request therefore first tells every reachable member, by RPC, to disregard the pause.
 
 // pauseKey is the key of the setting that stores a failover pause.
 const pauseKey journal.Key[pause] = "switchover.pause"
@@ -139,8 +139,8 @@ func (sh *Shared) onPause(ctx context.Context, _ paxos.NodeID, req api.PauseRequ
 		return pauseKey.Change(req.By, pause{res.Master, res.Until})
 	})
 	if err == nil && length != 0 {
-		// Wait until the other members have read the pause from the log. They learn of a chosen
-		// value with a delay, and would still take over if the master failed during that delay.
+		// Wait until the other members have read the pause from the log. They learn of a committed
+		// log entry with a delay, and would still take over if the master failed during that delay.
 		peers.AskOthers[bool](ctx, sh.o.Peers, callAwaitRead, pauseKey.ChangedAt(s))
 	}
 	return res, err

@@ -13,16 +13,17 @@ import (
 // configuration key: no node's file can set it, and a restored cluster does not inherit it.
 const ReadOnlyKey journal.Key[bool] = "read_only"
 
-// supersededKey records that another server has taken over from this cluster. The key is ignored once
-// read-only mode has been turned off, even if the mode is turned on again.
+// supersededKey records that clients now write to a server outside this cluster instead. The key is
+// ignored once read-only mode has been turned off, even if the mode is turned on again.
 const supersededKey journal.Key[bool] = "read_only.superseded"
 
 func superseded(s *journal.Settings) bool {
 	return ReadOnlyKey.IsSet(s) && supersededKey.ChangedAt(s) > ReadOnlyKey.ChangedAt(s)
 }
 
-// MarkSuperseded records in c that another server has taken over from this cluster. The cluster must
-// be in read-only mode. Afterward, only a cut-over or a forced request turns that mode off.
+// MarkSuperseded extends the settings change c to record that a server outside this cluster has
+// taken over the writes. The cluster must be in read-only mode. Afterward, only the cut-over of an
+// import or a request with --force turns that mode off.
 func MarkSuperseded(c *entry.Change, now *journal.Settings) error {
 	switch {
 	case !ReadOnlyKey.IsSet(now):
@@ -33,8 +34,8 @@ func MarkSuperseded(c *entry.Change, now *journal.Settings) error {
 	return supersededKey.Set(c, true)
 }
 
-// Supersede commits the change from MarkSuperseded, which records that another server has taken
-// over from this cluster. It works only on the leader.
+// Supersede records in the replicated log that a server outside this cluster has taken over the
+// writes; see MarkSuperseded. It works only on the leader.
 func (sh *Shared) Supersede(ctx context.Context, by string) error {
 	_, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		c := entry.Change{By: by}
@@ -44,9 +45,9 @@ func (sh *Shared) Supersede(ctx context.Context, by string) error {
 	return err
 }
 
-// ReadOnly reports whether the cluster is in read-only mode. It looks at the log directly instead
-// of the cached settings. A new leader therefore knows the mode as soon as it has read the log up
-// to its own epoch.
+// ReadOnly reports whether the cluster is in read-only mode. It uses the latest settings from the
+// replicated log, because the cached configuration can lag behind them. A new leader therefore
+// knows the mode as soon as it has read the log up to the start of its own epoch.
 func (sh *Shared) ReadOnly() bool {
 	s, _ := sh.o.Journal.Settings()
 	return ReadOnlyKey.IsSet(s)

@@ -130,16 +130,17 @@ func (sh *Shared) Run(ctx context.Context, loop *control.Control, follow func(*c
 	}
 }
 
-// CatchUp waits until this node has read all chosen log entries, and configures mysqld with the
-// settings in them. Call it before each start of mysqld, because mysqld reads some options only at
-// startup. After catchUpTimeout, CatchUp uses the settings that it has read so far, and Problems
-// later reports any that are not in effect.
+// CatchUp waits until this node has read all committed entries of the replicated log, and
+// configures mysqld with the resulting settings. Call it before each start of mysqld, because
+// mysqld reads some options only at startup. After catchUpTimeout, CatchUp uses the settings that
+// it has read so far. Shared.Problems later reports any options that are not in effect.
 func (sh *Shared) CatchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	chosen := sh.o.Group.Chosen()
-	// Wait until the log has been read through the last chosen entry. Poll instead of reading it
-	// here: at a damaged entry, a read blocks until another member has sent a copy.
+	// Wait until the journal has read the last committed log entry. Poll its position instead of
+	// reading the log here, because reading a damaged entry blocks until another member has sent an
+	// intact copy.
 	_ = retry.Until(ctx, effectPoll, func() bool { return sh.o.Journal.Through() >= chosen })
 	sh.reload()
 	sh.pinForStart()
@@ -180,8 +181,9 @@ func sharedValues(s *journal.Settings) map[string]string {
 	return values
 }
 
-// reconciled returns the configuration with conflicting values adjusted. Conflicts can arise
-// because some values come from the log and others from this node's file.
+// reconciled adjusts values that conflict with each other. A conflict can arise because some values
+// come from the replicated log and others from this node's file. For example, if the file sets
+// log.keep to 4GiB and the cluster sets log.limit to 2GiB, log.keep is lowered to 1GiB.
 func reconciled(c config.Config) config.Config {
 	if c.Log.Limit != 0 {
 		c.Log.Keep = min(c.Log.Keep, c.Log.Limit/2)
@@ -308,8 +310,9 @@ func (sh *Shared) requestChange(ctx context.Context, req api.SettingsRequest) (a
 	return res, sh.o.Peers.CallLeader(ctx, callSettings, req, &res)
 }
 
-// onSettings validates a change, proposes it, and returns when it has taken effect on the leader,
-// including the options that its server can change while it runs.
+// onSettings runs on the leader. It validates and proposes a change of settings, and returns when
+// the change has taken effect on the leader. It also applies changed dynamic variables to the
+// leader's mysqld before it returns.
 func (sh *Shared) onSettings(ctx context.Context, _ paxos.NodeID, req api.SettingsRequest) (api.SettingsResult, error) {
 	_, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if err := sh.checkBackupMember(req.Set["backup.member"]); err != nil {

@@ -18,16 +18,17 @@ import (
 // changed startup option takes effect at the next promotion, during which the new master restarts
 // its server.
 
-// RunningKey is the key of the setting that holds the master's actual startup options, if they
-// differ from the configured options. The value is valid for the rest of the epoch in which it was
-// set.
+// RunningKey is the key of the setting that holds the startup options with which the master's
+// mysqld is actually running, if they differ from the configured options. The value is valid until
+// the next promotion of a master, which starts a new epoch.
 const RunningKey journal.Key[mysqld.Startup] = "engine.running"
 
 // RestartReason is the reason given for restarting a server to change its options.
 const RestartReason = "it must restart with different options"
 
-// Recorded returns the startup options that the master has recorded for itself (see RunningKey) as
-// of a log position. It returns false if the master of that epoch has recorded none.
+// Recorded returns the startup options that the master's mysqld ran with at a log position, as
+// stored in the setting RunningKey. It returns false if the master at that position has not stored
+// that setting, in which case the configured options apply.
 func Recorded(at journal.Point) (mysqld.Startup, bool) {
 	if RunningKey.ChangedAt(at.Settings) <= at.Epoch {
 		return nil, false
@@ -58,10 +59,10 @@ func (sh *Shared) awaitsPromotion() bool {
 	return !maps.Equal(sh.effectiveStartup(at), sh.configured(at.Settings))
 }
 
-// keepRunning keeps the current startup options of mysqld in force if the change c would alter
-// them. The master cannot adopt new startup options without a restart, and the followers must use
-// the same options as the master. keepRunning therefore extends c so that it also stores the
-// current options in RunningKey.
+// keepRunning keeps the followers on the master's current startup options if the settings change c
+// would alter these options. The master's mysqld cannot adopt new startup options without a
+// restart, and the followers must use the same options as the master. keepRunning therefore extends
+// c so that it also stores the current options in RunningKey.
 func (sh *Shared) keepRunning(c *entry.Change) error {
 	if _, set := c.Set[string(RunningKey)]; set {
 		return nil
@@ -95,10 +96,10 @@ type replicaOptions struct {
 	// epoch under these settings need no restart of the server.
 	epoch    paxos.Instance
 	settings *journal.Settings
-	// since is the log position whose startup options the server was last restarted with, or 0. The
-	// server is never restarted for the options of an earlier position. A restart loses the
-	// prepared XA transactions, so going back to earlier options would cause an endless cycle of
-	// restarts.
+	// since is the log position for which mysqld was last restarted to change its startup options,
+	// or 0. Transactions before that position never cause another restart. A restart loses the
+	// prepared XA transactions, which must then be applied again. Restarting with their older
+	// options would cause an endless cycle of restarts.
 	since     paxos.Instance
 	requested journal.Point // set by PrepareRestart, until the next start
 }

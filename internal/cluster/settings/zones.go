@@ -87,8 +87,9 @@ func (k *zoneKeeper) fill(ctx context.Context) error {
 	return k.update(ctx, release, load, k.Change)
 }
 
-// update loads the tables and then records their release in the log, so that a failed load is
-// retried. If only the recording fails, the next call does not load the tables again.
+// update loads the time zone tables, and then records the tzdata release, such as 2026a, in the
+// replicated log. The release is recorded last, so that a failed load is retried. If only the
+// recording fails, the next call does not load the tables again.
 func (k *zoneKeeper) update(ctx context.Context, release string, load func() error, change journal.ChangeFunc) error {
 	if k.loaded == "" || k.loaded != release {
 		if err := load(); err != nil {
