@@ -63,8 +63,9 @@ func (p *Peers) MemberAt(addr string) (paxos.NodeID, *Announcement) {
 	return 0, nil
 }
 
-// Reachable returns the address to dial for an address that a member advertises. If the member was not
-// reachable by its host name, the result contains the IP address at which it was reached instead.
+// Reachable returns the address to dial for an address that a member advertises. Normally that is
+// addr itself. If the peer connection reached the member only by its IP address, the IP address
+// replaces the host name: for example, db2:3306 becomes 192.0.2.2:3306.
 func (p *Peers) Reachable(id paxos.NodeID, addr string) string {
 	if s := p.link(id); s.Indirect && sameHost(addr, s.Addr) {
 		_, port, _ := net.SplitHostPort(addr)

@@ -42,8 +42,8 @@ type Announcement struct {
 	// sender is out of service until its rows have been repaired. Older releases omit both.
 	Unverified bool `json:"unverified,omitempty"`
 	Repairing  bool `json:"repairing,omitempty"`
-	// ReadsClosed is set if the sender's server is closed to reads, for example because the sender is
-	// stopping. Older releases omit it.
+	// ReadsClosed is set if the sender's mysqld accepts no reads from clients, for example because
+	// the sender is stopping. Older releases omit the field.
 	ReadsClosed bool `json:"reads_closed,omitempty"`
 	// ElectableIn is the time until the sender takes part in elections again after a restart. Older
 	// releases omit it.
@@ -51,8 +51,8 @@ type Announcement struct {
 	// Outage is set if the sender has known a master before, but now knows of no member that
 	// accepts writes. Older releases omit it.
 	Outage *Outage `json:"outage,omitempty"`
-	// Counted is the log position against which the sender last measured its backlog of unapplied
-	// transactions, or 0 if unknown. Later transactions are not included in the reported backlog.
+	// Counted is the log position up to which the sender has counted its unapplied transactions, or
+	// 0 if unknown. The backlog that the sender reports excludes later transactions.
 	Counted paxos.Instance `json:"counted,omitempty"`
 	// Near is set if the sender's replication lag is at most NearLag.
 	Near bool `json:"near,omitempty"`
@@ -98,8 +98,8 @@ type Announcement struct {
 	// (which begin with a hop header), and obeys the settings of the section read_port.
 	ReadHops bool `json:"read_hops,omitempty"`
 	// Links is set if the sender supports version 5 of the hop header, which precedes a session
-	// that one member forwards to another. As the master, such a member also confirms reads for the
-	// other members.
+	// that one member forwards to another. It also means that the sender, while it is the master,
+	// can confirm to other members that their data is recent enough for a read.
 	Links bool `json:"links,omitempty"`
 	// Rules is set if the sender applies the rules that limit statements.
 	Rules bool `json:"rules,omitempty"`
@@ -109,7 +109,8 @@ type Announcement struct {
 	// until that server restarts.
 	SystemTimeZone string `json:"system_time_zone,omitempty"`
 	// ConvertsGrants is set if the sender protects the mysql schema without using MySQL's partial
-	// revokes. Such a member also turns partial_revokes off at the log position that requests this.
+	// revokes. The sender then also turns partial_revokes off when it reaches the log entry that
+	// requests this change.
 	ConvertsGrants bool `json:"converts_grants,omitempty"`
 	// Filters is set if the sender applies the include and exclude filters of an import.
 	Filters bool `json:"filters,omitempty"`

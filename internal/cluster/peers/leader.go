@@ -34,15 +34,15 @@ func NotMaster() *api.Error {
 	return api.Unavailable("not_master", "this node is not the master", "retry when 'phxsql status' shows a master")
 }
 
-// CallLeader calls a method on the leader, and waits briefly if there is no leader; see
-// retryUntilLeader.
+// CallLeader calls a method on the leader. If no leader is ready, for example during an election,
+// CallLeader retries for up to leaderWait.
 func (p *Peers) CallLeader(ctx context.Context, method string, req, res any) error {
 	return retryUntilLeader(ctx, func() error { return p.callLeaderNow(ctx, method, req, res) })
 }
 
-// CallMaster calls a method on the master, and waits briefly if there is no master; see
-// retryUntilLeader. If the master is the member given by the parameter unless, CallMaster makes no
-// call and returns nil.
+// CallMaster calls a method on the master. If there is no master, CallMaster retries for up to
+// leaderWait. If the master's ID equals the parameter unless, CallMaster makes no call and returns
+// nil.
 func (p *Peers) CallMaster(ctx context.Context, unless paxos.NodeID, method string, req, res any) error {
 	return retryUntilLeader(ctx, func() error {
 		master := p.Master() // based on announcements, so the master may have failed since

@@ -106,9 +106,10 @@ func lastedSince(s transport.PeerStatus, t time.Time) bool {
 	return s.Connected && !s.Since.After(t) || s.Accepted && !s.AcceptedSince.After(t)
 }
 
-// LostAt estimates when a node failed, given the time of its last announcement. It returns the time
-// at which the next announcement was due. If the connection to the node changed state between those
-// two times, it returns the time of that change instead.
+// LostAt estimates when a node failed, given the time of its last announcement. The estimate is the
+// time at which the next announcement was due. If the connection to the node was closed or reopened
+// after the last announcement but before that time, LostAt returns the time of the close or reopen
+// instead.
 func (p *Peers) LostAt(id paxos.NodeID, announced time.Time) time.Time {
 	due := announced.Add(announceEvery)
 	if changed := p.link(id).Since; changed.After(announced) && changed.Before(due) {

@@ -16,8 +16,9 @@ const (
 	readServersCacheTime = 50 * time.Millisecond
 )
 
-// ReadServer is a member that can serve reads, according to its last announcement. That is a hint for
-// routing and not a proof: the member itself must check that its data is fresh enough for each read.
+// ReadServer is a member that can serve reads, according to its last announcement. The announcement
+// may be outdated, so it only guides routing. For each read, the member itself must check that its
+// data is fresh enough.
 type ReadServer struct {
 	ID   paxos.NodeID
 	Self bool // the member is this node

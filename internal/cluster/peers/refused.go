@@ -17,9 +17,9 @@ import (
 // log, because it has lost its Paxos promises.
 const lostLogHint = "restore its original data directory, or replace it with a machine that has a new node.id: phxsql join --replace"
 
-// duplicateHint is the hint for two machines that run with the same node ID. Both machines show the
-// hint, because a machine cannot tell whether it is the original or the copy: the copy could have
-// connected first.
+// duplicateHint is the hint for two machines that run with the same node ID, for example after a
+// disk was copied. Both machines show the hint, because neither can tell whether it is the
+// original: the duplicate could have connected first.
 const duplicateHint = "two machines run with this node.id: keep the one at the member's address in 'phxsql member list'; " +
 	"stop the other, and fork it or let it join with a new ID and an empty data directory"
 
