@@ -15,8 +15,8 @@ const approachNear = 20 * time.Millisecond
 // limited to half of the member's apply rate. While that rate is unknown, they are limited to a
 // quarter of the previous write rate.
 //
-// Each call of executed must block until the member has applied everything that was in the log when
-// the call began.
+// AwaitCatchUp calls the function executed repeatedly. Each call must block until the target has
+// applied everything that was in the replicated log when the call began.
 //
 // AwaitCatchUp returns when the member has caught up or is unreachable, or when ctx is canceled. It
 // returns false if ctx ended before the member had applied its initial backlog.
@@ -45,8 +45,8 @@ func (in *Throttle) AwaitCatchUp(ctx context.Context, executed func(context.Cont
 	}
 }
 
-// pace is a temporary rate limit. When the limit ends, the log values that it has delayed proceed
-// immediately.
+// pace is a temporary limit on the write rate, used while the target of a switchover catches up.
+// When the limit ends, the transactions that it is delaying proceed immediately.
 type pace struct {
 	rate atomic.Int64                  // bytes per second; 0 means no limit
 	end  atomic.Pointer[chan struct{}] // closed when the limit ends; nil if no limit is active

@@ -22,10 +22,10 @@ import (
 // transaction enters the log.
 //
 // A member with new data, such as a fresh clone, starts far behind, and does not count as the best
-// follower until it has caught up. Under sustained load that would never happen, because the master
+// follower until it has caught up. Under sustained load it would never catch up, because the master
 // writes as fast as a comparable follower can apply. The master therefore keeps its write rate
-// slightly below that member's apply rate until the member has caught up. This extra throttling is
-// skipped if the write rate would fall below half of the best follower's apply rate.
+// slightly below that member's apply rate until the member has caught up. The master skips this
+// extra throttling if the write rate would fall below half of the best follower's apply rate.
 
 const (
 	flowEvery = 200 * time.Millisecond // the interval at which the followers' progress is evaluated
@@ -33,14 +33,14 @@ const (
 	// commits down but never stops them: all commits that accumulate during a delay are written
 	// together in the next entry.
 	maxDelay = 200 * time.Millisecond
-	// flowBurst is the burst allowance. After a pause, the master may write without delay as much
-	// data as the rate limit allows in this duration.
+	// flowBurst is the burst allowance. After an idle period, the master may write up to (rate
+	// limit * flowBurst) bytes without delay.
 	flowBurst = 20 * time.Millisecond
 	// minRate is the lowest rate limit, in bytes per second.
 	minRate = 64 << 10
-	// targetLagRatio and unthrottledLagRatio are fractions of the lag limit, flow.max_lag. Under
-	// saturating load, the lag converges to targetLagRatio. While the lag is below
-	// unthrottledLagRatio, no write is delayed.
+	// targetLagRatio and unthrottledLagRatio are fractions of the lag limit, flow.max_lag. With a
+	// limit of 5 s, for example, the lag converges to 4 s under saturating load, and no write is
+	// delayed while the lag is below 0.5 s.
 	targetLagRatio, unthrottledLagRatio = 0.8, 0.1
 	// minRateFactor and maxRateFactor bound the rate limit, as multiples of the follower's apply
 	// rate.
@@ -64,8 +64,8 @@ const (
 	// capacityTTL is how long a follower's measured maximum apply rate stays valid after the
 	// follower is no longer saturated.
 	capacityTTL = 10 * time.Second
-	// Lag is computed from periodic samples of the log's position and size. A sample is
-	// taken at most every (lag limit / flowSamples), and is kept for (lag limit * flowPast). A
+	// Lag is computed from periodic samples of the replicated log's end position and size. Samples
+	// are at least flow.max_lag / flowSamples apart, and are kept for flow.max_lag * flowPast. A
 	// follower's measured lag cannot exceed that retention period.
 	flowSamples, flowPast = 32, 12
 )
@@ -83,8 +83,9 @@ type follower struct {
 	moved time.Time // when the follower last made progress, or had no backlog
 	from  progress  // the start of the current rate measurement
 	rate  float64   // a lower bound of the follower's apply rate, in bytes per second
-	// busy is when the follower was last saturated. The measured rate equals a follower's capacity
-	// only during saturation; the capacity of a follower that keeps up is unknown.
+	// busy is when the follower was last saturated, that is, applying as fast as it could. Only
+	// then does the measured rate equal the follower's maximum apply rate. The maximum of a
+	// follower that keeps up is unknown.
 	busy time.Time
 	lag  time.Duration
 	near bool // the follower has caught up at least once; throttling ignores the follower until then
@@ -128,8 +129,8 @@ func (f *flow) effectiveRate() int64 {
 	return rate
 }
 
-// reserve counts a value of n bytes against the rate limit, and returns how long the value must be
-// delayed.
+// reserve counts a log entry of n bytes against the rate limit, and returns how long the entry must
+// be delayed.
 func (f *flow) reserve(n int, now time.Time) time.Duration {
 	rate := f.effectiveRate()
 	if rate == 0 {
@@ -275,9 +276,9 @@ func (f *flow) updateFollower(m *follower, s progress, limit time.Duration) {
 	case backlog > 0: // the capacity is unknown, so assume that the follower applies as fast as the master wrote
 		m.lag = max(0, s.at.Sub(f.timeAt(s.applied)))
 	}
-	// A follower counts as caught up once it has applied the log up to the oldest retained sample,
-	// and its lag is within the limit. Early in this master's term, before any sample has expired,
-	// the first condition is sufficient.
+	// A follower counts as caught up once it has passed the log position of the oldest sample in
+	// f.samples, and its lag is within the limit. The lag is not checked shortly after this node
+	// has become the master, while no sample has expired yet.
 	m.near = m.near || s.applied >= f.samples[0].through && (!f.dropped || m.lag <= limit)
 }
 

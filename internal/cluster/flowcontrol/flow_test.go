@@ -22,8 +22,8 @@ type flowRun struct {
 	demand float64 // bytes per second that clients would write
 	value  int     // bytes of one value
 	speed  map[paxos.NodeID]float64
-	// arriving lists the members with new data. Each member's announced position advances only in
-	// steps of the given number of log values.
+	// arriving has a key for each member with new data. A value of 400 means that the member's
+	// announced log position advances only in multiples of 400.
 	arriving map[paxos.NodeID]int
 	late     int                        // the age of the announcements, in steps
 	was      map[paxos.NodeID][]float64 // history of each member's applied position, one element per simulation step
@@ -455,8 +455,8 @@ func (l slowLog) Propose(_ []byte, done func(paxos.Instance, error)) error {
 	return nil
 }
 
-// Values are delayed before they enter the log, except while the master steps down or the node
-// stops.
+// Throttling delays transactions before they enter the replicated log, except while the master
+// steps down or the node stops.
 func TestStepDownAndShutdownBypassThrottling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())

@@ -1,9 +1,10 @@
 // Package flowcontrol throttles the master's transactions between relay.Tail, which reads them from
 // the server, and the replicated log.
 //
-// It limits the sustained write rate to what the followers can apply, and can block writes briefly
-// so that a consistency check finds all members at the same log position. It also measures how long
-// values wait for a quorum. It never drops, reorders or modifies a value.
+// The package limits the sustained write rate to what the followers can apply, and can block writes
+// briefly so that a consistency check finds all members at the same log position. It handles
+// values: encoded log entries, each with one or more transactions. It measures how long values wait
+// for a quorum, and never drops, reorders or modifies a value.
 package flowcontrol
 
 import (
@@ -52,9 +53,10 @@ type Throttle struct {
 // New returns a Throttle that is not paused. It stops delaying values when ctx is canceled.
 func New(ctx context.Context, o Options) *Throttle { return &Throttle{o: o, end: ctx} }
 
-// Propose queues a value for the log, and returns when the value is in flight. The callback is
-// called once, with the value's log position or an error. The callback can run before Propose
-// returns, so the caller must not hold a lock that the callback acquires.
+// Propose submits a log entry to the replicated log, after any delay for throttling or for a pause.
+// It does not wait for a quorum. The callback is called once, with the entry's log position or an
+// error. The callback can run before Propose returns, so the caller must not hold a lock that the
+// callback acquires.
 func (in *Throttle) Propose(data []byte, done func(paxos.Instance, error)) error {
 	in.inflow.bytes.Add(int64(len(data)))
 	if in.flow.effectiveRate() != 0 && in.o.Serves() {
@@ -83,15 +85,16 @@ func (in *Throttle) Propose(data []byte, done func(paxos.Instance, error)) error
 	return err
 }
 
-// Pause blocks new values until Resume is called, and returns when no value is in flight. Only one
-// caller at a time may pause the Throttle.
+// Pause blocks new log entries until Resume is called, and returns when all entries that were
+// already proposed have been committed or have failed. Only one caller at a time may pause the
+// Throttle.
 func (in *Throttle) Pause(ctx context.Context) error { return in.valve.shut(ctx) }
 
 // Resume admits values again after Pause.
 func (in *Throttle) Resume() { in.valve.open() }
 
-// CommitTime returns the 95th percentile of the time that values waited for a quorum in the last
-// second, or 0 if no value was chosen in that second.
+// CommitTime returns the 95th percentile of the time that log entries waited for a quorum in the
+// last second, or 0 if no entry was committed in that second.
 func (in *Throttle) CommitTime() time.Duration { return in.commits.recent() }
 
 // Flow returns the current throttling state, or nil if there is no lag and nothing was ever

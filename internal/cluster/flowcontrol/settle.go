@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// settleFirstTimeout is how long the first attempt of PauseAndDrain blocks new log values. The
+	// settleFirstTimeout is how long the first attempt of PauseAndDrain keeps commits paused. The
 	// time doubles with each further attempt.
 	settleFirstTimeout = 20 * time.Millisecond
 	// settlePoll is the interval at which the server is polled.
@@ -18,13 +18,14 @@ const (
 	settleReopen = 10 * time.Millisecond
 )
 
-// PauseAndDrain pauses commits, and waits until the server has committed every transaction that has
-// already entered the log. It polls the function settled to find out when that is the case. If it
-// fails, commits are not left paused.
+// PauseAndDrain pauses commits, and waits until mysqld has committed every transaction that is
+// already in the replicated log. It polls the function settled, which must report whether mysqld
+// has done so. If PauseAndDrain fails, commits are not left paused.
 //
-// mysqld commits a group of transactions only when all of them are acknowledged. A transaction in
-// the log can therefore be waiting for a paused transaction of the same group. If the wait times
-// out, PauseAndDrain lets commits through briefly, and then pauses them again.
+// In a binary log group commit, mysqld commits the transactions only when all of them are
+// acknowledged. A transaction that is in the replicated log can therefore be waiting for a paused
+// transaction of the same group. If an attempt times out, PauseAndDrain lets commits through
+// briefly, and then pauses them again.
 func (in *Throttle) PauseAndDrain(ctx context.Context, settled func(context.Context) (bool, error)) error {
 	for limit := settleFirstTimeout; ; limit *= 2 {
 		if err := in.Pause(ctx); err != nil {

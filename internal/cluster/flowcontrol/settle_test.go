@@ -51,8 +51,8 @@ func TestPausingCommitsDoesNotStallGroupCommit(t *testing.T) {
 	})
 }
 
-// Commits resume if PauseAndDrain fails, which happens when the server never finishes committing
-// the admitted values.
+// Commits resume if PauseAndDrain fails, for example because mysqld never finishes committing the
+// transactions that are already in the replicated log.
 func TestCommitsResumeAfterFailedPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := New(t.Context(), Options{Log: new(proposals)})

@@ -36,8 +36,8 @@ func (v *valve) leave() {
 	}
 }
 
-// shut blocks new values until open is called, and returns when no value is in flight. Only one
-// caller at a time may shut the valve.
+// shut blocks new proposals to the replicated log until open is called, and returns when all
+// earlier proposals have completed. Only one caller at a time may shut the valve.
 func (v *valve) shut(ctx context.Context) error {
 	v.mu.Lock()
 	v.closed = make(chan struct{})

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 )
 
-// When valve.shut returns, no value is in flight. No new value is admitted until the valve opens
-// again.
+// Pausing commits (valve.shut) waits until all earlier proposals to the log have completed. New
+// proposals are blocked until commits resume.
 func TestProposalsAreBlockedWhileCommitsArePaused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var v valve
