@@ -19,10 +19,11 @@ type Abandoned struct {
 // Abandoned returns a new finder of abandoned transactions.
 func (p *Proxy) Abandoned() *Abandoned { return &Abandoned{proxy: p} }
 
-// Sweep ends the forwarded sessions that appear to be abandoned. The callback reports whether a
-// member is unreachable. A session is ended if the member that forwards it was unreachable at both
-// this call and the previous call, and its transaction has had no traffic in between. Sessions with
-// traffic continue, because a member can be partitioned from its peers and still forward clients.
+// Sweep ends the forwarded sessions that appear to be abandoned. The function lost reports whether
+// a member is unreachable. A session is ended if the member that forwards it was unreachable at
+// this Sweep and at the previous Sweep, and the session's transaction has had no traffic in
+// between. Sessions with traffic continue, because a member can be partitioned from its peers and
+// still forward clients.
 func (a *Abandoned) Sweep(lost func(member uint64) bool) {
 	idle, ended := map[*session]uint64{}, map[uint64]int{}
 	for _, s := range a.proxy.rw.all() {
@@ -52,8 +53,8 @@ func (a *Abandoned) Sweep(lost func(member uint64) bool) {
 }
 
 // mayBeInTransaction reports whether a transaction is open, or the running statement may begin one.
-// This includes a statement that is waiting for a lock, because once it has the lock, it would
-// block other clients.
+// A running statement counts even while it waits for a lock, because it would block other clients
+// as soon as the lock is granted.
 func mayBeInTransaction(c *protocol.Conversation) bool {
 	return !c.Streaming() && (c.Status()&wire.StatusInTransaction != 0 || c.ClientBusy() && c.Status()&wire.StatusAutocommit == 0)
 }

@@ -18,10 +18,10 @@ const (
 	minLinkAge = time.Second
 )
 
-// balancer distributes the queries of this node's splitting port among the members. A link is a
-// session's connection to a follower. A session keeps its follower as long as all followers have
-// about the same number of links. A query that could run on a follower goes to the master only if
-// that follower is saturated, and the master is running fewer such queries than the follower.
+// balancer distributes the queries of this node's splitting port among the members. A session keeps
+// its connection to a follower (its link) as long as all followers have about the same number of
+// links. A query that could run on a follower goes to the master only if the follower is saturated,
+// and the balancer has fewer queries running on the master than on that follower.
 type balancer struct {
 	cluster Cluster
 
@@ -50,8 +50,9 @@ func (b *balancer) load(id uint64) *memberLoad {
 	return b.members[id]
 }
 
-// choose returns the follower that should run a query, given the session's current connection to a
-// follower, or nil. It returns false if the master should run the query.
+// choose returns the follower that should run a query, or false if the master should run the query.
+// The parameter current is the session's existing connection to a follower, and is nil if the
+// session has none.
 func (b *balancer) choose(current *link) (chosen Follower, ok bool) {
 	master, followers := b.cluster.Readers()
 	now := time.Now()
@@ -87,8 +88,8 @@ func (b *balancer) choose(current *link) (chosen Follower, ok bool) {
 // finish records the end of a query that was sent to the follower with the given ID. If the query
 // yielded no usable result, the follower gets no queries for a while in two cases: the follower
 // itself has failed, or the attempt took longer than minPenalty. The parameter took is the duration
-// of the attempt. The caller passes 0 if the query itself was the cause, so that the follower is
-// not penalized.
+// of the attempt. If the query's own content caused the failure, the caller passes 0, so that the
+// follower is not penalized.
 func (b *balancer) finish(id uint64, answered, failed bool, took time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -13,20 +13,19 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// Binder supplies prepared statements with values that the server does not have, and that can
-// change between executions. It replaces the client's SQL text with a text that reads those values
-// from user variables, and sets these variables before each execution. The names of the variables
-// begin with boundPrefix. When the session migrates, the replaced text is prepared again on the new
-// server.
+// Binder lets prepared statements read values that mysqld does not have, and that can change
+// between executions. The Binder rewrites the client's SQL text to read those values from user
+// variables named @phxsql_*, and sets these variables before each execution. When the session
+// migrates, the proxy prepares the rewritten text again on the new server.
 type Binder interface {
 	// Substitute returns the SQL text that the server should prepare in place of the client's
 	// statement, or "" to prepare the statement unchanged. The new text must have the same
 	// parameters and result columns as the original. The method is called for every statement that
 	// a client prepares, and must be cheap.
 	Substitute(text []byte) string
-	// Bind is called before each execution of a text that Substitute has returned, and must set the
-	// user variables that this text reads. It receives their names, and a function that runs a
-	// statement in the client's session. If Bind returns a *wire.Error, the client gets that error.
+	// Bind sets the user variables that a rewritten statement reads, and is called before each
+	// execution of that statement. It receives the names of the variables, and a function that runs
+	// SQL in the client's session. If Bind returns a *wire.Error, the client gets that error.
 	Bind(variables []string, query func(sql string) (rows [][][]byte, err error)) error
 }
 
@@ -58,8 +57,8 @@ type boundStatements struct {
 // variables, so they read the server's own values.
 const maxBoundNames = 1 << 16
 
-// boundHere returns the record of the statements that the Binder has replaced on the session's
-// current server. The record starts empty after a change of server.
+// boundHere returns the prepared statements that the Binder has rewritten on the session's current
+// server. After the session has migrated to another server, the result is empty again.
 func (d *dispatcher) boundHere() boundStatements {
 	if d.bound.server != d.server {
 		d.bound = boundStatements{d.server, map[uint32][]string{}, map[string][]string{}}
@@ -76,10 +75,9 @@ func (d *dispatcher) substitutePrepare(c *state.Command) error {
 	return nil
 }
 
-// followNamed tracks PREPARE, EXECUTE and DEALLOCATE PREPARE in a query to the local server. The
-// Binder can replace a prepared text with one that reads user variables, and followNamed remembers
-// these variables by statement name. It returns the variables that must be set for the query's
-// EXECUTE statements.
+// followNamed returns the user variables that the Binder must set before the EXECUTE statements of
+// a COM_QUERY. For this purpose, it also tracks PREPARE and DEALLOCATE PREPARE, and remembers by
+// statement name which @phxsql_* variables each prepared statement reads.
 func (d *dispatcher) followNamed(payload []byte) (variables []string) {
 	if d.s.port.proxy.opt.Binder == nil || payload[0] != wire.ComQuery || d.s.target.Kind != RouteLocal || len(payload) == wire.MaxPayload ||
 		len(d.bound.byName) == 0 && !bytes.Contains(payload, []byte(boundPrefix)) {

@@ -70,9 +70,9 @@ func (s *session) connect() ([]byte, bool) {
 	}
 }
 
-// resolveRoute returns the session's route, which is never remote if localOnly is true. The route
-// can depend on whether another member has forwarded the connection. In that case, resolveRoute
-// first waits briefly for the hop header that a forwarding member sends.
+// resolveRoute returns the session's route, which is never remote if localOnly is true. If it
+// matters whether another member has forwarded the connection, resolveRoute first waits briefly for
+// a hop header: the PROXY protocol header with which a member begins each forwarded connection.
 func (s *session) resolveRoute(localOnly bool) resolvedRoute {
 	w := s.port.routeFor(localOnly || s.forwarded())
 	if !s.awaitedHop && (w.route.Kind == RouteRemote || s.port.maybeMember(s.socket.RemoteAddr())) {
@@ -99,8 +99,8 @@ func (s *session) refuse(err error, waited bool, hold time.Duration) {
 	}
 }
 
-// await waits until the first channel is closed or d elapses. It returns false if the second
-// channel is closed earlier, which means that the session has ended.
+// await waits until the channel changed is closed or the duration d elapses, and then returns true.
+// It returns false if the channel done is closed first, which means that the session has ended.
 func await(changed, done <-chan struct{}, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -53,8 +53,9 @@ type connectionIDs struct {
 	master *heldIDs // nil until this node has been the master
 }
 
-// heldIDs is the set of connection IDs that a master must not assign to new sessions. The set is
-// valid as long as the route of the master's port is unchanged.
+// heldIDs is the set of connection IDs that a master must not assign to new sessions, because
+// clients know them from earlier masters. The set is valid until the route of the read-write port
+// changes.
 type heldIDs struct {
 	version uint64 // the version of the route
 	collect sync.Once
@@ -73,9 +74,9 @@ type sessionIDs struct {
 var errIDInUse = errors.New("the connection ID belongs to another session")
 
 // register records the connection ID from a server's greeting on the read-write port. It returns
-// errIDInUse if clients may know another session by that ID, so that this session needs a different
-// one. As an exception, an ID is accepted if the server offers it to this session twice in a row,
-// because the server may then never offer another.
+// errIDInUse if clients may know another session by that ID. The caller then reconnects to get a
+// different ID. If the server offers this session the same ID twice in a row, register accepts the
+// ID, because the server might never offer another.
 func (l *connectionIDs) register(s *session, greeting []byte, w resolvedRoute) error {
 	if len(greeting) < wire.HeaderSize || len(greeting) < wire.HeaderSize+wire.PayloadLen(greeting) {
 		return nil
@@ -149,10 +150,10 @@ func (h *heldIDs) has(id uint32) bool {
 }
 
 // refusal returns an error if a KILL of the given ID may be meant for a closed session of an
-// earlier master. Such a KILL could end the wrong session, because this server may have assigned
-// the same ID. That can happen in two ways. Before it became the master, the server may have given
-// the ID to a read-only session or to one of its own threads. Afterward, it may have given the ID
-// to any session, if a slow member had not yet reported the ID as reserved.
+// earlier master. The KILL could end the wrong session, because the local server may have reused
+// the ID in one of two ways. While it was a follower, the server may have given the ID to a
+// read-only session or to an internal thread. As the master, it may have given the ID to any
+// session, if a slow member had not yet reported the ID as reserved.
 func (l *connectionIDs) refusal(id uint32) *wire.Error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -192,9 +193,9 @@ func (l *connectionIDs) replaceHandshakeID(s *session, greeting []byte) {
 	setGreetingID(greeting, id)
 }
 
-// repeatHandshakeID writes the connection ID that a client of the read-only port has already been
-// assigned into another greeting packet of the same session. It does nothing if the session has no
-// such ID.
+// repeatHandshakeID prepares a greeting packet that must be sent a second time on the read-only
+// port. It writes into the packet the connection ID that the proxy assigned in the first greeting.
+// It does nothing if the proxy has assigned no ID to the session.
 func (l *connectionIDs) repeatHandshakeID(s *session, greeting []byte) {
 	if ids := l.of(s); !s.port.rw && len(ids) > 0 {
 		setGreetingID(greeting, ids[len(ids)-1])

@@ -16,9 +16,9 @@ import (
 // credentialsTimeout limits the lookup of a user's accounts on the master; see Options.Credentials.
 const credentialsTimeout = 2 * time.Second
 
-// credentials verifies a password before the proxy uses it to log in on behalf of a client. The
-// server cannot distinguish the proxy's logins from a client's logins. Without the check, each
-// session that migrates after a password change would count as a failed login, and
+// credentials checks that a client's password is still valid, before the proxy logs in with it on
+// the client's behalf. The server cannot distinguish the proxy's logins from the client's. Without
+// the check, each session that migrates after a password change would count as a failed login, and
 // FAILED_LOGIN_ATTEMPTS would lock the account.
 type credentials struct {
 	queries  coalesce.Queries[string, accountList]
@@ -101,8 +101,8 @@ func (m *migration) passwordDelay() time.Duration {
 	return passwordSharing - time.Since(m.s.accepted)
 }
 
-// awaitPassword waits until the session's password has arrived in this node's cache, or until it is
-// too late for the password to arrive.
+// awaitPassword waits until the master has shared the session's password with this node's password
+// cache. It gives up when the session is older than passwordSharing.
 func (m *migration) awaitPassword() {
 	s := m.s
 	for m.passwordDelay() > 0 {

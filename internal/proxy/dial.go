@@ -33,9 +33,10 @@ func (pt *port) dial(ctx context.Context, r Route, from netip.AddrPort) (net.Con
 	return pt.proxy.watch(c), nil
 }
 
-// dialServer connects to the local server, unless the limit Options.ServerSessions has been reached
-// and no spare session is free. If the given client address is valid, the server sees the connection
-// as coming from that address.
+// dialServer connects to the local server. It returns errServerFull if the limit
+// Options.ServerSessions has been reached, and the extra sessions for administrators
+// (Options.SpareSessions) are in use too. If the given client address is valid, the server sees the
+// connection as coming from that address.
 func (p *Proxy) dialServer(ctx context.Context, d net.Dialer, from netip.AddrPort) (net.Conn, error) {
 	n, limit := int(p.served.Add(1)), math.MaxInt
 	if p.opt.ServerSessions != nil {
@@ -99,9 +100,9 @@ func (w resolvedRoute) greet(conn net.Conn, down *connReader, hop header.Hop, pr
 }
 
 // markedGreeting reads the server greeting from the member that a client is forwarded to. That
-// member sends a marker message before the greeting. Any packets before the marker are discarded:
-// the member had not yet recognized the connection as forwarded when it sent them. If the member
-// sends an error packet instead of the greeting, the error packet has no marker.
+// member sends the out-of-band message protocol.Marker before the greeting. markedGreeting discards
+// any packets before the marker, because the member sent them before it knew that the connection
+// was forwarded. An ERR packet in place of the greeting arrives without a marker.
 func markedGreeting(down *connReader) ([]byte, error) {
 	var got []byte
 	marker := string(protocol.Marker.Append(nil))

@@ -19,10 +19,10 @@ var errDetached = errors.New("the connection to the server is lost")
 
 // dispatcher sends a session's commands to the server, one at a time.
 //
-// Only the goroutine that has acquired the dispatcher may send commands and use the field
-// dispatcher.state. While a client's command is waiting for its response, the session's mu guards
-// that field instead. The protocol.Observer that updates the field from the response is called with
-// mu held.
+// Only the goroutine that has acquired the dispatcher may send commands and use dispatcher.state.
+// The exception is the time while a client's command is waiting for its response. The session's mu
+// then guards dispatcher.state, because a protocol.Observer updates it from the response with mu
+// held.
 type dispatcher struct {
 	s *session
 
@@ -208,8 +208,9 @@ func (d *dispatcher) describe(payload []byte) error {
 	return err
 }
 
-// relay dispatches a command without tracking session state. It is used for a session that another
-// member forwards to this node, because that member tracks the state.
+// relay dispatches a command without tracking session state, such as variables and prepared
+// statements. It is used if another member forwards the session to this node, because the
+// forwarding member does the tracking.
 func (d *dispatcher) relay(payload []byte) error {
 	if bytes.Equal(payload, []byte{protocol.ComInspect}) {
 		return d.respond(wire.AppendPacket(nil, 1, d.s.port.proxy.inspections.encoded(d.s)))

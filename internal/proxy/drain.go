@@ -12,9 +12,9 @@ import (
 // in a transaction or are running a statement. A drain needs this information for opaque sessions:
 // sessions that the proxy cannot parse because their TLS passes through to the server.
 //
-// Busy may omit a transaction that has started but has done nothing yet. That transaction appears
-// only in performance_schema.events_transactions_current, not in INNODB_TRX. A drain therefore also
-// requires a longer idle time before it closes an opaque session.
+// Busy may omit a transaction that has started but has done nothing yet, because INNODB_TRX does
+// not list it (only performance_schema.events_transactions_current does). To reduce that risk, a
+// drain requires an opaque session to be idle for longer than other sessions before closing it.
 //
 // INNODB_TRX is a cache that the server refreshes only if it has not been read for 100 ms, so more
 // frequent reads return the same stale result forever. Drain therefore calls Busy at most every 120
@@ -27,8 +27,8 @@ type Busy func(ctx context.Context) (map[uint32]bool, error)
 //
 // A session migrates before its next command, or after it has been idle for DrainGrace. A session
 // that cannot migrate is closed immediately after a response, or when it is idle. An opaque session
-// (TLS passthrough) is closed only when it is idle. A command can race with the close; the command
-// is then not executed, and is counted in Stats.
+// (TLS passthrough) is closed only when it is idle. A command that arrives while its session is
+// being closed is not executed, and is counted in PortStats.Late.
 //
 // An error from the busy function does not stop the drain: the affected sessions stay open.
 func (p *Proxy) Drain(ctx context.Context, busy Busy) (left int, err error) {
@@ -96,8 +96,8 @@ func (p *Proxy) Resume() {
 	p.log.Info("drain ended", "port", pt.name)
 }
 
-// startDrain starts drain d, and returns false if a drain is already in progress. During the drain,
-// new client connections must wait, even if the proxy has already begun to connect them to a
+// startDrain starts drain d, and returns false if a drain is already in progress. New client
+// connections must wait during the drain, so startDrain also aborts their attempts to connect to a
 // server.
 func (pt *port) startDrain(d *drain) bool {
 	if !pt.drain.CompareAndSwap(nil, d) {

@@ -49,9 +49,9 @@ func startLoad(db *sql.DB, workers int, pause time.Duration) *load {
 }
 
 // end stops the load and checks its failures. A command is allowed to fail only if it raced with
-// the close of its connection. The callback receives the number of failures, and reports whether
-// such races can explain that number. The failure must be either a lost connection, or an error
-// that says that the command was not executed.
+// the close of its connection. The function mayRace receives the number of failures, and reports
+// whether these races can account for that many. The failure must be either a lost connection, or
+// an error that says that the command was not executed.
 func (l *load) end(t *testing.T, mayRace func(failures int64) bool) {
 	t.Helper()
 	close(l.stop)

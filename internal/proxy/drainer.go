@@ -49,8 +49,9 @@ func (d *drainer) migrates() bool {
 // retryIdle is the delay before a postponed migration is tried again, if the session stays idle.
 const retryIdle = 1500 * time.Millisecond
 
-// postpone records that an obstacle prevents the migration, and schedules the next attempt. If the
-// client cannot remove the obstacle, the session is marked to be closed instead.
+// postpone schedules another attempt to migrate the session, after obstacle o has prevented the
+// migration. That helps only if the client can remove the obstacle, for example by releasing a
+// lock. For any other obstacle, postpone marks the session to be closed.
 func (d *drainer) postpone(o *state.Obstacle) {
 	if d.retryAt, d.activity = time.Now().Add(retryIdle), d.s.activity; !o.Reason.Releasable() {
 		d.closing = o
@@ -58,8 +59,8 @@ func (d *drainer) postpone(o *state.Obstacle) {
 }
 
 // counts reports whether a drain of this node must wait for the session. If the session is already
-// ending, the drain waits until all output has been sent to the client. That output can include a
-// response that is rebuilt from the log.
+// ending, the drain waits until all output has been sent to the client. The output can include the
+// response to an interrupted command, which the proxy rebuilds from the replicated log.
 func (d *drainer) counts() bool {
 	s := d.s
 	if s.server == nil && s.migration.interrupted == nil || s.target.Kind != RouteLocal && !s.port.draining().all {
@@ -141,18 +142,18 @@ func (d *drainer) ending() ending {
 	return ending{kind: endDrained}
 }
 
-// returnsCommands reports whether the session's unexecuted commands must be sent back to the member
-// that forwarded them. A drain does this if that member does not accept drain notices, because it
-// runs an earlier release or forwards a session of its read-only port. The commands are sent after
-// a marker message.
+// returnsCommands reports whether a drained session must send its unexecuted commands back to the
+// member that forwarded them, after a protocol.Marker message. That is needed if the forwarding
+// member cannot be asked to migrate the session (protocol.DrainStarted), because it runs an earlier
+// release or forwards the session from its read-only port.
 func (d *drainer) returnsCommands() bool {
 	s := d.s
 	return s.ending.kind == endDrained && (s.hop.Version == header.Markers || s.hop.Version == header.Positions) &&
 		s.handshake.Phase == protocol.PhaseCommand && s.conversation.Idle() && !s.dispatcher.peerOpaque
 }
 
-// appendNotice appends a drain notice for the forwarding member to b, if a drain has started or
-// ended since the last notice.
+// appendNotice appends to b the message protocol.DrainStarted or protocol.DrainCanceled, if a drain
+// has started or ended since the forwarding member was last told.
 func (d *drainer) appendNotice(b []byte) []byte {
 	if d.s.hop.Version < header.Notices || d.notified == d.active() {
 		return b
@@ -163,8 +164,8 @@ func (d *drainer) appendNotice(b []byte) []byte {
 	return protocol.DrainCanceled.Append(b)
 }
 
-// notify sends a drain notice to the forwarding member if the session is idle. A busy session sends
-// the notice after its current response instead.
+// notify tells the member that forwards an idle session that a drain has started or ended. If the
+// session is busy, notify does nothing, and the message follows the current response instead.
 func (d *drainer) notify() {
 	s := d.s
 	if s.ending != nil || s.handshake.Phase != protocol.PhaseCommand || !s.dispatcher.ready() || !s.writing.TryLock() {
@@ -181,9 +182,9 @@ func (d *drainer) notify() {
 	}()
 }
 
-// watchUpstream handles a drain of the master for a session that this node forwards there. It
-// starts a goroutine that repeatedly tries to migrate or close the idle session (see
-// drainer.sweep), for as long as the master's proxy reports the drain.
+// watchUpstream moves a session that this node forwards away from a master that is being drained.
+// For as long as the master's proxy reports the drain, a goroutine repeatedly tries to migrate or
+// close the session while it is idle; see drainer.sweep.
 func (d *drainer) watchUpstream() {
 	s := d.s
 	if d.polling || !s.conversation.Upstream.Draining {

@@ -97,14 +97,14 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 	return nil
 }
 
-// settleGTIDs ensures that a command on the read-only port sees the server's complete GTID set. A
-// follower that applies transactions in batches adds their GTIDs to that set later, which leaves
-// temporary gaps. settleGTIDs waits until the gaps are filled. They cannot be filled under a global
-// read lock, so settleGTIDs also waits before a command that takes that lock, and again before the
-// command that follows it.
+// settleGTIDs ensures that a command on the read-only port sees no gaps in gtid_executed. A
+// follower that applies transactions in batches adds their GTIDs to gtid_executed later, so
+// settleGTIDs waits until they have been added. No GTIDs can be added under a global read lock.
+// settleGTIDs therefore also waits before FLUSH TABLES WITH READ LOCK, and again before the next
+// command.
 //
-// A command that only waits for a GTID set cannot see the gaps. While such a command runs, batched
-// apply continues, but the GTIDs of each batch are added to the set without delay.
+// WAIT_FOR_EXECUTED_GTID_SET() cannot see the gaps. While that function runs, the follower
+// continues to apply batches, but adds the GTIDs of each batch to gtid_executed without delay.
 func (d *dispatcher) settleGTIDs(c *state.Command) error {
 	s := d.s
 	opt := &s.port.proxy.opt

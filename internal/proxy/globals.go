@@ -18,19 +18,19 @@ import (
 )
 
 // No client has the privilege to set global variables, so the proxy handles an administrator's SET
-// GLOBAL itself. On the node that would execute the statement, the proxy sends a substitute
-// statement to the server. The substitute only evaluates the expressions, and stores their values
-// in a user variable. The proxy then passes these values to Options.SetGlobals. The substitute has
-// the same parameters as the original and returns no rows, so it also works as a prepared
-// statement.
+// GLOBAL itself. On the node that would execute the statement, the proxy sends the server a
+// substitute statement, which only evaluates the assigned expressions. For SET GLOBAL
+// max_connections = 2 * ?, the substitute stores the value of 2 * ? in the user variable
+// @phxsql_globals. The proxy then passes the value to Options.SetGlobals. The substitute has the
+// same parameters as the original and returns no rows, so it also works as a prepared statement.
 
 // GlobalChange is a change of global variables that an administrator has requested.
 type GlobalChange struct {
 	User, Client string // the user name and the address of the client
 	// Set holds the new values as text, by the lowercase name of the variable.
 	Set map[string]string
-	// Reset holds the variables that return to their defaults. A name maps to true if resetting a
-	// variable that has no stored setting is an error.
+	// Reset holds the variables that return to their defaults. A name maps to true for RESET
+	// PERSIST without IF EXISTS, which must fail if the variable has no stored setting.
 	Reset map[string]bool
 }
 
@@ -144,9 +144,9 @@ func (d *dispatcher) restorable(payload []byte) []byte {
 	return payload
 }
 
-// setGlobals carries out the SET GLOBAL statement g, and responds to the client. It first executes
-// the given substitute statement, which evaluates the assigned values on the server. Once the
-// substitute has been sent, the command is never retried: a lost connection ends the session.
+// setGlobals carries out the SET GLOBAL statement g, and responds to the client. It first sends the
+// server the payload substitute, a statement that only evaluates the assigned expressions. From
+// then on, the client's command is never retried: a lost server connection ends the session.
 func (d *dispatcher) setGlobals(substitute []byte, o protocol.Observer, g *statement.Global, allowed bool) error {
 	s := d.s
 	ok, values, err := d.evaluate(substitute, o)
@@ -197,13 +197,15 @@ func (d *dispatcher) evaluate(substitute []byte, o protocol.Observer) (ok protoc
 	return last.Result, string(protocol.Fields(read.Rows[0])[0]), nil
 }
 
-// ownQuery runs a statement in the session, and leaves the client's command untouched. A server
-// error is returned as a *wire.Error.
+// ownQuery runs a statement that the proxy itself issues, on the client's server connection. The
+// client does not see the response, and dispatcher.command keeps describing the client's statement.
+// A server error is returned as a *wire.Error.
 func (d *dispatcher) ownQuery(sql string) (*protocol.Response, error) {
 	return d.queryAs(new(state.Command), sql)
 }
 
-// queryAs is like ownQuery, but stores the description of the statement in c.
+// queryAs runs a statement that the proxy itself issues, on the client's server connection. It
+// overwrites c with the analysis of that statement.
 func (d *dispatcher) queryAs(c *state.Command, sql string) (*protocol.Response, error) {
 	payload := protocol.Query(sql, d.s.handshake.Caps)
 	d.state.Describe(c, payload)

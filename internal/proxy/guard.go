@@ -18,9 +18,9 @@ type Guard interface {
 	// Concerns reports whether Admit must be called for a statement. It is called for every query,
 	// and must be cheap.
 	Concerns(text []byte) bool
-	// Admit is called before the command is executed. It returns a *wire.Error to reject the
-	// command. Otherwise it can return an optional callback, which is called once when the
-	// command has been answered or abandoned, and must not block. The context is canceled when the
+	// Admit is called before the command is executed, and returns a *wire.Error to reject the
+	// command. Otherwise it may return a function done, which must not block. The proxy calls done
+	// once, when the command has been answered or abandoned. The context is canceled when the
 	// session ends.
 	Admit(ctx context.Context, c *GuardedCommand) (done func(), err error)
 }
@@ -42,8 +42,8 @@ type GuardedCommand struct {
 type GuardedSession struct {
 	Watched bool // if set, the Guard checks every statement of the session, regardless of Guard.Concerns
 	Notes   []string
-	// Definitions holds statement texts that a later EXECUTE may run. The Guard must check them at
-	// that EXECUTE.
+	// Definitions holds the SQL texts that a later EXECUTE may run. The Guard must check these
+	// texts when the session sends EXECUTE.
 	Definitions []string
 }
 
@@ -52,7 +52,8 @@ type GuardedSession struct {
 const maxGuardedStatements = 1024
 
 // guardState is the session state that is kept for the Guard, which checks statements before the
-// local server executes them. It follows the same locking rules as dispatcher.state.
+// local server executes them. Only the goroutine that has acquired the dispatcher may use it,
+// except while a response is pending: the session's mu then guards it.
 type guardState struct {
 	GuardedSession
 	prepared map[uint32]string // texts of the prepared statements that the Guard must see, by ID; only for a forwarded session
@@ -60,8 +61,8 @@ type guardState struct {
 	done     func()            // the Guard's callback for the current command, or nil; always guarded by the session's mu
 }
 
-// commandEnded calls the Guard's callback for the current command, if there is one. The caller holds
-// the session's mu.
+// commandEnded calls the function that Guard.Admit returned for the current command, if there is
+// one. The caller holds the session's mu.
 func (g *guardState) commandEnded() {
 	if g.done != nil {
 		g.done()

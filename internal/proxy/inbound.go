@@ -122,9 +122,9 @@ func (in *inbound) parseHeader(b []byte) (o origin, n int, err error) {
 	return o, n, err
 }
 
-// identify records the client information from a header. If the header shows that another member
-// has already forwarded the session, identify aborts any connection to a third member, because a
-// session may be forwarded only once.
+// identify records the client's address and the forwarding member from a PROXY protocol header. If
+// the header shows that another member has already forwarded the session, identify aborts any
+// connection to a third member, because a session may be forwarded only once.
 func (in *inbound) identify(o origin) {
 	s := in.s
 	s.mu.Lock()
@@ -221,8 +221,9 @@ func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	s, h := in.s, &in.s.handshake
 	s.mu.Lock()
 	// If another member forwards the session, leave compression to the server. If this proxy
-	// compressed the stream, its out-of-band messages would be compressed too. A forwarding member
-	// that runs an earlier release would pass those messages on to its client.
+	// compressed the stream, the out-of-band messages for the forwarding member (see
+	// protocol.Message) would be compressed too. A member that runs an earlier release would then
+	// pass those messages on to its client.
 	h.PassCompression = s.isForwarded()
 	h.Track = s.port.rw && s.port.proxy.opt.Inspector != nil && s.hop.Version < header.Notices
 	h.Split = s.split.enabled
@@ -302,8 +303,8 @@ func (in *inbound) skipLongCommand() (skipped byte) {
 
 // linger reads and discards any bytes that the client sends after the session has ended. Closing a
 // socket with unread bytes would reset the connection, and the client could lose the last response.
-// If the argument is true, linger sends the bytes back to the forwarding member instead, because
-// they are commands that were not executed; see drainer.returnsCommands.
+// If the parameter returns is true, linger sends the bytes back to the forwarding member instead,
+// because they are commands that were not executed; see drainer.returnsCommands.
 func (in *inbound) linger(returns bool) {
 	s := in.s
 	s.mu.Lock()

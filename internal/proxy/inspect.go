@@ -20,17 +20,19 @@ type Inspector interface {
 	UserVariable(ctx context.Context, connection uint32, name string) (string, error)
 }
 
-// inspections lets concurrent sessions share one inspection query. The query returns each session's
-// inventory: its locks, temporary tables, user variables and prepared statements.
+// inspections asks the local server which locks, temporary tables, user variables and prepared
+// statements each session has. That list is called the session's inventory. Concurrent callers
+// share one query, which covers all sessions.
 type inspections struct {
 	inspector Inspector
 	log       *slog.Logger
 	queries   coalesce.Queries[struct{}, map[uint32]*state.Inventory]
 }
 
-// pauseAfterInspection returns the delay before the next inspection, given the duration of the last
-// inspection. The delay limits slow inspections, for example of thousands of sessions, to about
-// half of the server's time. After a fast inspection there is no delay, because waiting would only
+// pauseAfterInspection returns how long to wait before the server is asked again for the locks and
+// other resources of its sessions. The parameter took is the duration of the previous inspection.
+// With thousands of sessions an inspection is slow, and the pause limits inspections to about half
+// of the server's time. After a fast inspection there is no delay, because waiting would only
 // prolong the switchover.
 func pauseAfterInspection(took time.Duration) time.Duration {
 	const fast = 10 * time.Millisecond

@@ -70,9 +70,9 @@ func (d *dispatcher) exchange(payload []byte) *Exchange {
 	return nil
 }
 
-// preparedAsText converts the execution of a prepared KILL or FLUSH PRIVILEGES into a COM_QUERY
-// payload, so that the master's Interceptor recognizes the statement. The response is the same in
-// both forms. For any other command, it returns nil.
+// preparedAsText returns a COM_QUERY payload with the statement's text, if the command executes a
+// prepared KILL or FLUSH PRIVILEGES. The master's Interceptor recognizes these statements only as
+// text, and the client gets the same response either way. For any other command, it returns nil.
 func (d *dispatcher) preparedAsText(c *state.Command) []byte {
 	text := []byte(c.PreparedText(statement.Kill, statement.Other))
 	if !(Killer{}).Handles(wire.ComQuery, text) && !(Reloader{}).Handles(wire.ComQuery, text) {
@@ -110,9 +110,10 @@ func (x *Exchange) run() (forward []byte, err error) {
 	return nil, d.respond(nil)
 }
 
-// Forward leaves the response to the server, which receives the command with the given argument after
-// Answer has returned. The Interceptor must not write to the client. If the new argument does not fit
-// into one packet, the original command is sent instead.
+// Forward makes the server respond to the command instead of the Interceptor, which must then not
+// write to the client. After Answer has returned, the proxy sends the command to the server, with
+// the given argument (for a query, its SQL text) in place of the original. If the new argument does
+// not fit into one packet, the original command is sent instead.
 func (x *Exchange) Forward(argument string) {
 	if x.forward = append(x.head, argument...); len(x.forward) >= wire.MaxPayload {
 		x.forward = append(x.head, x.Argument...)
@@ -174,9 +175,9 @@ func (x *Exchange) Query(sql string) (columns []string, rows [][][]byte, err err
 	return columns, rowFields(r), nil
 }
 
-// Amend runs a statement in the session, passes each value of the result through the callback, and
-// sends the edited result to the client. If any value changes, the statement gets a warning with
-// the given text.
+// Amend runs a statement in the session, passes each value of the result through the function edit,
+// and sends the edited result to the client. If any value changes, the statement gets a warning
+// with the given text.
 func (x *Exchange) Amend(sql string, edit func(string) string, warning string) error {
 	r, err := x.execute(sql)
 	if err != nil {

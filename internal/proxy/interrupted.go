@@ -16,8 +16,9 @@ type Outcomes interface {
 	// Chosen returns the newest log position that this node knows to be chosen. It is called for
 	// each command and each response, and must be cheap.
 	Chosen() uint64
-	// Find returns what a command has committed. It first waits for the end of the epoch (the term
-	// of office) of the master that received the command, because the outcome is final only then.
+	// Find returns what a command has committed. The outcome is final only when the master that
+	// received the command is no longer the master, so Find first waits until that master's epoch
+	// has ended.
 	Find(ctx context.Context, l outcome.Lost) (outcome.Done, error)
 }
 
@@ -31,8 +32,8 @@ type interruption struct {
 	resolved, returned bool
 }
 
-// resolve looks up the interrupted command in the log. If the command has committed, resolve sends
-// the response to the client.
+// resolve searches the replicated log for commits of the command whose response was lost. If the
+// command has committed, resolve responds to the client in place of the lost server.
 func (m *migration) resolve() error {
 	s, d, i := m.s, &m.s.dispatcher, m.interrupted
 	if i == nil || i.resolved {
@@ -73,8 +74,8 @@ func (m *migration) resolve() error {
 	return nil
 }
 
-// retry dispatches the interrupted command again on the new server. If the command's transaction
-// was lost with the old server, or the command was killed, it is rejected instead.
+// retry dispatches the interrupted command again on the new server. The client gets an error
+// instead if the command's transaction was lost with the old server, or if the command was killed.
 func (i *interruption) retry(d *dispatcher) error {
 	if i.killed(d.s) && !d.state.InTransaction() {
 		return d.refuse(&errKilled, i.seq)
@@ -104,17 +105,17 @@ func (i *interruption) killed(s *session) bool {
 }
 
 // renamesTables reports whether the command runs RENAME TABLE, which must not be retried on a new
-// master. Tools that swap tables need their RENAME to stay ahead of the blocked writers in the lock
-// queue. On a new master, the writers could run first, and write to the table that is being
-// replaced.
+// master. Tools that swap tables need their RENAME to stay ahead of the blocked writers in the
+// metadata lock queue. On a new master, the writers could run first, and write to the table that is
+// being replaced.
 func renamesTables(c *state.Command) bool {
 	return c.MayRun(func(s statement.Statement) bool { return ddl.Parse(s.Tokens).Is(ddl.Rename, ddl.Table) }) ||
 		ddl.ParseText(c.Executed(), c.Mode).Is(ddl.Rename, ddl.Table) // a statement that could not be analyzed has no tokens
 }
 
 // abandon ends a session that has lost its server and cannot migrate. If a write was interrupted
-// and has committed nothing, the client first receives the error state.RolledBack, which tells
-// applications to retry the transaction.
+// and has committed nothing, the client first receives a deadlock error (state.RolledBack), which
+// tells applications to retry the transaction.
 func (m *migration) abandon(err error) {
 	s, d := m.s, &m.s.dispatcher
 	if i := m.interrupted; i != nil && i.resolved && d.state.CanRollBack() &&

@@ -126,7 +126,8 @@ func TestFailoverRollsBackOpenTransaction(t *testing.T) {
 }
 
 // A RENAME TABLE that swaps tables relies on being ahead of the writers in the metadata lock queue.
-// That position is lost with the master, so the statement must not be retried. Neither is a CALL.
+// That place in the queue is lost with the master, so the proxy must not retry the statement. A
+// CALL must not be retried either.
 func TestBlockedRenameOrCallIsNotRetriedAfterFailover(t *testing.T) {
 	const swap = "RENAME TABLE k TO swapped, swapped TO k"
 	s := realMysqld(t)

@@ -43,10 +43,11 @@ type Kill struct {
 // ExpectKill announces a KILL that is about to be executed. If the target is a client of this node,
 // the target's current statement will not be retried after a change of master.
 //
-// ExpectKill returns the sessions that the KILL may be meant for. These are the sessions that had
-// the ID k.ID earlier, and now have another ID on their server. The session that currently has this
-// ID on the local server is included in two cases: the KILL was received on a read-only port, or
-// that session is a read-only session that has called CONNECTION_ID().
+// ExpectKill returns the sessions that the KILL may be meant for. These are the sessions whose
+// clients know the connection ID k.ID, although their current ID on the server is different. The
+// result also includes the session that has k.ID on the local server now, in two cases: the KILL
+// was received on a read-only port, or that session uses the read-only port and has called
+// CONNECTION_ID().
 func (p *Proxy) ExpectKill(k Kill) []Client {
 	if k.Indirect || k.Done {
 		return p.expectKill(k)
@@ -101,8 +102,9 @@ func (p *Proxy) AnnounceKill(ctx context.Context, k Kill) []Client {
 	return append(known, p.opt.Members.ExpectKill(ctx, k)...)
 }
 
-// Killer intercepts KILL, and translates the connection ID so that the statement ends the session
-// that the client intends. If that session is not certain, the statement is refused.
+// Killer intercepts KILL, so that the statement ends the session that the client means. A session
+// gets a new connection ID when it migrates, so Killer translates a former ID to the current one.
+// It refuses the KILL if the ID could mean several sessions.
 type Killer struct{}
 
 // maxKillLength is the longest statement that is parsed as KILL.
@@ -153,8 +155,8 @@ func (Killer) Answer(ctx context.Context, x *Exchange) error {
 	return err
 }
 
-// connectionID evaluates the operand of a KILL. Unlike MySQL, it does not truncate a large number to
-// the ID of another session.
+// connectionID evaluates the operand of a KILL. It rejects a number that exceeds 32 bits. MySQL
+// would truncate the number, and could kill an unrelated session.
 func (x *Exchange) connectionID(operand string) (uint32, error) {
 	id, err := strconv.ParseUint(operand, 10, 32)
 	if err == nil {
@@ -282,8 +284,8 @@ func (s *session) startKill(queryOnly bool) {
 }
 
 // deliverKill executes a KILL on a session's server, and repeats it until the server has confirmed
-// it. The session's next command waits until then, because a delayed KILL QUERY could interrupt
-// that command instead.
+// it. The session's next command waits for the confirmation, because a delayed KILL QUERY could
+// otherwise interrupt the wrong command.
 func (s *session) deliverKill(server net.Conn, target Route, k Kill) {
 	opt, member := &s.port.proxy.opt, s.port.proxy.opt.Node
 	if target.Kind == RouteRemote {

@@ -11,8 +11,8 @@ import (
 
 // Killer translates the connection ID of a KILL only if the KILL is a statement of its own, with a
 // simple operand. Any other KILL, such as one in a stored program, is called indirect: the proxy
-// does not know its target. An indirect KILL is handled by the node that tracks the state of the
-// client's session.
+// does not know its target. An indirect KILL is handled by the node that tracks the session state
+// of the client that sends it.
 
 // announceIndirectKill notifies all members before a command that may execute a KILL whose target
 // the proxy does not know, for example in a stored program. It refuses the command if the KILL
@@ -40,12 +40,13 @@ func (d *dispatcher) announceIndirectKill(c *state.Command) error {
 			" send KILL as a statement of its own, or end the read-only session with 'phxsql sessions end %d:%[1]d'", known[i].Connection, known[i].Via)))
 }
 
-// expectIndirectKill prepares for a KILL whose target the proxy does not know. It marks the current
-// commands of this node's read-write clients, so that they are not retried on another master.
+// expectIndirectKill prepares for a KILL whose target the proxy does not know. Any running command
+// could be the target, so expectIndirectKill prevents the current commands of this node's
+// read-write clients from being retried on another master.
 //
-// The result lets the caller detect ambiguous connection IDs. It has one entry for each ID that
-// these clients had before a migration. On the master, it also lists the read-only sessions,
-// because only those sessions can have been given one of the former IDs.
+// The result lets the caller detect ambiguous connection IDs. It lists each connection ID that
+// those clients had before a migration. On the master, it also lists the sessions of the read-only
+// port, because only these sessions can now have one of the former IDs.
 func (p *Proxy) expectIndirectKill() (known []Client) {
 	p.recallQueries()
 	for _, s := range p.rw.all() {

@@ -233,7 +233,7 @@ func TestKilledStatementIsNotRepeated(t *testing.T) {
 	}
 }
 
-func TestResolveKillTarget(t *testing.T) {
+func TestKillReachesOnlyUnambiguousTarget(t *testing.T) {
 	client := func(via uint64, addr, user string, now uint32) Client {
 		return Client{Connection: now, Port: "rw", Addr: netip.MustParseAddrPort(addr), Via: via, User: user}
 	}

@@ -9,8 +9,9 @@ import (
 )
 
 // When the master is lost, an interrupted statement is normally sent to the next master. A
-// statement that was killed must never be sent again. The node that would repeat the statement
-// therefore learns of each KILL before the server executes that KILL; see Proxy.ExpectKill.
+// statement that was killed must never be sent again. Each KILL is therefore announced to all nodes
+// before the server executes it, so that the node that would repeat the statement knows of the
+// KILL; see Proxy.ExpectKill.
 
 // killNoticeAge is how long after its announcement a KILL can still take effect.
 const killNoticeAge = 3 * time.Second
@@ -36,8 +37,8 @@ type killState struct {
 // to CONNECTION_ID().
 const maxListingLength = 2048
 
-// expect records that a KILL of this session has been announced. If the KILL has failed, it
-// withdraws the earlier announcement instead.
+// expect records that a KILL of this session has been announced. If kill.Failed is set, the server
+// has denied the KILL, and expect withdraws the earlier announcement.
 func (k *killState) expect(kill Kill) {
 	n := &k.connections
 	if kill.Query {

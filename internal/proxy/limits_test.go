@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-func TestIsRollback(t *testing.T) {
+func TestOnlySingleFullRollbackStatementCountsAsRollback(t *testing.T) {
 	for text, want := range map[string]bool{
 		"ROLLBACK":                         true,
 		"rollback work;":                   true,

@@ -44,16 +44,18 @@ type link struct {
 	socket     net.Conn // the TCP connection
 
 	conn net.Conn // the socket, or the TLS connection on top of it
-	// waiting is set during a query, and is called whenever the follower has been silent for
-	// livenessInterval. An error ends the query.
+	// waiting is a function that link.Read calls whenever the follower has been silent for
+	// livenessInterval during a query. If it returns an error, the query ends. It is nil between
+	// queries.
 	waiting func() error
 	caps    uint32
 	mirror  state.Mirror
 }
 
 // linkTo returns the session's connection to follower f, with the session settings that the query
-// needs. After each DDL or account statement in the cluster, which changes the generation, it opens
-// a new connection. The connection therefore never keeps privileges that its account has lost.
+// needs. The parameter generation increases with each DDL or account statement in the cluster. When
+// it has changed, linkTo opens a new connection, so that the connection never keeps privileges that
+// its account has lost.
 func (d *dispatcher) linkTo(f Follower, o *state.Offload, generation uint64) (l *link, err error) {
 	s := d.s
 	s.mu.Lock()
@@ -203,7 +205,7 @@ func (l *link) Do(payload []byte) (r *protocol.Response, err error) {
 
 // query runs a query on the follower, after the follower has caught up with the master. It waits
 // for the result for as long as the follower is healthy. Meanwhile it calls keepAlive, so that the
-// master does not close the idle session.
+// client's idle session on the master does not reach wait_timeout.
 func (l *link) query(o *state.Offload, keepAlive func() error) (r followerResult, err error) {
 	payload, err := l.mirror.Command(l, o)
 	if err != nil {

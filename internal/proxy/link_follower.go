@@ -24,9 +24,9 @@ const catchUpTimeout = 300 * time.Millisecond
 // runs queries on this follower.
 func (o *origin) isLink() bool { return o.hop.Version == header.Reads }
 
-// admitLink delays the login of a link, the connection on which the splitting port runs queries on
-// this follower. It waits until the local server has caught up with the master, and so has the
-// current accounts.
+// admitLink delays the login if a splitting port has opened the session to run queries on this
+// follower. It waits until the local server has caught up with the master, so that the login is
+// checked against the current accounts.
 func (s *session) admitLink() error {
 	if !s.isLink() {
 		return nil

@@ -44,7 +44,7 @@ type migration struct {
 	interrupted *interruption
 
 	// closedByServer is set if the old server has closed the connection. If that server is still
-	// the master, the close was deliberate (KILL, wait_timeout), and the session must not be
+	// the master, the disconnect was deliberate (KILL, wait_timeout), and the session must not be
 	// reconnected.
 	closedByServer bool
 	epoch          uint64 // a log position within the old master's epoch; 0 if unknown
@@ -184,10 +184,11 @@ func (m *migration) serverClosed() {
 
 var errLoginLost = &state.Obstacle{Reason: state.Authentication, Detail: "the connection to the master was lost during the login"}
 
-// handleDrainMarker handles the marker message with which another member ends a session that this
-// node has forwarded there. The marker means that the member is being drained, and has not executed
-// any unanswered command. Only read-only ports, and masters that run an earlier release, send it.
-// The caller holds mu, and must write the last response to the client afterward.
+// handleDrainMarker migrates or ends a forwarded session after the member that served it has sent
+// protocol.Marker. That message means that the member has closed the session for a drain, and has
+// not executed any unanswered command. Only read-only ports, and masters that run an earlier
+// release, end sessions in this way. The caller holds mu, and must write the last response to the
+// client afterward.
 func (m *migration) handleDrainMarker() {
 	s, c := m.s, &m.s.conversation
 	if s.relaysReads() {

@@ -35,8 +35,10 @@ type Options struct {
 	// NeedsTLS reports whether the local server requires TLS for accounts with this user name. If
 	// NeedsTLS is nil, the proxy assumes that every account requires TLS.
 	NeedsTLS func(ctx context.Context, user string) bool
-	// Inspector and Programs reveal the session state that the server does not report in responses.
-	// Without an Inspector, sessions are not tracked and do not migrate.
+	// Inspector and Programs reveal session state that the server does not report in its responses.
+	// Inspector lists a session's locks, temporary tables and user variables. Programs tells what
+	// stored programs may have changed. Without an Inspector, sessions are not tracked and do not
+	// migrate.
 	Inspector Inspector
 	Programs  state.Programs
 	// Trackers are the server's global settings for session tracking.
@@ -60,12 +62,13 @@ type Options struct {
 	// freshness.Unknown. It is called for each read on the read-only port, and must be cheap. If it is
 	// nil, the staleness is unknown.
 	Staleness func() time.Duration
-	// AwaitCompleteGTIDSet, if set, waits until a follower's GTID set has no gaps from batched
-	// apply. It is called before a statement that reads that set.
+	// AwaitCompleteGTIDSet, if set, waits until a follower's gtid_executed includes all
+	// transactions that the follower has applied in batches. It is called before a statement that
+	// reads gtid_executed.
 	AwaitCompleteGTIDSet func(ctx context.Context) error
-	// PublishGTIDsEagerly, if set, makes a follower add the GTIDs of each applied batch to its GTID
-	// set without delay. It is called before a statement that waits for that set. The returned
-	// function is called when the statement has ended.
+	// PublishGTIDsEagerly, if set, makes a follower add the GTIDs of each applied batch to
+	// gtid_executed without delay. It is called before a statement that uses
+	// WAIT_FOR_EXECUTED_GTID_SET(). The returned function is called when the statement has ended.
 	PublishGTIDsEagerly func() (done func())
 	// DialServer connects to the local server in such a way that the server sees the client's own
 	// address. DialServer is used only if it is enabled with SetClientAddresses. Otherwise the
@@ -83,9 +86,10 @@ type Options struct {
 	// Passwords is the cache of the passwords that clients have logged in with. If it is nil, no
 	// passwords are cached.
 	Passwords *authcache.Cache
-	// Credentials returns the master's accounts that a user name can log in to. If it is nil or
-	// returns errors.ErrUnsupported, the login of a migrating session is attempted without a check,
-	// and mysql_native_password sessions do not migrate.
+	// Credentials returns the master's accounts that a user name can log in to. The proxy uses them
+	// to check a password before it logs in for a migrating session. If Credentials is nil or
+	// returns errors.ErrUnsupported, the proxy logs in without that check, and
+	// mysql_native_password sessions do not migrate.
 	Credentials func(ctx context.Context, user string) ([]credential.Account, error)
 	// Writable reports whether the local server may accept writes. While it does, the proxy refuses
 	// writes on the read-only port. Writable is called for each command on that port, and must be
@@ -96,8 +100,9 @@ type Options struct {
 	OnConnection func(ConnectionEvent)
 	// Members, if set, lets KILL find the sessions of other members.
 	Members Members
-	// Evicting, if set, reports whether the node itself kills the local server's sessions to complete
-	// a switchover. Unlike other killed sessions, these continue on the next master.
+	// Evicting, if set, reports whether this node is currently killing the local server's sessions
+	// to complete a switchover. A session that is killed for that reason continues on the next
+	// master.
 	Evicting func() bool
 	// Interceptor, if set, responds to some commands in place of the local server.
 	Interceptor Interceptor
@@ -167,8 +172,9 @@ const (
 	// masterLossTimeout is the longest time that this node can take to notice that the master has
 	// failed.
 	masterLossTimeout = 3 * time.Second
-	// epochTimeout is how long a session whose server has closed the connection waits for the log
-	// to show that the old master's epoch has ended; see migration.checkEpoch.
+	// epochTimeout limits the check whether a server has closed a connection because it stopped
+	// being the master. The check waits for the replicated log to show a new epoch; see
+	// migration.checkEpoch.
 	epochTimeout = 500 * time.Millisecond
 	// gateTimeout is how long a response is held back while this node has no valid lease as the
 	// master; see Options.Gate. A master whose lease has expired stops its mysqld in less than this
@@ -186,8 +192,8 @@ const (
 	lingerTimeout = 500 * time.Millisecond
 	// cutTimeout limits how long Cut waits for the sessions to close.
 	cutTimeout = time.Second
-	// minDrainAge is the minimum age of a session that a drain closes immediately after a response.
-	// The minimum exists because drivers do not expect a close right after the login.
+	// minDrainAge is how long a session must have been connected before a drain may close it
+	// immediately after a response. Drivers do not expect to be disconnected right after the login.
 	minDrainAge = 50 * time.Millisecond
 	// loginGrace is how long a drain waits for a session that is idle during its login. The wait is
 	// limited because some health checks connect and never log in.

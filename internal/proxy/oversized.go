@@ -33,8 +33,9 @@ type Transactions interface {
 // sizeState is a session's state for enforcing the limit on the number of rows that a transaction
 // may change.
 type sizeState struct {
-	// began is the number of checks for oversized transactions (Proxy.sizeChecks) that had started
-	// when the current transaction began. The session's mu guards it.
+	// began tells whether a search for oversized transactions can have seen the current
+	// transaction. It is the number of searches (calls of RefuseOversized) that had started when
+	// the transaction began. The session's mu guards it.
 	began uint64
 	// rollingBack is set during the ROLLBACK of a refused transaction. The session's mu guards it.
 	rollingBack bool
@@ -69,8 +70,8 @@ func (s *session) parses(id uint32) bool {
 }
 
 // refuseTransaction refuses the session's transaction because it is too large. The parameter check
-// is the sequence number of the size check that found the transaction. Nothing is refused if the
-// current transaction began after that check had started, or is being rolled back.
+// is the sequence number of the RefuseOversized call that found the transaction. Nothing is refused
+// if the session has begun another transaction since that call started, or is rolling back.
 func (s *session) refuseTransaction(check uint64, rows int) {
 	d := &s.dispatcher
 	refusal := failure(codeOversized, stateGeneral,
@@ -142,8 +143,9 @@ func (d *dispatcher) settleRollback() {
 }
 
 // noteTransaction records that a new transaction may begin with the command that is being sent to
-// the server. A size check that started earlier must not refuse that transaction; see
-// session.refuseTransaction. The caller holds the session's mu.
+// the server. A call of RefuseOversized that is already running may have found the session's
+// previous transaction, and must not refuse the new one; see session.refuseTransaction. The caller
+// holds the session's mu.
 func (d *dispatcher) noteTransaction() {
 	if d.s.conversation.Status()&wire.StatusInTransaction == 0 {
 		d.size.began = d.s.port.proxy.sizeChecks.Load()

@@ -26,8 +26,9 @@ type permits struct {
 }
 
 const (
-	// codeYield is the error code with which a draining master turns away a statement that is
-	// waiting for a permit. The statement is then sent to the next master.
+	// codeYield is the error code with which a master that is being drained rejects a statement
+	// that is waiting for a permit. The client does not see the error: the proxy sends the
+	// statement to the next master.
 	codeYield          = codeShutdown
 	codeUnknownCommand = 1047 // ER_UNKNOWN_COM_ERROR
 )
@@ -71,8 +72,8 @@ func (s *session) canceledSince(began time.Time) bool {
 }
 
 // takePermits waits until the rules' limits on this node admit the statement, and stores the
-// acquired permits in the given field of the session. If yields is set, a drain ends the wait, so
-// that waiting statements do not delay a switchover.
+// acquired permits in *into, which the session's mu guards. If yields is set, a drain ends the
+// wait, so that waiting statements do not delay a switchover.
 func (d *dispatcher) takePermits(into *[]*limit.Active, rules []*limit.Active, yields bool) (err error) {
 	s := d.s
 	var taken []*limit.Active

@@ -91,8 +91,8 @@ func (pt *port) routeFor(forwarded bool) resolvedRoute {
 	return w
 }
 
-// gated reports whether responses on route r may be sent only while this node holds the master's
-// lease; see Options.Gate.
+// gated reports whether route r leads from the read-write port to the local server. Responses on
+// that route may be sent only while this node holds the master's lease; see Options.Gate.
 func (pt *port) gated(r Route) bool { return pt.rw && r.Kind == RouteLocal }
 
 // chosen returns the newest log position that this node knows to be chosen, that is, committed by
@@ -104,10 +104,10 @@ func (pt *port) chosen(needed bool) uint64 {
 	return 0
 }
 
-// maybeMember reports whether the proxy must wait for a hop header before it connects to the local
-// server. Waiting is necessary if the connection may come from another member, and the server is
-// configured to see real client addresses. In that case, only the header tells the client's
-// address.
+// maybeMember reports whether the proxy must wait for a forwarding member's PROXY protocol header
+// before it connects to the local server. That is necessary if the server must see real client
+// addresses, and the connection may come from another member. Only the header then reveals the
+// client's address.
 func (pt *port) maybeMember(from net.Addr) bool {
 	p := pt.proxy
 	return p.preservesClientAddrs() && (p.opt.Member == nil || p.opt.Member(header.Unmapped(addrPort(from)).Addr()))

@@ -25,10 +25,9 @@ type readRoute struct {
 	forward string    // the read-only port to which new sessions go; "" for the local server
 }
 
-// SetLocal sets whether the local server may serve the read-only port. If the first argument is
-// false, the port's sessions on that server end. New connections then get an error with the given
-// reason, unless they are forwarded. When the server becomes available, forwarding ends. SetLocal
-// does not block.
+// SetLocal sets whether the local server may serve the read-only port. If ok is false, the port's
+// sessions on that server end. New connections then get an error with the given reason, unless they
+// are forwarded. When the server becomes available, forwarding ends. SetLocal does not block.
 func (p *Proxy) SetLocal(ok bool, reason string) {
 	p.changeReadRoute(func(r *readRoute) {
 		switch {

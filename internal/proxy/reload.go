@@ -11,9 +11,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// Reloader intercepts FLUSH PRIVILEGES. In MySQL, that statement requires the RELOAD privilege. The
-// cluster grants narrower privileges in place of RELOAD, and these do not allow the statement. The
-// node therefore executes the statement on behalf of an account that was granted RELOAD.
+// Reloader intercepts FLUSH PRIVILEGES. In MySQL, that statement requires the RELOAD privilege.
+// When an account is granted RELOAD, the cluster gives it narrower privileges instead, which do not
+// allow FLUSH PRIVILEGES. The node therefore executes the statement for these accounts, with its
+// own account.
 type Reloader struct {
 	// Execute runs a statement on the master's server, with the node's own account.
 	Execute func(ctx context.Context, statement string) error
@@ -70,9 +71,9 @@ func (r Reloader) Answer(ctx context.Context, x *Exchange) error {
 		_, err = x.Write(wire.AppendError(nil, 1, failure(codeUnknown, stateGeneral, "the grant tables were not reloaded: "+err.Error())))
 		return err
 	}
-	// FLUSH PRIVILEGES causes an implicit commit, but it has run on another connection. To cause
-	// that commit in the client's session, run FLUSH USER_RESOURCES there. FLUSH PRIVILEGES
-	// includes the effect of that statement anyway.
+	// FLUSH PRIVILEGES causes an implicit commit, but it has run on another connection. To commit
+	// the client's transaction too, run FLUSH USER_RESOURCES in the client's session. That has no
+	// additional effect, because FLUSH PRIVILEGES also resets the resource counters.
 	x.Forward("FLUSH LOCAL USER_RESOURCES")
 	return nil
 }

@@ -53,11 +53,10 @@ func (m *migration) timeLeft() time.Duration {
 	return m.s.port.proxy.limits.Load().hold - time.Since(m.since)
 }
 
-// checkEpoch decides whether a session may reconnect after its server has closed the connection
-// while the route stayed the same. Normally such a close is deliberate, and the session must not
-// reconnect. However, the route also stays the same if a node fails and then becomes the master
-// again. In that case, the log shows that the old master's epoch has ended, and checkEpoch allows
-// the session to reconnect.
+// checkEpoch decides whether a session may reconnect to the same master that has closed its
+// connection. Normally the master has done so deliberately (KILL, wait_timeout), and the session
+// must end. However, the node may also have failed and then become the master again. In that case,
+// the replicated log shows a new epoch, and checkEpoch allows the session to reconnect.
 func (m *migration) checkEpoch(w resolvedRoute) {
 	s := m.s
 	s.mu.Lock()

@@ -12,10 +12,11 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// The node that tracks a session's state applies the rules to its commands, because only that node knows
-// the default database and the text of each prepared statement. Permits come from the master for the
-// read-write port, and from the local node for the read-only port; see permits.go. Statements that run
-// too long, and idle transactions, are ended by Proxy.EnforceRules.
+// The operator's statement rules (see package limit) refuse, throttle or time out matching
+// statements. They are applied by the node that tracks a session's state, because only that node
+// knows the default database and the text of each prepared statement. A concurrency limit is
+// counted on the master for the read-write port, and on the local node for the read-only port; see
+// permits.go. Statements that run too long, and idle transactions, are ended by Proxy.EnforceRules.
 
 // These are the error codes, in addition to codeTimeout, with which statement rules refuse or end a
 // command.
@@ -101,9 +102,9 @@ func (d *dispatcher) applyRules(c *state.Command) error {
 	}
 	if err != nil {
 		d.delayRefusal()
-		// The session's previous query may have run on a follower. Copy that query's outcome to the
-		// master's session before the error is raised. In the opposite order, the copy would clear
-		// the error from the diagnostics area.
+		// The session's previous query may have run on a follower. Restore that query's
+		// FOUND_ROWS() and ROW_COUNT() on the master before the error is raised there. Restoring
+		// them afterward would clear the error from the diagnostics area.
 		return cmp.Or(d.state.CatchUp(d), err)
 	}
 	s.mu.Lock()

@@ -21,10 +21,10 @@ const RuleInterval = 50 * time.Millisecond
 // the server ignores a KILL QUERY that arrives before the statement has begun.
 const killRetryInterval = 500 * time.Millisecond
 
-// maxAttempts is how often the proxy sends KILL QUERY for one command before it closes the session
-// instead. KILL QUERY can fail repeatedly, because it has no effect while the server is waiting for
-// the client. The session is closed only if the command cannot have committed: it is a read-only
-// query, or a LOAD DATA LOCAL that is still waiting for its file.
+// maxAttempts is how many times the proxy sends KILL QUERY for one command before it closes the
+// session instead. KILL QUERY can fail repeatedly, because it has no effect while the server is
+// waiting for the client. The session is closed only if the command cannot have committed: it is a
+// read-only query, or a LOAD DATA LOCAL that is still waiting for its file.
 const maxAttempts = 6
 
 // idleWatch measures how long a session has been idle in a transaction.
@@ -39,8 +39,8 @@ type idleWatch struct {
 // sweepState is what EnforceRules remembers between its calls.
 type sweepState struct {
 	set *limit.Set
-	// unsettled holds the sessions that EnforceRules must check again. Such a session has a command
-	// that is being interrupted, or that may have begun before the current rules took effect. All
+	// unsettled holds the sessions that EnforceRules must check again. In each of them, the current
+	// command is being interrupted, or may have begun before the current rules took effect. All
 	// other sessions need to be checked only if a rule has a time limit.
 	unsettled []*session
 }
@@ -75,8 +75,8 @@ type sweep struct {
 	spared map[*limit.Active]int // for each new rule, the number of running queries that were allowed to continue
 }
 
-// check enforces the statement rules on a session. It returns true if later sweeps need to check
-// the session only for time limits.
+// check enforces the statement rules on a session. It returns false if the session must be checked
+// again even if no rule has a time limit.
 func (w *sweep) check(s *session) (settled bool) {
 	d := &s.dispatcher
 	switch {

@@ -86,8 +86,8 @@ type ending struct {
 	failure  wire.Error
 	always   bool
 	reported bool // the client must get no further packet about the end; see session.lastPacket
-	// closing is set when the last packet is about to be written. That write has its own time limit,
-	// and is not interrupted.
+	// closing is set when the session's final error packet is about to be written. That write has
+	// its own time limit, so session.interrupt must not abort it.
 	closing bool
 }
 
@@ -162,8 +162,8 @@ func (s *session) stop(e ending) bool {
 	return true
 }
 
-// conclude ends the session as session.stop does, but does not interrupt a write to the client that
-// is in progress. The caller holds mu.
+// conclude marks the session as ended and stops reading from the client, but lets a write to the
+// client complete. The caller holds mu.
 func (s *session) conclude(e ending) {
 	s.ending = &e
 	close(s.done)

@@ -30,8 +30,8 @@ func fakeMaster(t *testing.T, change func(*Options)) (*node, *fakeServer) {
 }
 
 // This test checks the main guarantee of the read-write port. A response does not reach the client
-// if it is read from the server after the node has lost its lease as the master (the gate has
-// closed).
+// if the proxy reads it from the server after the node has lost its lease as the master, that is,
+// while Options.Gate returns false.
 func TestResponseIsWithheldWithoutLease(t *testing.T) {
 	var open atomic.Bool
 	open.Store(true)
@@ -52,8 +52,8 @@ func TestResponseIsWithheldWithoutLease(t *testing.T) {
 	}
 }
 
-// The read-only port responds even while this node has no lease as the master (the gate is closed),
-// because followers never hold a lease.
+// The read-only port responds even while this node has no lease as the master (Options.Gate returns
+// false), because followers never hold a lease.
 func TestReadOnlyPortRespondsWithoutLease(t *testing.T) {
 	n, f := fakeMaster(t, func(o *Options) { o.Gate = func() bool { return false } })
 	client, server := f.logIn(t, n.ro)

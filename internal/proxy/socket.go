@@ -96,8 +96,9 @@ func (s *connReader) each(handle func(b []byte) bool) (stopped bool, err error) 
 	return stopped, err
 }
 
-// leave hands the event loop over to another goroutine. A handler that was passed to
-// connReader.each must call leave before it blocks.
+// leave lets another goroutine take over the event loop, so that the loop's other connections are
+// still served while the caller blocks. A handler that was passed to connReader.each must call
+// leave before it blocks.
 func (s *connReader) leave() {
 	if s.watched != nil {
 		s.watched.HandOff()
@@ -221,8 +222,9 @@ func (s *connReader) ended() bool {
 	return s.end
 }
 
-// endedLayered implements connReader.ended for a protocol on top of the socket, such as TLS. That
-// layer may already have read the EOF from the socket, together with the preceding bytes.
+// endedLayered reports, without blocking, whether the peer has closed a connection that has a
+// protocol such as TLS on top of the socket. It must read through that protocol, which may already
+// have consumed the EOF together with the preceding bytes.
 func (s *connReader) endedLayered() bool {
 	if s.ahead != nil {
 		return false

@@ -14,8 +14,9 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// A session of the splitting port is a session of the read-write port that may run portable queries
-// (see statement.Read) on a follower. The client gets a follower's result only if all of this holds:
+// A session of the splitting port is a session of the read-write port that may run a read-only
+// query on a follower, if any server with the same data would return the same result (see
+// statement.Read). The client gets a follower's result only if all of this holds:
 //
 //   - Before the query, the follower had applied every write that was acknowledged when the query arrived.
 //   - After the query, the master had committed everything that the follower had applied.
@@ -61,8 +62,8 @@ type Changes interface {
 
 // SplitOptions are the options of the splitting port.
 type SplitOptions struct {
-	// Cluster is needed to serve the splitting ports of any member. Changes and Catalog are needed for
-	// this node's own splitting port.
+	// Cluster is needed on every node, to run queries as a follower for the splitting ports of the
+	// members. Changes and Catalog are needed only for this node's own splitting port.
 	Cluster Cluster
 	Changes Changes
 	Catalog state.Catalog
@@ -243,8 +244,8 @@ func (d *dispatcher) keepMasterAlive() error {
 // gives the transaction on the master the snapshot and the locks that the query would have acquired
 // there (see Offload.Join). It then checks that the follower's result is still valid.
 //
-// If the follower's result must not be used, the first return value is errUnsuitable or the
-// master's *wire.Error. If the second return value is not nil, the session must end.
+// If the follower's result must not be used, invalid is errUnsuitable or the master's *wire.Error.
+// If err is not nil, the session must end.
 func (d *dispatcher) joinTransaction(o *state.Offload, floor, generation uint64) (invalid, err error) {
 	opt := &d.s.port.proxy.opt.Split
 	ok, err := o.Join(d, floor)
@@ -267,8 +268,8 @@ func (d *dispatcher) joinTransaction(o *state.Offload, floor, generation uint64)
 type followerResult struct {
 	*protocol.Response
 	foundRows uint64
-	// These two log positions bound the data that the query has read. The query has seen all
-	// transactions up to the first position, and none after the second. The master has committed
+	// from and through are log positions that bound the data that the query has read. The query has
+	// seen every transaction up to from, and no transaction after through. The master has committed
 	// both positions.
 	from, through uint64
 }
@@ -304,10 +305,11 @@ func (d *dispatcher) runOn(follower Follower, o *state.Offload, generation uint6
 }
 
 // stillValid reports whether the result of a query that ran on a follower may still be sent to the
-// client. It first waits until this node has examined the log up to the position in the parameter
-// through. It then checks two conditions. First, no definition or privilege has changed, that is,
-// Changes.Generation still equals the given generation. Second, if the query must see a
-// transaction's snapshot, its tables have not changed after the snapshot's log position, floor.
+// client. The result is invalid in two cases. First, a DDL or account statement has run, so that
+// Changes.Generation differs from the given generation. Second, the query must see a transaction's
+// snapshot, and one of its tables has changed after the snapshot's log position, floor. Before it
+// checks, stillValid waits until this node has read the log up to the position named by the
+// parameter through.
 func (opt *SplitOptions) stillValid(o *state.Offload, generation, floor, through uint64) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), followerTimeout)
 	defer cancel()
@@ -341,9 +343,9 @@ func (p *Proxy) killQueryNotOnMaster(id uint32) {
 	}
 }
 
-// recallQueries moves all queries that are running on followers to the master, so that a KILL with
-// an unknown target can reach them. It waits briefly until the queries have been sent to the
-// master.
+// recallQueries moves all queries that are running on followers to the master, so that a KILL can
+// reach them even if the proxy does not know its target, as for a KILL in a stored program. It
+// waits briefly until the queries have been sent to the master.
 func (p *Proxy) recallQueries() {
 	var recalled []*session
 	for _, s := range p.rw.all() {

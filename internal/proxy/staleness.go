@@ -15,8 +15,8 @@ import (
 const DefaultMaxStaleness = 30 * time.Second
 
 const (
-	// measureGrace is how long a newly started local server is used even though its data counts as
-	// stale. The first measurement of its staleness completes within that time.
+	// measureGrace is how long a newly started local server accepts sessions although its staleness
+	// is still unknown. The first measurement of the staleness completes within that time.
 	measureGrace = 3 * time.Second
 	// minStaleWait is how long a read waits for the local server to catch up, if the data exceeds
 	// the staleness limit. The wait is short, because a stale server rarely catches up within
@@ -69,10 +69,10 @@ func describeStaleness(d time.Duration) string {
 	return fmt.Sprintf("this node's data can be %v old", d.Round(time.Second))
 }
 
-// limitStaleness applies the limit of SetMaxStaleness to a command that reads data. Two exceptions
-// let a dump run to its end. A transaction is checked only at its start. A session that has ever
-// locked tables is not checked at all, because its own locks can block replication and so cause the
-// staleness.
+// limitStaleness applies the setting read_port.max_staleness to a command that reads data. Two
+// exceptions let a dump run to its end. A transaction is checked only at its start. A session that
+// has ever locked tables is not checked at all, because its own locks can block replication and so
+// cause the staleness.
 //
 // If another member can serve the client, limitStaleness ends the session and returns errDetached, so
 // that a connection pool reconnects. Any other error is a *wire.Error.

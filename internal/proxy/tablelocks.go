@@ -11,9 +11,9 @@ import (
 )
 
 // tableLocks tracks which sessions of the master may hold write locks from LOCK TABLES, so that the
-// splitting port does not use a follower's result meanwhile. On the master, such a lock hides
-// several commits from other sessions until the tables are unlocked. A follower does not have the
-// lock, so a query there could see only some of these commits.
+// splitting port does not use a follower's result meanwhile. For example, a session locks a table
+// and commits two updates. On the master, other sessions see neither update until UNLOCK TABLES. A
+// follower does not have the lock, so a query there could see only the first update.
 type tableLocks struct {
 	mu       sync.Mutex
 	holders  map[*session]bool
@@ -60,8 +60,8 @@ func (d *dispatcher) watchTableLocks(payload []byte) {
 }
 
 // settleTableLocks records that the session has released its table locks, if the command that has
-// just ended releases them. A failed command does not count, because it may have stopped before the
-// releasing statement. The caller holds the session's mu.
+// just ended releases them. A failed command does not count, because it may have stopped before its
+// UNLOCK TABLES or START TRANSACTION. The caller holds the session's mu.
 func (d *dispatcher) settleTableLocks() {
 	if d.unlocksTables && !d.s.conversation.Failed() {
 		d.locksTables = false

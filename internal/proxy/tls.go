@@ -95,9 +95,9 @@ func tlsToServer(c net.Conn, conf *tls.Config) (tlsConn, error) {
 	return tlsConn{up, below}, nil
 }
 
-// innerTLS returns the TLS configuration for the server connection on route r, or nil if it needs
-// no TLS. The local server is reached over a Unix socket, so TLS is used only for accounts that
-// require it.
+// innerTLS returns the configuration for TLS between this proxy and the target of route r, or nil
+// if no TLS is needed. A connection to another member always uses TLS. The local server is reached
+// over a Unix socket, so TLS is used there only for accounts that require it.
 func (p *Proxy) innerTLS(r Route, packet []byte, cert *x509.Certificate) (*tls.Config, error) {
 	opt := &p.opt
 	if r.Kind == RouteRemote {

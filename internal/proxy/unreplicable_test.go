@@ -173,8 +173,9 @@ func TestPreparedDDLIsRefusedAfterSessionVariablesChange(t *testing.T) {
 	}
 }
 
-// The server logs a FLOAT default with six digits. A copied column is exact nevertheless, because the
-// server also rounds the default that it stores. The proxy therefore need not refuse such a copy.
+// The server writes a FLOAT default to the binary log with only six digits. When CREATE TABLE
+// copies the column from another table, the server also rounds the stored default to six digits.
+// The master and the followers thus agree, and the proxy need not refuse the statement.
 func TestCopiedFloatDefaultEqualsLoggedDefault(t *testing.T) {
 	s := realMysqld(t)
 	conn, err := s.DB.Conn(t.Context())
