@@ -2,8 +2,8 @@
 // uses it to run a transaction's query on a follower. If the query's tables have not changed since
 // the transaction's snapshot, an up-to-date follower returns the same rows as that snapshot.
 //
-// Tables are identified by the hash of their name without the schema. Whatever the index cannot
-// attribute to tables counts as a change of all tables.
+// Tables are identified by the hash of their name without the schema. A transaction whose tables
+// are unknown, such as DDL or XA COMMIT, counts as a change of all tables.
 package changes
 
 import (
@@ -44,14 +44,15 @@ type Index struct {
 }
 
 // New returns an empty index. The first call of Record must have isStatement set. That call marks
-// all tables as changed, and thereby covers the part of the log that the index has not seen.
+// all tables as changed, which accounts for the transactions from before the Index was created.
 func New(cascades Cascades) *Index {
 	return &Index{cascades: cascades, tables: map[statement.Name]uint64{}}
 }
 
-// Record adds a transaction at a log position. The events are nil if they are not available. The
-// flag isStatement marks a transaction that is logged as SQL text, such as DDL, rather than as row
-// events. Transactions must be recorded in log order; see journal.Recorder.
+// Record adds a transaction at a log position. The parameter events holds the transaction's binary
+// log events, or nil if they are not available. The flag isStatement marks a transaction that is
+// logged as SQL text, such as DDL, rather than as row events. Transactions must be recorded in log
+// order; see journal.Recorder.
 func (x *Index) Record(position uint64, events []byte, isStatement bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -89,8 +90,8 @@ func (x *Index) Unchanged(names []statement.Name, after uint64) bool {
 	return x.all <= after && !slices.ContainsFunc(names, func(n statement.Name) bool { return x.tables[n] > after || x.children[n] })
 }
 
-// listChildren loads the names of the child tables that foreign key actions can change without a
-// record in the log. After a failure, the next call of Unchanged tries again.
+// listChildren loads the names of the child tables that foreign key actions can change without
+// writing row events. After a failure, the next call of Unchanged tries again.
 func (x *Index) listChildren(generation uint64) {
 	ctx, cancel := context.WithTimeout(context.Background(), loadTimeout)
 	defer cancel()
