@@ -25,8 +25,8 @@ type Confirmation struct {
 var ErrLocked = errors.New("tables are locked on the master")
 
 // Confirmer asks the master to confirm that its server has committed the log through a position.
-// Concurrent callers share one request, and no request is needed while the log does not grow. It is
-// safe for concurrent use.
+// Concurrent callers share one request. The last confirmation is reused until a new transaction
+// appears in the log. It is safe for concurrent use.
 type Confirmer struct {
 	// Chosen returns the newest log position that this node knows to be chosen.
 	Chosen func() uint64

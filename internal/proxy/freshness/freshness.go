@@ -40,8 +40,9 @@ type Server interface {
 	PID() int
 }
 
-// roundTimeout limits one round: a ReadIndex request and the following wait for the server. If a
-// round times out, callers whose own deadline has not passed join the next round.
+// roundTimeout limits one round, in which the master is asked for its log position (ReadIndex) and
+// the local server catches up to that position. If a round times out, callers whose own deadline
+// has not passed join the next round.
 const roundTimeout = 3 * time.Second
 
 // Reads delays reads until the local server is up to date. It is safe for concurrent use.
@@ -91,8 +92,9 @@ func (r *Reads) Wait(ctx context.Context, lag time.Duration) error {
 	}
 }
 
-// join returns the round that the caller must wait for. That round always begins after the call of
-// join. The result is nil if the server's data is already fresh enough.
+// join returns the catch-up round that the caller must wait for. It never returns a round that is
+// already running, because that round could miss writes that were acknowledged before the call. The
+// result is nil if the server's data is already fresh enough.
 func (r *Reads) join(lag time.Duration) *round {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -108,8 +110,9 @@ func (r *Reads) join(lag time.Duration) *round {
 	return r.next
 }
 
-// runRounds serves the callers of Wait in rounds, until no caller is waiting. Each round requests
-// the read index once, and waits until the local server has reached that log position.
+// runRounds serves the callers of Wait in rounds, until no caller is waiting. Each round asks once
+// for a log position that covers all acknowledged writes, and waits until the local server has
+// reached that position.
 func (r *Reads) runRounds() {
 	for {
 		r.mu.Lock()

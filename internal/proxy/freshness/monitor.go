@@ -23,9 +23,10 @@ const (
 	maxSamples = int(time.Hour / sampleEvery)
 )
 
-// Monitor measures in the background how stale the local server's data is, so that a read with a
-// generous bound need not wait. Unlike Reads, it sends nothing to the server, and does not require the
-// server to catch up: a server that is always 3 seconds behind has a staleness of about 3 seconds.
+// Monitor measures in the background how stale the local server's data is, so that a read that
+// tolerates this staleness need not wait. The measurement sends nothing to the server, and works
+// even if the server never catches up: a server that is always 3 seconds behind has a staleness of
+// about 3 seconds.
 type Monitor struct {
 	log     Log
 	applied func() paxos.Instance
