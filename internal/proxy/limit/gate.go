@@ -18,9 +18,9 @@ var (
 const pollInterval = 50 * time.Millisecond
 
 // minWait is the minimum time that a statement waits for a permit under a concurrency limit, even
-// if its rule allows no wait. A forwarding node returns a permit shortly after its client has
-// received the response. Without the wait, the next statement could be refused because of a
-// statement that has already ended.
+// if its rule allows no wait. A node that forwards a session gives the permit back to the master
+// only after the client has received the response. Without the wait, the next statement could be
+// refused because of a statement that has already ended.
 const minWait = 20 * time.Millisecond
 
 // gate admits the statements of one rule, in the order of their arrival.
@@ -29,8 +29,9 @@ type gate struct {
 	limit   int // 0 admits everything
 	running int
 	queue   []chan struct{} // limited by the number of sessions
-	// due enforces the rule's rate. Each admitted statement advances it by 1/Rate seconds, and a
-	// statement must wait if due is too far in the future; see Active.reserve.
+	// due is a point in time that enforces the rule's rate. Each admitted statement advances due by
+	// 1/Rate seconds, and a statement must wait if due is too far in the future; see
+	// Active.reserve.
 	due time.Time
 }
 

@@ -57,9 +57,9 @@ type Current struct {
 // Load returns the rules, or nil if there are none.
 func (c *Current) Load() *Set { return c.set.Load() }
 
-// Replace puts new rules into effect. It publishes them before it applies the new limits to waiting
-// statements, so a statement that stops waiting already finds the new rules with Load. Replace must
-// not be called concurrently.
+// Replace puts new rules into effect. A waiting statement checks the rules again when its wait
+// ends. Replace therefore makes the new rules visible to Load before it changes the limits that end
+// such waits. Replace must not be called concurrently.
 func (c *Current) Replace(rules []Rule) {
 	before := c.set.Load()
 	next := before.with(rules)
@@ -166,8 +166,9 @@ func (s *Set) Match(c Command) (matched []*Active) {
 	return matched
 }
 
-// Releases reports whether a fingerprint is that of a statement that ends a transaction, releases
-// locks, or ends another statement. No rule may hold such a statement back.
+// Releases reports whether a statement, given as its fingerprint, ends a transaction, releases
+// locks, or ends another statement. Examples are COMMIT, UNLOCK TABLES and KILL. No rule may delay
+// or refuse these statements.
 func Releases(statement string) bool {
 	first, _, _ := strings.Cut(statement, " ")
 	return slices.Contains([]string{"commit", "rollback", "release", "xa", "unlock", "kill"}, first)
