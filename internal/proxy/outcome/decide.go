@@ -39,7 +39,7 @@ const maxText = 1 << 20
 
 // Decide returns the verdict on an interrupted command. If the verdict is Rebuilt, it also returns
 // the response, without status flags. No response is rebuilt for a statement that turns errors into
-// warnings, because the log does not record warnings.
+// warnings, such as INSERT IGNORE, because the log does not record warnings.
 func Decide(s Statement, d Done) (Verdict, protocol.Result) {
 	kind, none := s.Analysis.Kind(), protocol.Result{}
 	if d.Transactions == 0 {

@@ -1,14 +1,14 @@
-// Package outcome uses the log to determine what happened to a command whose master was lost before
-// it responded.
+// Package outcome uses the replicated log to determine what happened to a command whose master was
+// lost before it responded.
 //
-// An epoch is the term of one master. The search waits until the log entry that begins the next
-// epoch is chosen. The outcome is then final, because any later log entry from the old master is
-// ignored. The search covers only the log after the session's previous response, so earlier commits
-// are not attributed to the command.
+// An epoch is the period during which one node is the master. The search for the command's commits
+// waits until Paxos has chosen the log entry that begins the next epoch. The outcome is then final,
+// because any later log entry from the old master is ignored. The search covers only the log after
+// the session's previous response, so earlier commits are not attributed to the command.
 //
-// A session is identified by its connection ID. This is reliable for two reasons. An epoch has one
-// server process, which repeats an ID only after 2^32 connections. And changing the logged ID
-// requires SESSION_VARIABLES_ADMIN.
+// A session's transactions are recognized by the connection ID in their binary log events. This is
+// reliable for two reasons. An epoch has one server process, which repeats an ID only after 2^32
+// connections. And changing the logged ID (pseudo_thread_id) requires SESSION_VARIABLES_ADMIN.
 package outcome
 
 import (
