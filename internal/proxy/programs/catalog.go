@@ -2,9 +2,10 @@
 // change or read session state. After a server crash, the proxy uses this catalog to decide whether
 // a session may have state that the session's own statements do not reveal.
 //
-// The catalog loads the definitions from the local server. It also reads new definitions from the
-// log, because they appear in the log before the server applies them. The catalog remembers how
-// a dropped program changed session state, because a session may have run it before it was dropped.
+// The catalog loads the definitions from the local server. It also reads statements such as CREATE
+// PROCEDURE from the replicated log, where they appear before the local server applies them. The
+// catalog remembers how a dropped program changed session state, because a session may have run it
+// before it was dropped.
 package programs
 
 import (
@@ -47,8 +48,8 @@ type Catalog struct {
 	complete bool       // the catalog lacks no program: a load has succeeded, and no statement was missed since that load began
 }
 
-// retirement records the effects that a program no longer has, because it was dropped or redefined,
-// and when the load that noticed the change began.
+// retirement records the effects that a stored program had before it was dropped or redefined. The
+// field at is the time when the catalog began the reload that noticed the change.
 type retirement struct {
 	effects statement.Effects
 	at      time.Time
@@ -64,8 +65,8 @@ const (
 	// Beyond the limit, the catalog is incomplete.
 	maxObserved = 100_000
 	// maxRetired limits the number of dropped or redefined programs that are remembered by name.
-	// Beyond the limit, the older half is evicted, and every session that began before those
-	// programs were retired is assumed to have run them.
+	// Beyond the limit, the catalog forgets the names of the older half. Every session that began
+	// before those programs were dropped or redefined is then assumed to have run them.
 	maxRetired = 10_000
 )
 
