@@ -114,8 +114,9 @@ func (c *Conversation) FromServer(b []byte) (out []byte, done bool, err error) {
 	return out, pending && !c.Pending(), nil
 }
 
-// Suspend pauses parsing for a COM_CHANGE_USER, whose response is handled by the Handshake.
-// Out-of-band messages can precede that response; see SkipMessages.
+// Suspend tells the Conversation that a COM_CHANGE_USER has been sent, whose response the Handshake
+// parses instead. Another member's proxy can send out-of-band messages before that response; see
+// SkipMessages.
 func (c *Conversation) Suspend() { c.suspended = c.viaMember }
 
 // SkipMessages consumes the out-of-band messages that another member's proxy sends before the
@@ -234,8 +235,9 @@ func (c *Conversation) Failed() bool { return c.parser.failed }
 // Status returns the status flags of the last result.
 func (c *Conversation) Status() uint16 { return c.parser.result.Status }
 
-// SessionStatus is like Status, but omits the flags that describe only the last result. It is the status
-// for a response that the proxy makes itself.
+// SessionStatus returns the status flags for a response that the proxy generates itself. These are
+// the flags of the last result, without those that apply only to that result, such as
+// SERVER_MORE_RESULTS_EXISTS.
 func (c *Conversation) SessionStatus() uint16 {
 	return c.Status() &^ (wire.StatusStateChanged | wire.StatusMoreResults | wire.StatusCursor)
 }

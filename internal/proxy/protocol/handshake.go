@@ -250,7 +250,7 @@ func (h *Handshake) Resumable() bool {
 
 // Relogin returns the handshake response with which the proxy logs in to another server. The caller
 // must add the scramble. If the client has already completed its first login, the response names no
-// default schema.
+// default schema, because the proxy restores the session's current schema afterward.
 func (h *Handshake) Relogin() wire.Login {
 	l := h.Login
 	if l.Capabilities, l.Plugin = h.Caps&^wire.CapSSL, wire.CachingSHA2; h.Track {
@@ -262,7 +262,7 @@ func (h *Handshake) Relogin() wire.Login {
 	return l
 }
 
-// Moved records that the proxy has logged in to another server. The last argument is that server's
+// Moved records that the proxy has logged in to another server. The parameter ok is that server's
 // OK packet. If the client is still waiting for the result of its first login (see Resumable), the
 // returned step completes that login.
 func (h *Handshake) Moved(g wire.Greeting, serverTLS bool, ok []byte) (step Step) {

@@ -17,8 +17,9 @@ type Message byte
 
 // The messages.
 const (
-	// Marker is sent before the greeting. A Marker that is sent after the greeting means that the
-	// session has been closed, and that any unanswered commands were not executed.
+	// Marker has two uses. Before the server greeting, it shows where the greeting begins. After
+	// the greeting, it means that the session has been closed, and that any unanswered commands
+	// were not executed.
 	Marker Message = iota
 	// Position follows each response and carries a log position. Everything that the session has
 	// committed so far is at or before that position.

@@ -56,7 +56,7 @@ func (h *Handshake) NativeScramble() (nonce, scramble []byte, ok bool) {
 }
 
 // supplyPassword answers the server's request for full authentication with a password from the
-// cache. It does so only if the client's scramble matches a cached password.
+// cache. It returns false, and sends nothing, if no cached password matches the client's scramble.
 func (h *Handshake) supplyPassword(step *Step) bool {
 	a := &h.auth
 	password, ok := h.Passwords.Find(h.Login.User, a.nonce, a.response)

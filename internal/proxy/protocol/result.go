@@ -122,8 +122,8 @@ func (r *Result) FilterChanges(keep func(Change) bool) {
 	}
 }
 
-// AddChanges adds the state changes of an earlier result to r. It skips each change for which r
-// already has a newer value.
+// AddChanges adds to r the session state changes that the server reported in an earlier OK packet.
+// It skips each change for which r already has a newer value.
 func (r *Result) AddChanges(earlier []byte) {
 	old := Result{Changes: bytes.Clone(earlier)}
 	r.FilterChanges(func(newer Change) bool {
