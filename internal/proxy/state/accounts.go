@@ -8,8 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// schemaPattern refuses a GRANT or REVOKE on a schema name pattern while the cluster still runs
-// with partial_revokes, because the statement would have no effect; see account.Clients.Convert.
+// schemaPattern refuses a GRANT or REVOKE on a schema name pattern, such as `app%`.*, while the
+// cluster still runs with partial_revokes. With that setting, MySQL takes the name literally, so
+// the statement would have no effect; see account.Clients.Convert.
 //
 // As an exception, it accepts a REVOKE of a pattern with a percent sign. An earlier release may
 // have derived grants from that pattern, and the master extends the REVOKE to those grants.

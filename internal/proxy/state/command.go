@@ -151,8 +151,8 @@ func (c *Command) runsPrograms() bool {
 }
 
 // MayRun reports whether the command contains a statement that satisfies the predicate, or may run
-// one with EXECUTE. The result is true if the command both prepares an unknown text and contains
-// EXECUTE.
+// one with EXECUTE. If the command prepares a text that is not a literal, as in PREPARE s FROM @q;
+// EXECUTE s, the result is always true.
 func (c *Command) MayRun(matches func(statement.Statement) bool) bool {
 	executes := c.Analysis.Has(statement.Execute)
 	return slices.ContainsFunc(c.Analysis.Statements, func(s statement.Statement) bool {
@@ -323,8 +323,8 @@ func (c *Command) Send() (payload []byte, err error) {
 	return payload, nil
 }
 
-// Conditions returns the extra rows that the proxy must add to the result of SHOW WARNINGS. For any
-// other command, it returns nil.
+// Conditions returns the extra rows that the proxy must add to the result of SHOW WARNINGS: its own
+// warnings, and those from the session's previous server. For any other command, it returns nil.
 func (c *Command) Conditions() [][]byte {
 	if c.Analysis.Kind() != statement.ShowWarnings {
 		return nil
@@ -333,7 +333,8 @@ func (c *Command) Conditions() [][]byte {
 }
 
 // Refuse puts the session into the state that it would have if the server had refused the command
-// with error e. If e is RolledBack, Refuse also ends the transaction.
+// with error e. If e is &RolledBack, the error for a transaction that was lost with its server,
+// Refuse also rolls back the transaction on the current server.
 func (c *Command) Refuse(conn Conn, e *wire.Error) error {
 	s, server := c.session, server{conn, c.session.caps}
 	if p := c.prepared; p != nil && c.Code() == wire.ComStmtExecute && !p.missing {

@@ -51,8 +51,9 @@ func (r *review) checkCreateTableSelect(t sqltext.Tokens, d ddl.Statement) error
 }
 
 // checkColumns refuses a CREATE TABLE ... SELECT whose columns would not replicate exactly. It
-// checks both the explicit column definitions and the tables that the query names. A copied FLOAT
-// default needs no check, because the server rounds it to the digits that it logs.
+// checks both the explicit column definitions and the tables that the query names. A FLOAT default
+// that is copied from another table needs no check, because the master rounds it to the same six
+// digits that it writes to the binary log.
 func (r *review) checkColumns(columns, query sqltext.Tokens) error {
 	refuse := func(what string) error {
 		return unreplicable("CREATE TABLE ... SELECT does not replicate "+what, createThenInsert)

@@ -119,9 +119,10 @@ func (r *review) temporaryDefinition(source sqltext.Tokens) (string, error) {
 }
 
 // wideTemporary returns the name of an ENUM or SET column of a temporary table that has a member
-// with a 4-byte character, or "" if there is none. It considers only the columns that the callback
-// reports as copied. The table either has the given definition, or is created by an earlier
-// statement of the command.
+// with a 4-byte character, or "" if there is none. It considers only the columns for which the
+// function copied returns true. The parameter definition is the table's SHOW CREATE TABLE output.
+// If an earlier statement of the same multi-statement command creates the table, that statement is
+// examined instead.
 func (r *review) wideTemporary(source sqltext.Tokens, definition string, copied func(column sqltext.Token) bool) (string, error) {
 	_, table, _ := source.QualifiedName(0)
 	if planned, ok := r.temporaries[table]; ok {
@@ -139,9 +140,9 @@ func (r *review) wideTemporary(source sqltext.Tokens, definition string, copied 
 		if len(numbers) == 0 || !copied(c[0]) {
 			continue
 		}
-		// Read the real text of the members. A recursive query converts its rows to the types of
-		// its first row, so it converts each number to the ENUM or SET member with that value. This
-		// works even if the table is empty.
+		// Read the real text of the members. A recursive common table expression takes its column
+		// types from the nonrecursive SELECT, so the server converts each number to the ENUM or SET
+		// member with that value. This works even if the table is empty.
 		rows, err := r.query(fmt.Sprintf(`WITH RECURSIVE phxsql_members (seed, v) AS (
 			SELECT 1, t.%s FROM (SELECT 1) d LEFT JOIN %s t ON FALSE
 			UNION ALL SELECT 0, n FROM phxsql_members, (VALUES %s) j (n) WHERE seed)

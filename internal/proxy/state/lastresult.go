@@ -16,9 +16,9 @@ import (
 type lastResult struct {
 	insertID, foundRows uint64
 	rowCount            int64
-	// unknown is the set of values, such as FOUND_ROWS(), that the server has but the proxy has not
-	// read. lost is the set of values that a migration has failed to carry over to the current
-	// server.
+	// unknown and lost are sets of values such as FOUND_ROWS(), with one Reads* flag for each
+	// value. An unknown value exists on the server, but the proxy has not read it. A lost value was
+	// not carried over to the current server in a migration.
 	unknown, lost statement.Effects
 	// pendingFoundRows is set after a failed query. The server remembers how many rows that query had
 	// found. FOUND_ROWS() does not return this count yet, but may return it after a later
@@ -29,8 +29,9 @@ type lastResult struct {
 	ranOnFollower bool
 
 	// conditions holds the rows that the proxy adds to the result of SHOW WARNINGS. These rows are
-	// warnings from a former server, and notices about rewritten statements. The flag captured is
-	// true if the rows include all warnings that the current server lacks.
+	// warnings from the session's previous server, and the proxy's warnings about statements that
+	// it has rewritten. The flag captured is true if the rows include every warning that the
+	// current server lacks, so that SHOW WARNINGS is complete.
 	conditions [][]byte
 	captured   bool
 	// warnings is the warning count of the last statement. The client expects that count again in
@@ -78,9 +79,9 @@ func (l *lastResult) setDiagnostics(count uint16, notices []string) {
 	}
 }
 
-// raiseReplacement is needed after the proxy has sent the client an error in place of the server's
-// error. It raises the same error in the server with SIGNAL, so that the diagnostics area shows
-// what the client got.
+// raiseReplacement makes SHOW WARNINGS agree with the error that the client got, after the proxy
+// has replaced the server's error with its own. It raises the proxy's error in the server with
+// SIGNAL.
 func (l *lastResult) raiseReplacement(server server) error {
 	if l.replacement == nil {
 		return nil
@@ -175,7 +176,7 @@ func (l *lastResult) restoreFoundRows(server server) error {
 }
 
 // restoreRowCount restores ROW_COUNT(). A positive count cannot be restored, and is marked as lost
-// instead. The previous command must have set ROW_COUNT() to 0.
+// instead. The caller must first run a command that sets ROW_COUNT() to 0, such as SET or COM_PING.
 func (l *lastResult) restoreRowCount(server server) error {
 	l.repeat = true
 	if l.rowCount < 0 {

@@ -41,10 +41,10 @@ func (s *Session) Settle(conn Conn) error {
 	return nil
 }
 
-// Review is the step of a migration between Settle, which must have succeeded, and Capture. It
-// returns an Obstacle unless Capture can read the whole state of the session. The inventory lists
-// the session's resources as the server reports them. If it is nil, the state must be fully known
-// from the session's own statements.
+// Review returns an Obstacle if the session cannot migrate because Capture could not read its whole
+// state. It must be called after Settle has succeeded, and before Capture. The inventory lists the
+// session's locks, temporary tables and other resources as the server reports them. If the
+// inventory is nil, the state must be fully known from the session's own statements.
 func (s *Session) Review(ctx context.Context, inventory *Inventory, programs Programs) error {
 	if inventory != nil {
 		s.held.inspected(inventory)
@@ -146,9 +146,10 @@ func restoreFailed(err error) error {
 	return err
 }
 
-// restoreResetSchema selects the default schema before Restore repeats the client's
-// COM_RESET_CONNECTION. It acts only if the client also selected the schema before the reset. The
-// order matters, because the reset sets collation_database to the global value.
+// restoreResetSchema helps to reproduce a session in which the client selected a schema and then
+// sent COM_RESET_CONNECTION. It selects the schema on the new server before Restore repeats the
+// reset. The order matters: selecting a schema changes collation_database, and the reset sets that
+// variable back to the global value.
 func (s *Session) restoreResetSchema(e *environment) error {
 	if !s.wasReset || s.schemaChanged || s.settings.schema == "" || !charset.IsASCII(s.settings.schema) {
 		return nil
@@ -215,9 +216,9 @@ func (s *Session) restoreVariables(server server) error {
 }
 
 // restoreRestricted restores a system variable, even if the account lacks the privilege to set it.
-// The session state can contain such a restricted variable for two reasons. Either the client set
-// the variable through a statement that the proxy rewrote, or a SET_VAR hint made the server report
-// the variable's unchanged value.
+// A session can have a value for such a variable for two reasons. Either the proxy rewrote the
+// client's SET to a call of a privileged procedure, or a SET_VAR hint made the server report the
+// variable's unchanged value.
 func (s *Session) restoreRestricted(server server, v variable) error {
 	err := server.exec("SET " + v.assignment())
 	if !refused(err) {

@@ -23,8 +23,8 @@ type profile struct {
 }
 
 // followerSettings are the assignments that make a follower run each query as a transaction of its
-// own. The lock wait timeout is short, because the query might not have to wait for that lock on
-// the master.
+// own. The lock_wait_timeout is short, because a query that waits for a metadata lock on the
+// follower might run on the master without waiting.
 const followerSettings = "autocommit = ON, transaction_read_only = ON, transaction_isolation = 'REPEATABLE-READ', lock_wait_timeout = 1, " +
 	trackVariables + " = '', " + trackTransaction + " = OFF"
 
@@ -51,8 +51,9 @@ func profileOf(s *Session) *profile {
 	return p
 }
 
-// Mirror is the state of a session's connection to a follower. The zero value describes a connection
-// that has just logged in without a default schema.
+// Mirror records the settings and prepared statements that the proxy has copied from a client's
+// session to that session's connection to a follower. The zero value describes a connection that
+// has just logged in without a default schema.
 type Mirror struct {
 	profile    *profile
 	schema     string

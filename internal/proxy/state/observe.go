@@ -243,8 +243,9 @@ func (c *Command) recordNext(result outcome) {
 const hidden = statement.SetsUserVariables | statement.SetsSystemVariables | statement.TakesLocks |
 	statement.CreatesTemporaryTables | statement.PreparesStatements
 
-// record updates the session state for one executed statement. The last argument holds the settings
-// under which the statement ran, and is nil if they are unknown.
+// record updates the session state for one executed statement. The parameter named in holds the
+// default schema and system variables under which the statement ran, and is nil if they are
+// unknown.
 func (c *Command) record(st *statement.Statement, result outcome, in *settings) {
 	s := c.session
 	s.unknown |= st.Effects&hidden | s.held.apply(st, result, in)
@@ -321,7 +322,8 @@ func (c *Command) recordSet(st *statement.Statement, result outcome) {
 
 // recordCollation records the connection collation that a statement has set (see
 // Statement.Collation). The parameter latest is false if the server has executed further statements
-// since then. In that case, the collation is marked to be read from the server again.
+// after that statement. The collation may then have changed again, so the proxy must read it from
+// the server later.
 func (s *Session) recordCollation(collation string, latest bool) {
 	t := &s.trackers
 	switch {

@@ -62,7 +62,7 @@ type Programs interface {
 }
 
 // Holds returns an Obstacle if the session may hold a resource that cannot migrate, such as a lock
-// or a cursor. It judges by the session's statements.
+// or a cursor. It relies on what the proxy has recorded, and does not query the server.
 func (s *Session) Holds() error {
 	if s.prepared.hasCursor() {
 		return &Obstacle{Cursor, "it had an open cursor"}
@@ -119,9 +119,9 @@ func (s *Session) programEffects(ctx context.Context, p Programs) (statement.Eff
 	return p.EffectsSince(ctx, &s.used, s.since)
 }
 
-// checkUnobserved returns an Obstacle if the effects include a change of session state that the proxy
-// could not observe. The last argument says what had the effects, for example "a statement". It is
-// used in the Obstacle's message.
+// checkUnobserved returns an Obstacle if the effects include a change of session state that the
+// proxy could not observe. The parameter cause names the source of the effects in the Obstacle's
+// message, for example "a statement".
 func (s *Session) checkUnobserved(effects statement.Effects, cause string) error {
 	if !s.trackers.pending {
 		effects &^= statement.SetsSystemVariables

@@ -43,13 +43,14 @@ type splitting struct {
 	generation uint64 // increases with each DDL or account statement; see Command.Offload
 	snapshot   snapshot
 	// called caches the effects of the stored programs that the session may have run. The cache is
-	// valid until DDL is executed or the session uses a new identifier. calledGeneration and
-	// calledNames detect that: they hold the generation and the size of Session.used at the time.
+	// valid until DDL is executed or the session uses a new identifier. To detect either change,
+	// calledGeneration and calledNames hold the value of the generation field and the size of
+	// Session.used from when the cache was filled.
 	called           statement.Effects
 	calledGeneration uint64
 	calledNames      int
-	// profile caches the part of the session's state that its connection to a follower must
-	// reproduce; see profileOf. The cached value records the settings for which it is valid.
+	// profile caches the settings and roles that must be copied to the session's connection to a
+	// follower; see profileOf. It is recomputed when the session's settings or roles change.
 	profile *profile
 }
 
@@ -93,8 +94,9 @@ type portability struct {
 // Offload is a client's query that may run on a follower.
 type Offload struct {
 	*statement.Read
-	// InSnapshot is set if the query must see the snapshot of a transaction. A follower's result is then
-	// valid only if the query's tables have not changed since Floor.
+	// InSnapshot is set if the query must see the snapshot of a REPEATABLE READ transaction. A
+	// follower's result is then valid only if the query's tables have not changed after the
+	// snapshot's log position; see Floor.
 	InSnapshot bool
 
 	command *Command
@@ -105,9 +107,8 @@ type Offload struct {
 // Offload returns an Offload if the command may run on a follower, and nil otherwise. It must be
 // called for every command of a session of the splitting port.
 //
-// The parameter generation identifies the current state of all definitions. It must increase with
-// each statement in the log that can change definitions, but only after the catalog has observed
-// that statement.
+// The parameter generation is a counter of the DDL and account statements in the replicated log. It
+// must increase only after the catalog of stored programs has observed the statement.
 func (c *Command) Offload(catalog Catalog, generation uint64) *Offload {
 	s := c.session
 	s.split.generation = generation
@@ -131,8 +132,8 @@ func (c *Command) Offload(catalog Catalog, generation uint64) *Offload {
 	return o
 }
 
-// joinsTransaction reports whether the session's transaction state allows a query on a follower, and
-// sets o.InSnapshot.
+// joinsTransaction reports whether the session's transaction state allows a query on a follower. It
+// sets o.InSnapshot if the query must see the snapshot of a REPEATABLE READ transaction.
 func (o *Offload) joinsTransaction() bool {
 	s := o.command.session
 	t := &s.tx
@@ -161,9 +162,9 @@ func (o *Offload) joinsTransaction() bool {
 	return !t.active() || s.split.snapshot.floor != 0 || !s.split.snapshot.uncertain && !strings.Contains(t.characteristics, "SNAPSHOT")
 }
 
-// mayOffload reports whether the session's state allows its queries to run on a follower. Each part
-// of the state must be either reproducible on the follower, or irrelevant to the queries that
-// followers run (see statement.Read).
+// mayOffload reports whether the session's state allows its queries to run on a follower. It does
+// not, for example, if the session holds a lock or has a temporary table. State that queries on
+// followers never read, such as user variables, is no obstacle (see statement.Read).
 func (s *Session) mayOffload(catalog Catalog) bool {
 	t, p := &s.trackers, &s.split
 	if s.Holds() != nil || t.check() != nil || t.overridden || t.deferred != nil || s.role.unknown ||
@@ -268,8 +269,8 @@ func (o *Offload) Join(conn Conn, floor uint64) (bool, error) {
 	return s.tx.status&wire.StatusReadOnlyTransaction != 0, nil
 }
 
-// MaxRows is the largest result that a follower may return, because CatchUp must be able to restore
-// FOUND_ROWS().
+// MaxRows is the largest number of rows that a query on a follower may return. For a larger result,
+// the proxy could not reproduce FOUND_ROWS() in the session on the master; see Session.CatchUp.
 const MaxRows = maxFoundRows
 
 // FoundRows returns the value of FOUND_ROWS() after the follower's response r.
@@ -306,9 +307,9 @@ func (o *Offload) Finish(r *protocol.Response, foundRows uint64) []byte {
 	return r.Packets()
 }
 
-// CatchUp updates the master's session after a query has run on a follower. It sets FOUND_ROWS()
-// and ROW_COUNT() to the values of that query, and clears the diagnostics area. It must be called
-// before the master is sent any command that has a response.
+// CatchUp updates the client's session on the master after a query has run on a follower. It sets
+// FOUND_ROWS() and ROW_COUNT() to the values of that query, and clears the diagnostics area. It
+// must be called before the master is sent any command that has a response.
 func (s *Session) CatchUp(conn Conn) error {
 	l, server := &s.last, server{conn, s.caps}
 	if !l.ranOnFollower {
@@ -328,7 +329,7 @@ func (s *Session) CatchUp(conn Conn) error {
 	return restoreFailed(err)
 }
 
-// KeepAlive prevents the master from closing the session for being idle, while its queries run on
+// KeepAlive prevents the session on the master from reaching wait_timeout while its queries run on
 // followers. The parameter idle is the time since the master's last response. If that time has
 // reached a hundredth of wait_timeout, KeepAlive pings the master and returns true. It may be
 // called only for a query that is being offloaded.

@@ -24,8 +24,8 @@ type prepared struct {
 	analysis *statement.Analysis
 	notices  []string // the warnings about rewrites, which each execution repeats
 	// likelyText is the probable text of a statement whose exact text is unknown. It is used only
-	// to match statement rules, because it is not reliable enough to prepare the statement again
-	// after a migration.
+	// to match the operator's statement rules (see package limit). It is not reliable enough to
+	// prepare the statement again after a migration.
 	likelyText string
 	// show holds the first words of a SHOW statement whose text was not recorded.
 	show string
@@ -180,8 +180,9 @@ func (ps *preparedStatements) check() error {
 // without truncation.
 const maxInspectedText = 1020
 
-// inspected updates the record of the session's named prepared statements to match what the server
-// has reported. The argument maps each reported statement's name to its text.
+// inspected corrects the proxy's list of the statements that the session has created with PREPARE,
+// so that it matches the Performance Schema. The parameter listed maps each statement's name to its
+// text, as the Performance Schema reports it.
 func (ps *preparedStatements) inspected(listed map[string]string) {
 	for name, p := range ps.byName {
 		if _, ok := listed[name]; !ok && !p.missing {

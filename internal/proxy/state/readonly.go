@@ -29,8 +29,8 @@ func errReadOnly(why string) *wire.Error {
 var errWrite = errReadOnly("this is the read-only port")
 
 // RefuseWrites ensures that the command changes only what it could change on a follower. It returns
-// a *wire.Error if the command must be refused. The function inventory is called only for EXECUTE,
-// and may return nil.
+// a *wire.Error if the command must be refused. For EXECUTE, it calls the function inventory to get
+// the texts of the session's prepared statements from the server. That function may return nil.
 func (c *Command) RefuseWrites(conn Conn, programs Programs, inventory func() *Inventory) error {
 	if code := c.Code(); code != wire.ComQuery && (code != wire.ComStmtExecute || c.prepared == nil) {
 		return c.EndForcedReadOnly(conn)
@@ -67,8 +67,8 @@ func (c *Command) writes(inventory func() *Inventory) statement.Writes {
 			if text := listed.Prepared[c.Analysis.Statements[0].Name]; text != "" && len(text) < maxInspectedText {
 				// Use the analysis only if the prepared text names no table to write to. Table
 				// names cannot be resolved here, because the default schema may have changed since
-				// the statement was prepared. In that case, the server decides whether the
-				// statement writes.
+				// the statement was prepared. A statement that names such a table therefore runs
+				// with transaction_read_only, so that the server refuses a write.
 				if w := statement.WritesOf(text, c.Mode); len(w.Tables) == 0 {
 					return w
 				}

@@ -17,14 +17,14 @@ type resources struct {
 	handlers     int
 	lockedTables bool // tables are locked by LOCK TABLES, according to the transaction tracker
 	flushed      bool // tables are locked by FLUSH TABLES, or by a LOCK TABLES that the tracker may have missed
-	// unconfirmed is set if the transaction tracker no longer reports locked tables, although no
-	// statement has unlocked them. For example, the tracker stops reporting them after DROP
-	// TEMPORARY TABLE, while the locks remain.
+	// unconfirmed is set if the transaction tracker (session_track_transaction_info) no longer
+	// reports locked tables, although no statement has unlocked them. For example, the tracker
+	// stops reporting them after DROP TEMPORARY TABLE, while the locks remain.
 	unconfirmed bool
 	// untouched is set if the transaction tracker has reported that no table has been used.
 	untouched bool
-	// reported is the Obstacle for a resource that the server listed in its last Inventory. It is
-	// nil if that Inventory listed no resource.
+	// reported is the Obstacle for a lock, temporary table or HANDLER that the session held when
+	// the server was last asked (see Inventory). It is nil if the session held none.
 	reported error
 }
 
@@ -33,8 +33,8 @@ type resources struct {
 const maxResources = 256
 
 // apply records the resources that a statement acquires or releases. It returns the statement's
-// effects that could not be recorded exactly. The last argument holds the settings under which the
-// statement ran, or nil if those settings are unknown.
+// effects that could not be recorded exactly. The parameter named in holds the default schema and
+// system variables under which the statement ran, or nil if those settings are unknown.
 func (r *resources) apply(s *statement.Statement, result outcome, in *settings) (unknown statement.Effects) {
 	if s.Lock != "" && len(r.locks) == maxResources {
 		unknown = statement.TakesLocks
@@ -59,8 +59,9 @@ func (r *resources) apply(s *statement.Statement, result outcome, in *settings) 
 	return unknown
 }
 
-// tracked updates the table lock state from the flags that the transaction tracker reports.
-// Starting an explicit transaction unlocks all tables.
+// tracked records whether tables are locked, given the flag characters that
+// session_track_transaction_info reports. The flag L means LOCK TABLES, and T means an explicit
+// transaction. Starting an explicit transaction unlocks all tables.
 func (r *resources) tracked(flags []byte) {
 	locked := slices.Contains(flags, 'L')
 	r.untouched = !bytes.ContainsAny(flags, "rRwW")

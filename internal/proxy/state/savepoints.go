@@ -10,9 +10,9 @@ import (
 // server's status flags reveal neither these savepoints nor an implicit commit that removes them.
 type savepoints struct {
 	names []string // oldest first; some may no longer exist
-	// verified is set from the call of savepoints.capture until the call of savepoints.restore. It
-	// means that the names field lists exactly the existing savepoints, and that the transaction is
-	// empty.
+	// verified is set if the names field lists exactly the existing savepoints, and the transaction
+	// is empty. That is known only during a migration, from savepoints.capture until
+	// savepoints.restore.
 	verified bool
 	unknown  bool // savepoints may exist that are not in names
 	called   bool // a procedure was called, and may have set a savepoint

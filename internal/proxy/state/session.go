@@ -37,9 +37,10 @@ type Session struct {
 	// forcedReadOnly is set while the proxy, and not the client, has enabled transaction_read_only.
 	forcedReadOnly bool
 
-	// unknown is the set of changes that may have happened since the last Capture without being
-	// observed. The field used holds the identifiers that have appeared in any statement since that
-	// Capture.
+	// unknown holds the kinds of state that the session may have changed without the proxy learning
+	// the details, such as user variables. The field used holds the identifiers in the session's
+	// statements, which may name stored programs. Both fields are cleared when Capture reads the
+	// state from the server.
 	unknown statement.Effects
 	used    statement.NameSet
 	since   time.Time
@@ -109,9 +110,9 @@ const sessionStatus = wire.StatusInTransaction | wire.StatusReadOnlyTransaction 
 // InTransaction reports whether a transaction may be open.
 func (s *Session) InTransaction() bool { return s.tx.open() }
 
-// CanRollBack reports whether the proxy may send the error RolledBack to the client, if the
-// session's transaction is lost. It returns false, for example, if the transaction may have
-// committed.
+// CanRollBack reports whether the proxy may tell the client that its transaction was rolled back
+// (see RolledBack), if the session's server is lost. It returns false, for example, if the
+// transaction may have committed.
 func (s *Session) CanRollBack() bool { return s.tx.check() == nil }
 
 // UserVariable returns the literal that a statement has last assigned to a user variable.

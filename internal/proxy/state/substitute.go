@@ -11,10 +11,10 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// SubstitutePrepare lets the caller replace the SQL text that each PREPARE statement of an admitted
-// command prepares. The callback receives the original text, and returns its replacement, or "" to
-// keep the original. The session records the replacement, so a migration also prepares the
-// replacement.
+// SubstitutePrepare lets the caller replace the SQL text in each PREPARE statement of the command.
+// It must be called after Admit. The function substitute receives the original text, and returns
+// its replacement, or "" to keep the original. The session records the replacement, so a migration
+// also prepares the replacement.
 func (c *Command) SubstitutePrepare(substitute func(text []byte) string) error {
 	if c.Code() != wire.ComQuery || !c.Analysis.Has(statement.Prepare) {
 		return nil

@@ -106,9 +106,9 @@ func (c *Command) preferServerError(in *inspection, offset int, refusal *wire.Er
 }
 
 // callsDynamicSQL reports whether the command may run dynamic SQL through a stored program. It
-// first waits until the catalog of stored programs includes all committed definitions, which
-// Command.Indirect does not do. The wait is needed because a client can call a routine before the
-// catalog has read its definition from the log.
+// first waits until the catalog of stored programs includes all committed definitions. The wait is
+// needed because a client can call a new routine before the catalog has read its CREATE statement
+// from the replicated log.
 func (c *Command) callsDynamicSQL(programs Programs) bool {
 	var names statement.NameSet
 	names.Add(statement.NameOf(c.Schema))
@@ -123,7 +123,8 @@ func (c *Command) callsDynamicSQL(programs Programs) bool {
 
 // Shortened is the error that Admit returns for a multi-statement command if it refuses a statement
 // other than the first. MySQL would execute the statements before the refused one, so the proxy
-// must too. The caller must dispatch Payload in place of the original command.
+// must too. Payload holds those statements, followed by a SIGNAL that raises the refusal. The
+// caller must dispatch Payload in place of the original command.
 type Shortened struct{ Payload []byte }
 
 func (*Shortened) Error() string { return "a later statement of the command is refused" }

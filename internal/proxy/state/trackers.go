@@ -69,8 +69,8 @@ type trackers struct {
 	refused bool // the server has refused to enable the trackers
 	// overridden is set after the client has assigned a tracker variable, until Track runs again.
 	overridden bool
-	// pending is set after a response whose format has no room for state change reports. The server
-	// sends those reports in its next OK packet.
+	// pending is set after an ERR or EOF packet, which has no room for session state changes. The
+	// server reports those changes in its next OK packet.
 	pending bool
 	// deferred holds state change reports that Session.flush has collected for the client. They are
 	// added to the client's next OK packet.
@@ -79,13 +79,13 @@ type trackers struct {
 	failure  string          // if not empty, explains why the proxy may have missed state changes that it cannot read later
 	// staleSchema is set if a change of the default schema may not have been reported.
 	staleSchema bool
-	// unsettled is a prepared statement whose settings are not known yet, because some variables
-	// were stale at its PREPARE. An example is SET CHARACTER SET followed by PREPARE in one
-	// command.
+	// unsettled is a prepared statement whose settings are not known yet, because the proxy lacked
+	// the current values of some variables at its PREPARE. An example is SET CHARACTER SET followed
+	// by PREPARE in one command.
 	//
-	// unsettledIn holds the session's recorded settings at that PREPARE. If they are still the same
-	// when the proxy reads the stale variables, the values that it reads also apply to the
-	// statement.
+	// unsettledIn holds the session's recorded settings at that PREPARE. The proxy reads the
+	// missing values later. If the session's settings still equal unsettledIn then, the values also
+	// apply to the prepared statement.
 	unsettled   *prepared
 	unsettledIn *settings
 }
@@ -93,8 +93,8 @@ type trackers struct {
 // expected reports whether the client expects to be told of a state change that command c has
 // caused.
 func (t *trackers) expected(change protocol.Change, c *Command) bool {
-	// unfiltered reports whether the client has set the tracker variable itself. The server's reports then need
-	// no filtering.
+	// unfiltered reports whether the client has set the given session_track_* variable itself. The
+	// server then reports exactly what the client asked for, so no filtering is needed.
 	unfiltered := func(variable string) bool { return t.stale[variable] || c.hasAssigned(variable) }
 	switch change.Tracker {
 	case protocol.TrackVariable:
@@ -132,8 +132,8 @@ func (t *trackers) syntaxUnknown() bool {
 }
 
 // settingsKnown reports whether the recorded settings are certain to apply to the next statement.
-// It can return true even after the client has overridden the session trackers, provided that the
-// client has assigned no other variables.
+// It can return true even after the client has changed a session_track_* variable, provided that
+// the client has assigned no other variables.
 func (t *trackers) settingsKnown() bool {
 	if !t.overridden {
 		return !t.outdated()
@@ -215,8 +215,8 @@ func (s *Session) variableChanged(name, value string, transient bool) {
 	}
 }
 
-// outdated reports whether the recorded settings may be out of date, so that Session.retrack must
-// run.
+// outdated reports whether the recorded schema or system variables may be out of date, so that the
+// proxy must read them from the server again; see Session.retrack.
 func (t *trackers) outdated() bool { return t.overridden || t.staleSchema || t.syntaxUnknown() }
 
 func (s *Session) needsTracking() bool {
@@ -227,9 +227,9 @@ func (s *Session) needsTracking() bool {
 // must call Describe again.
 //
 // Track runs queries that overwrite the warnings and values such as FOUND_ROWS(), so it is
-// postponed while the client may still need them. That is the case if the command reads them. It is
-// also the case if the command is not an SQL statement, such as COM_INIT_DB, because such a command
-// leaves the warnings for a later statement to read.
+// postponed while the client may still need them. Track is therefore skipped before a command that
+// reads these values. It is also skipped before a command that is not an SQL statement, such as
+// COM_INIT_DB, because a later statement can still read the earlier warnings.
 func (c *Command) NeedsTracking() bool {
 	t := &c.session.trackers
 	switch code := c.Code(); {
@@ -284,8 +284,9 @@ func (s *Session) enableTrackers(server server) error {
 	return nil
 }
 
-// retrack reads the client's own tracker settings and any state that the trackers have missed. It
-// then enables all trackers again.
+// retrack brings the recorded state up to date, for example after the client has changed a
+// session_track_* variable. It reads the client's tracker settings and any state that the server
+// has not reported. It then enables all session trackers again.
 func (s *Session) retrack(server server) error {
 	if err := s.flush(server); err != nil {
 		return err
@@ -324,8 +325,10 @@ func (s *Session) retrack(server server) error {
 	return s.last.reinstate(server)
 }
 
-// flush collects the server's pending state change reports, which the proxy's own statements would
-// otherwise consume. It uses COM_PING, because that command preserves the diagnostics area.
+// flush fetches the session state changes that the server has not reported yet, because its last
+// response ended with an ERR or EOF packet. Otherwise the server would report them in response to
+// one of the proxy's own statements, and the client would miss them. flush uses COM_PING, because
+// that command preserves the diagnostics area.
 func (s *Session) flush(server server) error {
 	if !s.trackers.pending || s.tx.aborted {
 		return nil

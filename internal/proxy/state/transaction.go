@@ -11,8 +11,9 @@ import (
 // transaction is the transaction state of a session.
 type transaction struct {
 	status uint16
-	// characteristics holds the SQL statements, as reported by the server, that recreate the
-	// characteristics of the current or the next transaction.
+	// characteristics holds the SQL statements that recreate the characteristics of the current or
+	// the next transaction, for example "SET TRANSACTION READ ONLY;". The server reports them
+	// through session_track_transaction_info.
 	characteristics string
 	savepoints      savepoints
 	// These fields record what a failed statement may have done to the transaction. The proxy
@@ -22,15 +23,15 @@ type transaction struct {
 	// yet. The proxy opens an empty transaction as a placeholder, so that the client sees the
 	// status flags that it expects.
 	aborted bool
-	// inexact is set if the empty transaction that the proxy has opened in place of a lost
-	// transaction has different status flags from the lost one.
+	// inexact is set if the proxy has opened an empty transaction in place of a lost transaction,
+	// and only one of the two is READ ONLY.
 	inexact bool
-	// redefined is set if the session's default transaction characteristics have changed during the
-	// open transaction. That transaction keeps the former characteristics.
+	// redefined is set if the session variable transaction_isolation or transaction_read_only has
+	// changed during the open transaction. The open transaction keeps the former values.
 	redefined bool
-	// changed is true if the transaction characteristics may have changed while the client had
-	// overridden the session trackers. The flag untracked is true if the characteristics are
-	// unknown, and stays true until a transaction ends.
+	// changed is true if the transaction characteristics may have changed while the client's own
+	// session_track_* settings were in effect. The flag untracked is true if the characteristics
+	// are unknown, and stays true until a transaction ends.
 	changed, untracked bool
 }
 

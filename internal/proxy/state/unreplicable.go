@@ -154,9 +154,9 @@ func (r *review) statement(t sqltext.Tokens) error {
 }
 
 // checkDefiner refuses to define a view or a stored program if the name of its implicit definer
-// cannot be replicated. The server inserts that name in UTF-8 into the logged statement, although
-// the rest of the statement is in the client's character set. The node corrects this by overwriting
-// the name with its converted form; see queryevent.RepairCharset. The correction is impossible if
+// cannot be replicated. The server adds a DEFINER clause in UTF-8 to the statement in the binary
+// log, although the rest of the statement is in the client's character set. The node corrects this
+// by converting the name in place; see queryevent.RepairCharset. The correction is impossible if
 // the client's character set cannot represent the name, or needs more bytes for it.
 func (r *review) checkDefiner(t sqltext.Tokens, d ddl.Statement) error {
 	mode, altersView := r.c.session.Mode(), d.Is(ddl.Alter, ddl.View)
@@ -265,8 +265,9 @@ func checkSchedule(t sqltext.Tokens) error {
 	return nil
 }
 
-// values evaluates expressions in the session. If the server refuses the query, this method returns
-// nil and no error, because the client's own statement will report the cause.
+// values evaluates SQL expressions in the client's session. If the server answers with an error,
+// values returns nil and no error. The caller then skips its check, and the client's own statement
+// reports the problem.
 func (r *review) values(expressions ...string) ([]string, error) {
 	if err := r.save(); err != nil {
 		return nil, unlessRefused(err)

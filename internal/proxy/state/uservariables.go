@@ -24,8 +24,8 @@ type userVariables struct {
 
 type value struct {
 	// sql is an SQL expression with the variable's value and type, or "" if the value is unknown.
-	// If the flag null is true, the variable's value is NULL. Such a variable is restored by
-	// assigning first the expression and then NULL, which preserves the type.
+	// If the flag null is true, the variable's value is NULL. A NULL variable still has a type, so
+	// the proxy restores it by assigning first the expression and then NULL.
 	sql  string
 	null bool
 	// collation is the SET assignment for the connection collation under which the value was
@@ -56,7 +56,7 @@ func (u *userVariables) put(name string, v value) {
 	u.values[name], u.size = v, u.size+size
 }
 
-// assign records an assignment to a user variable. The second argument holds the settings under
+// assign records an assignment to a user variable. The parameter named in holds the settings under
 // which the assigning statement ran, and is nil if they are unknown. For a prepared statement,
 // those settings can differ from the session's current settings.
 func (u *userVariables) assign(a statement.Assignment, in, current *settings) {
@@ -167,9 +167,9 @@ func (u *userVariables) read(server server, names []string) error {
 	return nil
 }
 
-// inherit copies into u the connection collation under which each variable was assigned, from the
-// proxy's earlier record of the variables. Reading a variable from the server does not reveal that
-// collation if the value is numeric.
+// inherit completes variables that were just read from the server. It copies from the proxy's
+// earlier record the collation_connection under which each variable was assigned. The server does
+// not reveal that collation for a numeric value.
 func (u *userVariables) inherit(from userVariables, current *settings) {
 	for name, v := range u.values {
 		v.collation = cmp.Or(from.values[name].collation, current.connectionCollation())
