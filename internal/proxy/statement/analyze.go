@@ -53,9 +53,8 @@ func (a *Analysis) Analyze(text string, mode sqltext.Mode, multi bool) {
 // appends the text's words to the given slice.
 //
 // The text is assumed to change all session state. However, a read of a value such as FOUND_ROWS()
-// is assumed only if the text contains the corresponding keyword. If the text may execute a
-// statement that was prepared earlier, the effect ReadsPrepared stands for the reads of that
-// statement.
+// is assumed only if the text contains the corresponding keyword. If the text contains EXECUTE, the
+// result includes ReadsPrepared, and the caller must add the effects of the prepared statements.
 func assumeAll(text string, names []Name) (Effects, []Name) {
 	effects := All &^ (ReadsInsertID | ReadsFoundRows | ReadsRowCount | ReadsDiagnostics | ReadsPrepared | TestsNull)
 	separates := func(r rune) bool {
@@ -202,9 +201,9 @@ func (s *scanner) statement(multi bool) {
 	s.current.describe(tokens)
 }
 
-// definition consumes the definition of a stored program. Defining a program does not execute its
-// body. However, a semicolon is ambiguous: it can belong to the body, or it can end the definition.
-// If more text follows a semicolon, that text is therefore assumed to be executed.
+// definition consumes a statement that defines a stored program, such as CREATE PROCEDURE. Defining
+// a program does not execute its body. However, a semicolon can either belong to the body or end
+// the whole statement. Any text after the first semicolon is therefore assumed to be executed.
 func (s *scanner) definition(head sqltext.Tokens, multi, first bool) {
 	body := s.lexer
 	s.current = Statement{Effects: ReadsData}

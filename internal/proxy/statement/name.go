@@ -12,10 +12,10 @@ const nonASCII Name = 2
 
 // The server ignores accents in routine names, so CALL cafe() can reach a procedure named café, and
 // vice versa, although the two names have different hashes. To cover this case, calls are divided
-// into four classes: function or procedure, each with an ASCII or a non-ASCII name. Each class has
-// its own Name, which a call records in addition to the routine's Name. A routine is also
-// registered under the opposite class, so the effects of café count for every CALL with an ASCII
-// name.
+// into four classes: function or procedure, each with an ASCII or a non-ASCII name. The constants
+// below are pseudo-names for these classes, and each call records its class in addition to the
+// routine's Name. A routine with a non-ASCII name is also registered under the ASCII class, and
+// vice versa. The effects of café therefore count for every CALL with an ASCII name.
 const (
 	asciiFunctionCall Name = 4 + 2*iota
 	nonASCIIFunctionCall

@@ -8,8 +8,8 @@ import (
 )
 
 // Read describes a portable query: one that changes nothing, and whose result depends only on
-// replicated data and on the session's settings. Any server with the same data can run it, unless one
-// of its names refers to a stored program with the effect NeedsMaster.
+// replicated data and on the session's settings. Any server with the same data can run it, unless
+// it uses a stored function or a view that is not portable itself; see NeedsMaster.
 type Read struct {
 	// Names are the query's words, identifiers and function calls.
 	Names []Name
@@ -151,8 +151,9 @@ var portableCalls = wordsByName(func(w string) Name { return CallName(false, w) 
 
 // portabilityOf examines the definition of a view or a stored function, to determine whether a
 // query that uses it can run on a follower. If not, the result includes NeedsMaster. The result for
-// a view always includes HidesTables. The parameter head is the number of tokens up to the end of
-// the view's or function's name.
+// a view always includes HidesTables, because a query does not name the tables that it reads
+// through a view. The parameter head is the number of tokens up to the end of the view's or
+// function's name.
 func portabilityOf(view bool, text string, mode sqltext.Mode, head int) Effects {
 	if !view {
 		return NeedsMaster

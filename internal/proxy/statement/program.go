@@ -15,9 +15,9 @@ type Program struct {
 	Uses    []Name
 }
 
-// Programs returns the stored programs that a DDL statement defines. A renamed table or view is
-// modeled as a new program that refers to the former name. The second result is true if the
-// statement can define or remove a program.
+// Programs returns the stored programs that a DDL statement defines. RENAME TABLE a TO b is modeled
+// as a new program b that uses a, so that b inherits the effects of the view or the triggers of a.
+// The second result is true if the statement can define or remove a program.
 func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool) {
 	d := ddl.ParseText(text, mode)
 	name := d.Object()

@@ -16,7 +16,8 @@ import (
 type Effects uint32
 
 // These are the possible effects. A change of session state is reported as an effect only if the
-// other fields of Statement cannot describe the change exactly.
+// other fields of Statement cannot describe the change exactly. For example, SET @a = 1 is
+// described by Statement.Assigned, and does not have the effect SetsUserVariables.
 const (
 	SetsUserVariables Effects = 1 << iota
 	SetsSystemVariables
@@ -45,8 +46,8 @@ const (
 	// WaitsForGTIDs marks a call of WAIT_FOR_EXECUTED_GTID_SET.
 	WaitsForGTIDs
 	// MayWrite marks a text that may do something that a read-only server refuses. EnablesWrites
-	// marks one that may make transactions writable. Both appear only in Writes.Effects, and in the
-	// effects of the programs that Writes.Names refers to.
+	// marks one that may make transactions writable. Analyze never reports these two effects. They
+	// come from WritesOf, and from the stored programs that Writes.Names refers to.
 	MayWrite
 	EnablesWrites
 	// Kills marks a stored program that contains a KILL statement. QuotesKill marks a stored
@@ -55,8 +56,8 @@ const (
 	QuotesKill
 	// NeedsMaster marks a stored program that keeps a query from running on a follower: any stored
 	// function, and a view whose query is not portable (see Read). HidesTables marks every view,
-	// because a query's text does not name the tables that it reads through a view. Both appear
-	// only in the effects of the programs that Read.Names refers to.
+	// because a query's text does not name the tables that it reads through a view. Analyze never
+	// reports these two effects. They come from the stored programs that Read.Names refers to.
 	NeedsMaster
 	HidesTables
 

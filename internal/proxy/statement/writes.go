@@ -17,10 +17,11 @@ type Writes struct {
 	// Effects can hold MayWrite and EnablesWrites.
 	Effects Effects
 	// Tables lists the tables that the text changes, except the temporary tables that it creates
-	// itself. The text counts as a write unless all of them are existing temporary tables.
+	// itself. A read-only server accepts the text only if all listed tables are existing temporary
+	// tables.
 	Tables []Table
-	// Names are the text's identifiers and calls, by which it can reach stored programs. Calls is
-	// set if the text has a CALL statement.
+	// Names are the identifiers and routine calls in the text, any of which may refer to a stored
+	// program. Calls is set if the text has a CALL statement.
 	Names []Name
 	Calls bool
 }
