@@ -29,8 +29,9 @@ type Role interface {
 	RenewSource(ctx context.Context, password string) error
 }
 
-// Source is the replication source in the agent, from which the local server replicates; see
-// relay.Source. During a rotation, it accepts both the old and the new password.
+// Source is the replication source that the PhxSQL agent runs for the local mysqld; see
+// relay.Source. During a password rotation, mysqld can log in to it with either the old or the new
+// password.
 type Source interface {
 	SetPassword(password string)
 	DiscardOldPasswords()

@@ -19,9 +19,9 @@ import (
 // takes an api.ResetRequest, and returns an api.ResetResult.
 const callReset = "accounts_reset"
 
-// CallResetOfSource is the peer call that resets a password while the cluster replicates from a
-// source server. It is used instead of callReset, and is sent to the leader, where package upstream
-// handles it.
+// CallResetOfSource is the peer call that resets a client's password while the cluster is a replica
+// of an external MySQL server. In that case, the node sends this call to the leader instead of
+// sending callReset to the master. Package upstream handles the call.
 const CallResetOfSource = "accounts_reset_of_source"
 
 // Accounts lists the accounts of clients in this node's server.

@@ -29,9 +29,9 @@ const (
 	maxObstacles = 5
 )
 
-// converter runs on the master of a cluster that an earlier release created. It turns
-// partial_revokes off, and changes the grants so that each account keeps its access; see
-// account.Clients.Convert.
+// converter converts the grants of a cluster that an earlier PhxSQL release created with
+// partial_revokes=ON. On the master, it turns partial_revokes off, and changes the grants so that
+// each account keeps its access; see account.Clients.Convert.
 type converter struct {
 	done     bool           // true once this node has seen the conversion complete since it became the master
 	through  paxos.Instance // log position of the last attempt
@@ -83,9 +83,9 @@ func (a *Keeper) convert(ctx context.Context, upgraded bool) (done bool, err err
 	return result.Done, err
 }
 
-// CreateFirst creates the first account of a new cluster. It runs on the master. Before it creates
-// the account, it runs the conversion of grants, which turns partial_revokes off. Clients therefore
-// never see partial_revokes=ON, unless a member runs an earlier release.
+// CreateFirst creates the first client account of a new cluster, on the master. It turns
+// partial_revokes off beforehand, so that clients never see partial_revokes=ON. The variable stays
+// on if a member runs an earlier PhxSQL release.
 func (a *Keeper) CreateFirst(ctx context.Context, name, password string) error {
 	wait, cancel := context.WithTimeout(ctx, announcementWait)
 	defer cancel()
@@ -102,8 +102,8 @@ func (a *Keeper) CreateFirst(ctx context.Context, name, password string) error {
 	return a.o.Clients.Create(ctx, name, password)
 }
 
-// Problems reports the grants and objects that prevent the master from converting the grants of
-// earlier releases.
+// Problems reports the grants and database objects that prevent the master from turning
+// partial_revokes off, in a cluster that an earlier PhxSQL release created.
 func (a *Keeper) Problems() []api.Problem {
 	found := a.obstacles.Load()
 	if found == nil || len(*found) == 0 {

@@ -24,8 +24,8 @@ import (
 // log order, even if the node was down, or started its log from another node's snapshot. A rotation
 // that is interrupted at any point is simply repeated.
 
-// RotationKey is the setting that holds the random nonce from which the nodes derive their current
-// passwords.
+// RotationKey is the replicated setting that holds a random nonce. Each node derives the passwords
+// of its agent's MySQL accounts from that nonce.
 const RotationKey journal.Key[string] = "accounts.rotation"
 
 // callRotate is the peer call that asks the leader to rotate the passwords of the agents' MySQL
