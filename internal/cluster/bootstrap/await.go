@@ -46,7 +46,8 @@ type Origin interface {
 
 // Await returns the node ID for a node that is configured with bootstrap.members. If the data
 // directory has no ID yet, Await waits until the node can join or create a cluster, and prepares
-// the directory accordingly. It calls the given callback once the admin port accepts requests.
+// the directory accordingly. During that wait, Await serves the admin port, and calls listening
+// once the port is open.
 func Await(ctx context.Context, cfg config.Config, origin Origin, log *slog.Logger, listening func()) (paxos.NodeID, error) {
 	id, err := datadir.Settle(cfg.Node.DataDir)
 	if err != nil || id != 0 {
@@ -88,8 +89,8 @@ type waiter struct {
 	self api.Discovery
 }
 
-// learn records that an existing cluster has members on the given hosts. It returns this node's
-// discovery report.
+// learn records that an existing cluster has members on the given hosts. It returns the description
+// of this node that other hosts get when they query its state.
 func (w *waiter) learn(hosts []string) api.Discovery {
 	var former string
 	if w.cfg.Bootstrap.RestoreFrom == "" { // setting restore_from means that the operator wants a new cluster, so a former membership is ignored
@@ -178,8 +179,8 @@ func (w *waiter) report(p api.Problem, failures error) {
 }
 
 // prepare records in the data directory how the node will join or create a cluster. If the node
-// crashes before it has created its log, datadir.Settle reports no ID at the next start, and the
-// node decides again.
+// crashes before it has created its replicated log, the plan is discarded: at the next start, the
+// node has no ID and makes a new plan.
 func (w *waiter) prepare(ctx context.Context, p Plan) error {
 	cfg := w.cfg
 	cfg.Node.ID = p.ID

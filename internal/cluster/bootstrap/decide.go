@@ -58,9 +58,10 @@ func plan(self api.Discovery, before, now reports) (Plan, api.Problem) {
 	return Plan{ID: newID(leader.Leader, slices.Index(leader.Hosts, self.Host)), Cluster: leader.Cluster}, api.Problem{}
 }
 
-// obstacle returns the reason why this node must not create a cluster, if there is one. A cluster
-// can be created only if every host was empty in two consecutive surveys, and no host restarted
-// between the surveys. These conditions prove that all hosts were empty at the same instant.
+// obstacle returns the reason why this node must not create a cluster, if there is one. The
+// arguments before and now hold the hosts' responses to two consecutive queries. Every host must
+// have responded to both from the same process, and must have no data. That proves that all hosts
+// were empty at the same instant.
 func obstacle(self api.Discovery, before, now reports) api.Problem {
 	var used, silent, differing, changed []string
 	var former api.Discovery
@@ -112,8 +113,8 @@ func obstacle(self api.Discovery, before, now reports) api.Problem {
 // choose the same ID at the same time.
 const idStep = 100
 
-// newID returns a new node ID for the host at the given index in the host list. The ID is higher
-// than all IDs that hosts at that index have used before.
+// newID returns an unused node ID for the host at the given zero-based position in the host list.
+// For example, position 1 gets the ID 2, or 102 if 2 has been used, or 202 if 102 has been used.
 func newID(m *api.Membership, index int) paxos.NodeID {
 	used := slices.Concat(m.Retired, m.Registered)
 	for _, member := range m.Members {
@@ -128,9 +129,10 @@ func newID(m *api.Membership, index int) paxos.NodeID {
 	return id
 }
 
-// superseded reports whether a running node must rejoin with a new ID. It must rejoin if its host
-// should still be a member, but the cluster refuses the node's current ID. The cluster refuses an
-// ID that is retired, or that was used with a different log.
+// superseded reports whether a running node must rejoin with a new ID, because its host should
+// still be a member but the cluster refuses the node's current ID. The cluster refuses the ID of a
+// removed member. It also refuses an ID that it admitted with a different Paxos log, such as the
+// log on a disk that has since been lost.
 func superseded(self api.Discovery, now reports) bool {
 	for _, r := range now.leaders(self.Hosts) {
 		if self.Cluster != "" && r.Cluster != self.Cluster || !slices.Contains(r.Hosts, self.Host) {

@@ -52,8 +52,8 @@ type Options struct {
 	Boot, Log   string // Boot identifies this process, and Log identifies the node's log
 	Credentials *identity.Credentials
 	Group       membership.Group
-	// Leading reports whether this node holds the lease and has up-to-date settings, which include
-	// the changes of all earlier leaders.
+	// Leading reports whether this node holds the leader's lease, and has read all changes that
+	// earlier leaders made to the replicated settings.
 	Leading     func() bool
 	Roster      *membership.Roster
 	PendingJoin *membership.PendingJoin
@@ -102,9 +102,9 @@ func (m *Manager) Discovery() (api.Discovery, error) { return m.report(), m.chec
 
 func (m *Manager) report() api.Discovery {
 	leading := m.o.Leading()
-	// Read the settings, which list the retired node IDs, before the member list. The member list
-	// is then at least as recent as the settings. A retired ID that is missing from the member list
-	// can therefore never become a member again.
+	// Read the settings before the member list, so that the member list is at least as recent. The
+	// settings list the retired node IDs, which the cluster never admits again. A node that is both
+	// retired and missing from this member list has therefore left for good.
 	s, _ := m.o.Settings()
 	view := m.o.Group.Leader()
 	_, joining := m.o.PendingJoin.Get()
@@ -200,8 +200,8 @@ func (m *Manager) Risks() []api.Problem {
 	return nil
 }
 
-// assess writes the membership record, which shows that this host is a member of a fully formed
-// cluster (see membershipRecordPath). It also updates the warnings that Risks returns.
+// assess records this host's membership in a file outside the data directory, once the cluster is
+// fully set up; see membershipRecordPath. It also updates the warnings that Risks returns.
 func (m *Manager) assess(self api.Discovery) {
 	if time.Since(m.assessed) < assessEvery || m.Forming() || self.Joining {
 		return
@@ -276,8 +276,8 @@ func (m *Manager) step(ctx context.Context, c *api.Client) error {
 	return ErrSuperseded
 }
 
-// cleanUp cleans up the data directory once the node has finished joining. It removes the marker of a
-// cluster creation, and any data that the node had under its previous ID.
+// cleanUp deletes what the data directory no longer needs once the node has finished joining: the
+// marker file ".creating", and any data that the node had under its previous ID.
 func (m *Manager) cleanUp(self api.Discovery) error {
 	if m.cleanedUp || self.Joining {
 		return nil

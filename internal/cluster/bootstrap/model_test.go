@@ -36,8 +36,8 @@ type modelNode struct {
 	hosts       []string // the host list in this node's configuration
 	boot        string   // identifies the node's process; empty while the node is down
 	partitioned bool
-	// The state of a survey in progress. The model queries one host per step, and executes the
-	// resulting decision in a later step.
+	// These fields hold the node's progress in querying the other hosts for their state. The model
+	// queries one host per step, and executes the resulting decision in a later step.
 	self        api.Discovery
 	before, now reports
 	unasked     []string

@@ -18,8 +18,9 @@ const (
 	surveyTimeout = 1500 * time.Millisecond
 )
 
-// survey collects the reports of the other hosts in self.Hosts and self.Known, and adds this node's
-// own report. The error describes the hosts that did not respond.
+// survey asks the hosts in self.Hosts and self.Known for their state, and returns the responses by
+// host name. For this node's own host, it uses self. The error describes the hosts that did not
+// respond.
 func survey(ctx context.Context, c *api.Client, cfg *config.Config, self api.Discovery) (reports, error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
