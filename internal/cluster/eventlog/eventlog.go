@@ -61,8 +61,8 @@ type Options struct {
 	Group   Group
 	Journal Journal
 	Peers   *peers.Peers
-	// Diverged is called when an event in the log reports that this node's rows differ from the
-	// master's. It must not block.
+	// Diverged is called when a cluster event in the replicated log reports that this node's rows
+	// differ from the master's. It must not block.
 	Diverged func(reason string)
 	Logger   *slog.Logger
 }
@@ -95,8 +95,8 @@ type receivedNotice struct {
 	text []byte
 }
 
-// Open reads the stored events and registers the peer calls. The caller must then register Notice
-// as a listener of the journal.
+// Open reads the stored events and registers the peer calls. The caller must then register the
+// method Log.Notice with the journal, which calls it for the events in the replicated log.
 func Open(o Options) (*Log, error) {
 	l := &Log{o: o, wake: notify.NewWakeup(), tokens: maxBurst, machine: machineBoot()}
 	var list []events.Event
@@ -115,8 +115,9 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
-// Notice queues a notice from the log if the notice is an event. A notice is a log entry that
-// carries something other than transactions. The method is a journal.Listener.
+// Notice receives a notice, which is an entry of the replicated log that carries something other
+// than transactions. If the entry holds a cluster event, Notice queues the event for writing to
+// disk. The method is a journal.Listener.
 func (l *Log) Notice(at paxos.Instance, kind entry.Kind, text []byte) {
 	if kind != entry.Event {
 		return // other kinds are from a later release, or are handled by the local server's replication source
@@ -252,8 +253,8 @@ func (l *Log) store(list []events.Event) {
 // releases cannot, so no event is written to the replicated log until the result is true.
 //
 // The result is true if all members have announced support for notices. It is also true if the log
-// already contains an event, because another event then does no further harm: a member with an
-// older release cannot read past the first one.
+// already contains an event. A member with an older release cannot read past that first event
+// anyway, so further events do no harm.
 func (l *Log) Readable() bool {
 	l.mu.Lock()
 	known := l.history.LastInstance() != 0
@@ -286,9 +287,9 @@ func (l *Log) publish(ctx context.Context) {
 	// The events stay pending until they are read back from the log.
 }
 
-// fetch asks the leader for the events that precede the start of the local log. These events are
-// missing on a new node, and on a node whose log was repositioned to start after its server's last
-// transaction.
+// fetch asks the leader for the cluster events that are older than this node's copy of the
+// replicated log. A new node lacks those events. So does a node that has replaced its log with one
+// that begins after the last transaction in its mysqld.
 func (l *Log) fetch(ctx context.Context) {
 	first := l.o.Group.First()
 	l.mu.Lock()

@@ -17,9 +17,9 @@ import (
 // maxEventLines is the number of lines above which the events file is compacted.
 const maxEventLines = 4 * events.MaxRetained
 
-// eventsFile holds the newest events, one JSON object per line. Events that were read from the log
-// include their log position. A later line overrides an earlier line with the same event ID. A line
-// torn by a crash is skipped.
+// eventsFile holds the newest cluster events, one JSON object per line. An event that was read from
+// the replicated log includes its position in that log. A later line overrides an earlier line with
+// the same event ID. A line torn by a crash is skipped.
 type eventsFile struct {
 	path  string
 	f     *os.File
@@ -100,9 +100,9 @@ func encodeLines(b *bytes.Buffer, list []events.Event) error {
 	return nil
 }
 
-// masterState records the last epoch in which a node was the master. After a restart, the node uses
-// the record to report how that epoch ended. The record is written in the background, and is used
-// only for reports.
+// masterState records the last epoch (one node's term as the master) in which this node was the
+// master. After a restart, the node uses the record to report how that epoch ended. The record is
+// written in the background, and is used only for reports.
 type masterState struct {
 	Format int    `json:"format"` // file format version, currently 1
 	Epoch  uint64 `json:"epoch"`  // the last epoch in which the node served clients as the master
