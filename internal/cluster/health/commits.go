@@ -15,17 +15,17 @@ type Commits interface {
 	Serves() bool
 	// Committing returns how many sessions are waiting in their commit.
 	Committing(ctx context.Context) (int, error)
-	// Progress returns how many bytes of transactions the agent has received from the server, and
-	// how many log values are in flight to the other members.
+	// Progress returns how many bytes of transactions the agent has received from mysqld, and how
+	// many entries of the replicated log are still being sent to the other members.
 	Progress() (bytes uint64, inFlight int)
 	// PID returns the server's process ID.
 	PID() int
 }
 
-// WatchCommits detects commits that are stalled inside the server, until ctx is canceled. Commits
-// count as stalled if sessions are waiting to commit and there is no sign of progress. Each of
-// these is such a sign: the server sends transactions to the agent, a log value is in flight, or
-// the server writes as much data as it would for a large transaction.
+// WatchCommits detects commits that are stalled inside mysqld, until ctx is canceled. Commits count
+// as stalled if sessions are waiting to commit and there is no sign of progress. There are three
+// signs of progress: mysqld sends transactions to the agent, the agent is replicating a log entry,
+// or mysqld writes at least minCommitBytes between two checks, as it does for a large transaction.
 func (c *Checks) WatchCommits(ctx context.Context, of Commits, log *slog.Logger) {
 	var got, wrote uint64
 	for range retry.Every(ctx, commitEvery) {

@@ -134,8 +134,8 @@ func (c *Checks) Problems(passed time.Duration) []decide.Problem {
 const FileName = "canary"
 
 // Probe writes and syncs a small file in dir every second, until ctx is canceled. It also checks
-// the free space on the disk of dir and on the log's disk. Probe blocks if a disk stalls, so
-// callers must not wait for Probe to return.
+// the free space in dir and in log, the directory of the replicated log. Probe blocks if a disk
+// stalls, so callers must not wait for Probe to return.
 func (c *Checks) Probe(ctx context.Context, dir, log string) {
 	t := retry.NewTicker(probeEvery)
 	defer t.Stop()
