@@ -19,9 +19,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// pinKey stores the pin: the ID of a member that an operator has explicitly made the master. While
-// the pin is in effect, the master role does not return to a preferred member automatically. The
-// pin ends when another member becomes the master, or when one of preferenceKeys is set.
+// pinKey is the replicated setting that pins the master role to a member that an operator has
+// explicitly chosen. While the role is pinned, it does not return to a preferred member
+// automatically. The pin ends when another member becomes the master, or when an operator sets
+// switchover.prefer, switchover.prefer_zone or switchover.return_after.
 const pinKey journal.Key[paxos.NodeID] = "switchover.pinned"
 
 var preferenceKeys = []string{"switchover.prefer", config.PreferZoneKey, config.ReturnAfterKey}
@@ -95,8 +96,8 @@ func pinned(s *journal.Settings) paxos.NodeID {
 	return pinKey.Get(s)
 }
 
-// Notices returns a notice if this node remains the master only because an operator has chosen it
-// over a preferred member; see Pin.
+// Notices returns an informational message for the cluster status if this node remains the master
+// only because an operator has chosen it over a preferred member; see Pin.
 func (p *Preference) Notices() []api.Problem {
 	s, _ := p.o.Journal.Settings()
 	if last := p.o.Last(); last == nil || !last.Serves() || pinned(s) != p.o.Self || p.o.Settings.Now().Switchover.ReturnAfter == 0 ||
@@ -131,9 +132,10 @@ func (p *Preference) Run(ctx context.Context) {
 	}
 }
 
-// checkPin reports whether an operator has explicitly chosen this node as the master; see pinKey.
-// Call it only on the master. It also deletes an obsolete pin, such as one that names another
-// member. If that pin were kept, it would take effect again when that member is next elected.
+// checkPin reports whether the master role is pinned to this node, because an operator has
+// explicitly chosen it. Call checkPin only on the master. It also deletes an obsolete pin. For
+// example, after a failover from the pinned member 2, the pin must go, or it would take effect
+// again when member 2 is next elected.
 func (p *Preference) checkPin(ctx context.Context) bool {
 	if s, _ := p.o.Journal.Settings(); !pinKey.IsSet(s) || pinned(s) == p.o.Self {
 		return pinKey.IsSet(s)

@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// member is what the master knows about a member. A change in any field restarts the wait for a
-// stable cluster; see quietPeriod.
+// member is what the master knows about a member. Before it switches over to a preferred member,
+// the master waits until none of these fields has changed for switchover.return_after.
 type member struct {
 	id     paxos.NodeID
 	role   paxos.Role
