@@ -11,13 +11,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// activeFor is how long a reader counts as active after it was last seen. The time allows for two
-// delays: members announce only once a second, and a failed member's last announcement stays in use
-// for a while.
+// activeFor is how long a reader counts as active after a member last saw it connected. The time
+// allows for two delays: members send each other the readers' positions only once a second, and the
+// last report of a failed member stays in use for a while.
 const activeFor = 10 * time.Second
 
-// positions maps the names of the registered readers to their positions. Its owner merges local
-// observations and other members' announcements into it, in any order.
+// positions maps the name of each registered binary log reader to how far that reader has read. The
+// Registry updates the map from this node's connections and from other members' reports, in any
+// order.
 type positions map[string]api.KeptReader
 
 // newer reports whether a is a more recent record of a binary log reader's position than b. A
@@ -29,7 +30,7 @@ func newer(a, b api.KeptReader) bool {
 
 // setRegistered updates the set of registered readers. The parameter maps each reader's name to the
 // log position of its registration. Readers that are no longer registered are dropped. If a reader
-// was registered again, its position is reset.
+// was unregistered and then registered again, its earlier read position is discarded.
 func (p positions) setRegistered(names map[string]paxos.Instance) {
 	maps.DeleteFunc(p, func(name string, r api.KeptReader) bool { return names[name] != r.Kept })
 	for name, since := range names {
@@ -51,9 +52,9 @@ func (p positions) merge(list []api.KeptReader) {
 // observe updates p with the positions of the binary log readers that are connected to this member.
 //
 // Only a reader's newest connection counts, because a dead connection may linger on another member.
-// To tell which is newest, observe gives each new connection a higher sequence number. It also
-// renumbers an older connection that is still open after the newest has been inactive for
-// activeFor. The map connections remembers the numbers between calls.
+// To tell which is newest, observe gives each new connection a higher sequence number, which it
+// remembers in the map connections. If the newest connection has been gone for activeFor and an
+// older one is still open, the older one gets a new number and counts again.
 func (p positions) observe(self paxos.NodeID, now time.Time, live []binlogserver.Reader, connections map[connection]int64) {
 	for name, old := range p {
 		for _, r := range live {

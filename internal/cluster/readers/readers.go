@@ -35,8 +35,8 @@ const (
 	saveEvery = 20 * time.Second
 	fileName  = "readers.json"
 	// knownAfter is how long a node waits after its start before it reports readers as lost. A
-	// reader is lost if its position has been trimmed from the log. The wait gives the node time to
-	// receive announcements from all members.
+	// reader is lost if the log entries that it needs next have been trimmed. The wait gives the
+	// node time to learn the readers' positions from all other members.
 	knownAfter = time.Minute
 	// maxKept limits the number of registered readers.
 	maxKept = 64
@@ -283,8 +283,8 @@ func (k *Registry) onKeep(ctx context.Context, _ paxos.NodeID, req api.ReaderReq
 	return k.lookup(req.Name), err
 }
 
-// retainsLog is the capability to retain the log for registered readers. A member that lacks it
-// would ignore a reader's registration.
+// retainsLog checks that a member's PhxSQL release can retain the log for registered readers. An
+// earlier release would ignore a reader's registration.
 var retainsLog = peers.Capability{Name: "retaining the log for readers", Has: func(an peers.Announcement) bool { return an.KeepsReaders }}
 
 func (k *Registry) onForget(ctx context.Context, _ paxos.NodeID, req api.ReaderRequest) (api.KeptReader, error) {
