@@ -7,8 +7,8 @@ import (
 // Sizes in bytes.
 const (
 	// maxAutoLimit caps the automatic size limit of the log, which is otherwise a quarter of the
-	// volume. A member that returns after downtime replays the log as long as the entries exist,
-	// and is cloned only otherwise. The cap therefore bounds the replay time.
+	// volume. The cap bounds how long a member takes to catch up after downtime. That member
+	// replays the log if the entries that it missed still exist, and is cloned otherwise.
 	maxAutoLimit = 32 << 30
 	// unknownLimit is the size limit of the log if the size of the volume is unknown.
 	unknownLimit = 8 << 30
@@ -31,8 +31,8 @@ type usage struct {
 type budget struct {
 	limit int64 // size on disk above which entries are purged even if lagging members or readers need them
 	// The field keep is the amount of the log that is always retained. The field history is the
-	// maximum amount that log.keep_for may retain. Both count the bytes of the values, without
-	// record overhead.
+	// maximum amount that the setting log.keep_for may retain. Both count only the payload bytes of
+	// the log entries, without record overhead.
 	keep, history int64
 	// urgent means that the log must be purged as often as possible.
 	urgent bool
@@ -71,9 +71,9 @@ func configuredLimit(c config.Log, volume int64) int64 {
 	return limit
 }
 
-// inValues returns how many bytes of log values fit in the given amount of disk space, at the log's
-// current ratio of values to disk usage. One segment is left out of the disk usage, because the
-// oldest segment may hold mostly purged entries.
+// inValues returns how many payload bytes of log entries fit in the given amount of disk space, at
+// the log's current ratio of payload to disk usage. One segment is left out of the disk usage,
+// because the oldest segment may hold mostly purged entries.
 func (u usage) inValues(disk int64) int64 {
 	if used := u.log - segment; used > u.values {
 		return int64(float64(disk) * float64(u.values) / float64(used))

@@ -175,9 +175,9 @@ func (r *Retention) measure() usage {
 	return u
 }
 
-// expired returns the last log position that the setting log.keep_for allows to be trimmed. Entries
-// that are too recent for that setting are included if they exceed the space for history in the
-// budget.
+// expired returns the position through which the log is old enough to be trimmed, according to the
+// setting log.keep_for. If the newer entries take more than b.history bytes, the oldest of them
+// count as expired too.
 func (r *Retention) expired(b budget) paxos.Instance {
 	chosen, period := r.o.Group.Chosen(), r.o.Limits().Period()
 	if period == 0 {
@@ -214,9 +214,10 @@ func (r *Retention) purgeBinlogs(ctx context.Context, b budget) {
 	}
 }
 
-// storeSnapshot stores a snapshot of the journal, so that the node's next start can skip the older
-// part of the log. It does nothing until the cluster events in that older part have been copied to
-// the events file, because the next start would not read them again; see Options.Saved.
+// storeSnapshot saves the state that the journal has derived from the log, so that the node's next
+// start need not read the older part of the log. That start would also skip the cluster events in
+// the older part. The snapshot is therefore saved only after those events have been copied to the
+// events file.
 func (r *Retention) storeSnapshot() {
 	s := r.o.Journal.Snapshots.ToStore()
 	if s == r.stored || s.Next()-1 > r.o.Saved() {
@@ -228,8 +229,8 @@ func (r *Retention) storeSnapshot() {
 	}
 }
 
-// updateDurable flushes the server and the log, and records the position that is then durable on
-// this node.
+// updateDurable flushes InnoDB's redo log and syncs the replicated log. It then records the
+// position in the replicated log through which this node's data would survive a crash.
 func (r *Retention) updateDurable(ctx context.Context, flushAfter time.Duration) {
 	s := r.o.Loop.Last()
 	if s == nil || time.Since(r.flushed) < flushAfter {
@@ -299,13 +300,13 @@ func (r *Retention) trim(u usage, b budget) {
 }
 
 // shouldWarn reports whether to warn that the log is near its size limit and cannot be trimmed. The
-// parameter was is the previous result. The parameter more is true if log.keep and log.keep_for
-// would allow some entries to be trimmed. The parameter now is true if some of those entries can be
-// trimmed now.
+// parameter was is the previous result. The parameter more is true if some entries are due for
+// removal according to log.keep and log.keep_for. The parameter now is true if some of the due
+// entries can be trimmed now.
 //
 // The warning starts when the log exceeds three quarters of its limit, and members or readers still
-// need all of those entries. A small trim does not end the warning. It ends when the log is back
-// within three quarters of its limit, or has no such entries left.
+// need all entries that are due. A small trim does not end the warning. It ends when the log is
+// back within three quarters of its limit, or when no entries are due.
 func shouldWarn(was bool, size, limit int64, more, now bool) bool {
 	return more && size > limit/4*3 && (was || !now)
 }

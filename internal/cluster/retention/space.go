@@ -9,11 +9,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The log can exceed its size limit and fill the disks, because an entry is never purged while the
-// log holds its only safe copy; see forcedTrimPosition. To keep a quorum working, the master
-// refuses writes when too many members are about to run out of space. It must act before the disks
-// are full, because the remedies need disk space too: XA COMMIT, a membership change, and the purge
-// itself.
+// The log can exceed its size limit and fill the disks, because an entry is never purged until its
+// transactions are durable in mysqld on a majority of the voters. To keep a quorum working, the
+// master refuses writes when too many members are about to run out of space. The master must act
+// before the disks are full, because the remedies need disk space too: XA COMMIT, a membership
+// change, and the purge itself.
 
 // fillsDisk is the name of the problem that a member reports to tell the master that it is running
 // out of disk space.
@@ -29,10 +29,9 @@ type space struct {
 	exhausted bool
 }
 
-// note updates, after an attempt to purge the log, whether the log has exhausted the disk space.
-// The parameter retained is true if the log still has entries that are due for removal, and purged
-// is true if the attempt removed any. Once the space is exhausted, a purge that frees too little
-// does not clear that state.
+// note updates s.exhausted after an attempt to purge the log. The parameter retained is true if the
+// log has entries that are due for removal, and purged is true if the attempt removed any. Once
+// s.exhausted is set, a purge that frees too little space does not clear it.
 func (s *space) note(now time.Time, u usage, limit int64, retained, purged bool) {
 	if purged || !retained {
 		s.moved = now
