@@ -24,9 +24,9 @@ const (
 	// switchTries is the number of switchover attempts. Retrying helps because a target whose lag
 	// is slightly too high often catches up a moment later.
 	switchTries = 5
-	// restartedTries replaces switchTries if the switchover's target has just restarted. Such a
-	// member cannot be elected for one lease duration. The attempts, one per second, must therefore
-	// outlast the longest lease that can be configured.
+	// restartedTries is the number of switchover attempts if the intended new master has just
+	// restarted. A member cannot be elected for one lease duration after its start. The attempts,
+	// one per second, must therefore outlast the longest lease that can be configured.
 	restartedTries = 65
 )
 

@@ -40,9 +40,9 @@ func (u *Upgrade) Run(ctx context.Context, c *api.Client) error {
 	r := restarter{Options: u.Options, client: c, only: map[paxos.NodeID]bool{}, series: map[paxos.NodeID]string{}}
 	for _, e := range todo {
 		r.only[e.Member] = true
-		// A member needs explicit permission to move to a new MySQL series. Skip that step for a
-		// member of an older PhxSQL release, which upgrades without permission. Such a member
-		// leaves the field Latest empty.
+		// A member moves to a new MySQL series only after an api.AllowSeries call. Skip the call if
+		// the field Latest is empty: that member runs an older PhxSQL release, which upgrades
+		// without being told to.
 		if e.Latest != "" && install.NewerSeries(e.Next, e.Running) {
 			r.series[e.Member] = install.Series(e.Next)
 		}
@@ -128,8 +128,8 @@ func (u *Upgrade) plan(st api.Status, engines []api.MemberEngine) ([]api.MemberE
 }
 
 // selectLatest sets each member's upgrade target to the latest MySQL series that is installed on
-// its machine. Without --new-series, patch upgrades come first: selectLatest then changes nothing
-// while any member has an upgrade pending.
+// its machine. Without --new-series, pending upgrades come first. For example, if any member would
+// move from 8.4.2 to 8.4.3 at its next restart, selectLatest changes nothing.
 func (u *Upgrade) selectLatest(engines []api.MemberEngine) {
 	if !u.NewSeries && slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return e.Next != e.Running }) {
 		return
