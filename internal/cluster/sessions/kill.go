@@ -39,8 +39,8 @@ func (c *Clients) handleKills() {
 // Members implements proxy.Members with peer calls.
 type Members struct{ Peers *peers.Peers }
 
-// ExpectKill announces a KILL to the other live members, and returns the matching clients that they
-// report. It implements proxy.Members.
+// ExpectKill tells the other live members that a KILL statement is about to run, and returns the
+// client sessions that they report as its possible targets. It implements proxy.Members.
 func (m Members) ExpectKill(ctx context.Context, k proxy.Kill) (all []proxy.Client) {
 	var mu sync.Mutex
 	m.Peers.EachAlive(func(id paxos.NodeID) {
@@ -55,9 +55,9 @@ func (m Members) ExpectKill(ctx context.Context, k proxy.Kill) (all []proxy.Clie
 	return all
 }
 
-// HeldIDs collects the connection IDs that clients of the other members hold; see proxy.Members. A
-// member of an earlier release reports none. Such a member makes sure by itself that it does not
-// reuse the IDs of its own clients.
+// HeldIDs asks the other members which connection IDs their clients know, so that a new master does
+// not give those IDs to new sessions. It implements proxy.Members. A member that runs an earlier
+// PhxSQL release reports no IDs, and avoids reusing the IDs of its own clients by itself.
 func (m Members) HeldIDs(ctx context.Context, add func(member uint64, ids []uint32)) {
 	m.Peers.EachAlive(func(id paxos.NodeID) {
 		var ids []uint32
