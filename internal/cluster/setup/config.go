@@ -102,9 +102,9 @@ func (o *Options) checkZone() error {
 	return nil
 }
 
-// renumberConfig reuses the configuration file of a member that this node replaces on the same
-// machine. It writes the new node ID into that file, and the zone if one is given. In all other
-// cases it does nothing. The result is true if the file was changed.
+// renumberConfig handles a new node that replaces a member on the same machine. It reuses that
+// member's configuration file, and writes the new node ID into it, as well as the zone if one is
+// given. In all other cases it does nothing. The result is true if the file was changed.
 func (s *setup) renumberConfig() (bool, error) {
 	c, err := config.Load(s.Join.Config)
 	if err != nil || s.Join.Replace == 0 || c.Node.ID != paxos.NodeID(s.Join.Replace) {

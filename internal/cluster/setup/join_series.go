@@ -10,13 +10,13 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// seedTimeout is how long the seeds, the members that a joining node contacts, may take to report
-// the cluster's MySQL series.
+// seedTimeout is how long a joining node waits for the members given with --seed to report the
+// cluster's MySQL series.
 const seedTimeout = 5 * time.Second
 
-// clusterSeries returns the MySQL series that the members run, the earliest first. The list is
-// empty if the seeds do not respond. That is safe, because the leader checks the series again when
-// it admits the node.
+// clusterSeries returns the MySQL series that the members run, such as 8.4, the earliest first. The
+// list is empty if the members given with --seed do not respond. An empty list is safe, because the
+// leader checks the series again when it admits the node.
 func (o *Join) clusterSeries(ctx context.Context, cfg *config.Config) []string {
 	cred, err := cfg.CommandCredentials()
 	if err != nil {

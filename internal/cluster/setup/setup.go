@@ -59,8 +59,9 @@ func Run(ctx context.Context, o Options) error {
 	return nil
 }
 
-// complete prompts for missing options, and determines the node's ID from the member list. It
-// also makes paths absolute, because the service and the commands of setup run in another directory.
+// complete prompts for missing options, and determines the node's ID from the member list. It also
+// makes paths absolute, because the systemd service and setup's child processes have a different
+// working directory.
 func (o *Options) complete() ([]api.InitMember, error) {
 	for _, path := range []*string{&o.Join.Config, &o.Engine, &o.DataDir} {
 		if *path == "" {
