@@ -23,8 +23,8 @@ type counter struct {
 	next             *uint64 // nil if unknown
 }
 
-// describe converts the column to its form in the report. It returns false if the column's next
-// value or its range is unknown.
+// describe returns the column's entry for the table report. It returns false if the next
+// AUTO_INCREMENT value or the range of the column's type is unknown.
 func (c *counter) describe(name api.TableName) (api.AutoIncrement, bool) {
 	bits, ok := integerBits[c.dataType]
 	if !ok || c.next == nil {

@@ -23,8 +23,9 @@ type keyPart struct {
 	descending         bool
 }
 
-// required reports whether the index must be kept even if another index covers it. That applies to
-// the primary key, to InnoDB's FTS_DOC_ID_INDEX, and to an index that a foreign key references.
+// required reports whether the index must be kept even if another index serves the same lookups.
+// That applies to the primary key, to InnoDB's FTS_DOC_ID_INDEX, and to an index that a foreign key
+// references.
 //
 // A referenced index is required because a foreign key can depend on the primary key columns that
 // InnoDB implicitly appends to it. For example, with PRIMARY KEY (c), KEY (a) can be the parent key
@@ -65,8 +66,8 @@ func (x *index) replaces(y *index) bool {
 	return x != y && !y.required() && x.covers(y) && (x.required() || !y.covers(x) || x.name < y.name)
 }
 
-// redundant returns the redundant indexes of a table. All of them can be dropped together: each is
-// listed with a covering index that is not itself redundant.
+// redundant returns the redundant indexes of a table, each with an index that can do its work. That
+// other index is never redundant itself, so all listed indexes can be dropped together.
 func redundant(name api.TableName, indexes []*index) (list []api.RedundantIndex) {
 	slices.SortFunc(indexes, func(a, b *index) int { return cmp.Compare(a.name, b.name) })
 	remaining := slices.DeleteFunc(slices.Clone(indexes), func(y *index) bool {

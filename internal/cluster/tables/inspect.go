@@ -144,8 +144,8 @@ func (b batch) readColumns(ctx context.Context) error {
 	var unsigned sql.NullBool
 	seen := map[*inspected]bool{}
 	defer b.keep(seen)
-	// A table also counts as having a key if it has a unique key on NOT NULL columns. Without a
-	// primary key, column_key is PRI for those columns.
+	// A unique key on NOT NULL columns counts as a primary key. If the table has no PRIMARY KEY,
+	// information_schema shows column_key = 'PRI' for the columns of that unique key.
 	return b.each(ctx, `SELECT table_schema, table_name, MAX(column_key = 'PRI'), MAX(IF(INSTR(extra, 'auto_increment'), column_name, NULL)),
 			MAX(IF(INSTR(extra, 'auto_increment'), data_type, NULL)), MAX(IF(INSTR(extra, 'auto_increment'), INSTR(column_type, 'unsigned') > 0, NULL))
 		FROM information_schema.columns WHERE table_schema IN (%s) AND table_name IN (%s) GROUP BY 1, 2`,

@@ -216,8 +216,9 @@ func specialIndexes(t *testing.T, s server) {
 }
 
 // abilities lists what an index of a random test table provides: a lookup for each leftmost prefix
-// of its key parts, and its unique constraint, if any. An index is redundant if and only if the
-// other visible indexes provide all of its abilities.
+// of its key parts, and its unique constraint, if any. For example, UNIQUE (a, b) gives "a", "a,b"
+// and "unique a,b". An index is redundant if and only if the other visible indexes provide all of
+// its abilities.
 func abilities(unique bool, parts []string) (list []string) {
 	for i, part := range parts {
 		list = append(list, strings.Join(parts[:i+1], ","))
@@ -246,7 +247,7 @@ func provided(indexes map[string]modelIndex, without string) (list []string) {
 }
 
 // generateTable returns a random table definition, and a model of its indexes. If plain is true,
-// the table uses only the index features that the sys schema's view of redundant indexes supports.
+// the table uses only the index features that sys.schema_redundant_indexes supports.
 func generateTable(rng *rand.Rand, plain bool) (string, map[string]modelIndex) {
 	choices := [][]string{{"a", "a", "a DESC"}, {"s", "s(4)", "s(8)"}, {"b", "b", "(b + 1)"}}
 	definition, model := "(a INT NOT NULL, b INT, s VARCHAR(20) NOT NULL", map[string]modelIndex{}
