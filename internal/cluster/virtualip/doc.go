@@ -1,9 +1,10 @@
 // Package virtualip keeps the cluster's virtual IP address on one member.
 //
 // The member that has the address, called the holder, needs a lease from a majority of the voters.
-// That lease is independent of the leader's lease, so that the address and its sessions stay where
-// they are during a failover. Voters do not store their grants on disk. Instead, a voter that
-// starts grants nothing until any grant from before its start must have expired.
+// That lease is independent of the leader's lease, so that the address and its client sessions stay
+// where they are during a failover. A voter does not record on disk to whom it has granted the
+// lease. After a restart, it therefore refuses all requests until any lease that it may have
+// granted has expired.
 //
 // The safety of the data does not depend on this package: whichever member has the address routes
 // its clients to the master.

@@ -17,10 +17,10 @@ import (
 const (
 	renewEvery   = 250 * time.Millisecond
 	inspectEvery = 500 * time.Millisecond // how often a member checks that it can hold the address
-	// firstAnnouncements and announceEvery control how the holder announces the address to the
-	// network. An announcement can be lost, so the holder sends one at each of its first
-	// firstAnnouncements renewals. Later it sends one at the interval announceEvery, and each time
-	// also probes whether another machine has the address.
+	// firstAnnouncements and announceEvery control how often the holder announces the address, by
+	// gratuitous ARP or an IPv6 neighbor advertisement. A packet can be lost, so the holder sends
+	// one at each of its first firstAnnouncements lease renewals. Later it sends one at the
+	// interval announceEvery, and each time also probes whether another machine has the address.
 	firstAnnouncements = 8
 	announceEvery      = 10 * time.Second
 	// failureBackoff is how long a member waits before it asks for the lease again, after it has
@@ -96,9 +96,10 @@ type term struct {
 	holding       bool      // the address has been added
 	announcements int
 	nextProbe     time.Time
-	// The field unrouted is the time since which this node cannot reach the master, although
-	// another member can. The field idle is the time since which the address has been unused while
-	// this node is the leader. Each field is zero while its condition does not hold.
+	// The field unrouted is the time at which this node lost its route to the master, while another
+	// member still had one. The field idle is the time since which this node has been the leader
+	// with no client connected to the address. Each field is zero while its condition does not
+	// hold.
 	unrouted, idle time.Time
 	nextUseCheck   time.Time
 }

@@ -55,8 +55,9 @@ func (k *Keeper) ask(ctx context.Context, v View, r Request) bool {
 	return k.askAwaiting(ctx, v, r, func(paxos.NodeID) bool { return true })
 }
 
-// askAwaiting is like ask, but can give up sooner. Once a voter has refused the request,
-// askAwaiting waits only for the members for which the callback awaited returns true.
+// askAwaiting sends a lease request to all reachable members, and reports whether a majority of the
+// voters has granted it. After the first refusal by a voter, it waits only for the members for
+// which the callback awaited returns true.
 func (k *Keeper) askAwaiting(ctx context.Context, v View, r Request, awaited func(paxos.NodeID) bool) bool {
 	k.seq++
 	r.Boot, r.Seq, r.Address = k.o.Boot, k.seq, k.address
@@ -110,9 +111,9 @@ func (k *Keeper) call(ctx context.Context, to paxos.NodeID, r Request) bool {
 }
 
 // turn returns the earliest time at which this node may request the lease on the virtual IP
-// address. Candidates take turns after the previous lease has expired. The node that last had the
-// lease does not wait for the others, because its client sessions survive if it regains the
-// address.
+// address. After the previous lease has expired, the candidates make their requests one after
+// another, at intervals of stagger. The node that last had the lease does not wait for the others,
+// because its client sessions survive if it regains the address.
 func (k *Keeper) turn(v View) time.Time {
 	k.mu.Lock()
 	grantee, until, holder := k.voter.grantee, k.voter.until, k.voter.holder
@@ -134,10 +135,11 @@ func (k *Keeper) turn(v View) time.Time {
 // time, so that two candidates do not keep splitting the votes. The delay is shorter than stagger,
 // so a candidate that merely asked too early retries before the next candidate's turn.
 //
-// A failed attempt must end quickly, because this node's own vote is unavailable to other
-// candidates meanwhile. A member that has crashed still appears connected for some seconds. Once a
-// voter has refused, campaign therefore waits only for members that have responded recently. It
-// still waits for all members if the previous holder has reserved the lease for this node.
+// A failed attempt must end quickly, because this node has voted for itself and refuses other
+// candidates meanwhile. Waiting for every member could be slow, because a crashed member still
+// appears connected for some seconds. Once a voter has refused, campaign therefore waits only for
+// members that have responded recently. It still waits for all members if the previous holder has
+// named this node as its successor.
 func (k *Keeper) campaign(ctx context.Context, v View) bool {
 	k.mu.Lock()
 	reserved := k.voter.grantee == k.o.Self

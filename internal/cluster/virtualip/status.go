@@ -14,9 +14,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// conflictGrace is how long a condition, such as an address conflict, must last before it is
-// reported as a problem. Such conditions occur briefly whenever the address moves or the setting
-// changes.
+// conflictGrace is how long an address conflict, a missing holder or a difference in the members'
+// proxy.virtual_ip must last before it is reported as a problem. Each of these occurs briefly when
+// the address moves or the setting changes.
 const conflictGrace = 3 * time.Second
 
 // faults records this node's problems with the virtual IP address.
@@ -108,9 +108,9 @@ func (k *Keeper) vacant() bool {
 	return !configured.IsZero() && time.Since(configured) > conflictGrace && time.Since(k.voter.heldUntil) > conflictGrace
 }
 
-// Problems returns this node's problems with the address. If this node is outside the address's
-// network, it may be in a remote site on purpose. That condition is therefore only a notice, as
-// long as some member holds the address.
+// Problems returns this node's problems with the virtual IP address. A node outside the address's
+// subnet cannot hold the address, but may be at a remote site on purpose. As long as another member
+// holds the address, that case is returned in notices, for information only.
 func (k *Keeper) Problems() (problems, notices []api.Problem) {
 	address := k.o.Address()
 	k.mu.Lock()

@@ -24,13 +24,15 @@ type View struct {
 	Stopping bool
 }
 
-// expiryMargin is how much longer a voter's grant lasts than the address's lifetime in the kernel.
-// The margin is needed because the kernel removes an expired address slightly late.
+// expiryMargin is how much longer the lease lasts at the voters than the address's lifetime in the
+// holder's kernel. The margin is needed because the kernel removes an expired address slightly
+// late.
 const expiryMargin = 300 * time.Millisecond
 
-// lifetime returns how long the kernel keeps the address without a renewal. It follows the duration
-// of the leader's lease, so that a cluster that is configured to tolerate longer pauses also keeps
-// its address through them. It is rounded up, because the kernel counts whole seconds.
+// lifetime returns how long the kernel keeps the address without a renewal. The result is the
+// duration of the leader's lease, rounded up because the kernel counts whole seconds. A cluster
+// that is configured with a longer lease to tolerate pauses thus also keeps its address during
+// those pauses.
 func (v View) lifetime() time.Duration {
 	return max(time.Second, (v.Lease + time.Second - 1).Truncate(time.Second))
 }
