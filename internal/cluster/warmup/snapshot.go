@@ -24,9 +24,9 @@ const (
 	fetchTimeout = time.Minute
 )
 
-// snapshot is the working set of a buffer pool, encoded as two compressed JSON documents: the
-// cached pages and their key ranges. Earlier releases write and read only the pages. Equal working
-// sets have the same version.
+// snapshot describes the contents of an InnoDB buffer pool as two compressed JSON documents: the
+// list of cached pages, and the key ranges that those pages hold. Earlier PhxSQL releases write and
+// read only the first document. The field version is a hash of the data.
 type snapshot struct {
 	version string
 	data    []byte
@@ -57,8 +57,9 @@ func (s *snapshot) decode() (set sqladmin.WorkingSet, err error) {
 	return set, nil
 }
 
-// Request asks for a chunk of the master's snapshot. The field Known is the snapshot version that
-// the caller already has. If that version is still current, no data is returned.
+// Request asks the master for a chunk of its snapshot, the encoded list of pages in its buffer
+// pool. The field Known is the snapshot version that the caller already has. If that version is
+// still current, no data is returned.
 type Request struct {
 	Known  string `json:"known"`
 	Offset uint   `json:"offset"`

@@ -103,9 +103,10 @@ func (w *Warmer) refresh(ctx context.Context) error {
 	return w.save(ctx)
 }
 
-// save lists the cached pages, and publishes a snapshot for the followers. The snapshot has only
-// the pages that were also in the previous list. If the data is larger than the buffer pool, many
-// pages are cached only briefly, and loading them would only keep the followers' disks busy.
+// save lists the pages in the local buffer pool, and publishes a snapshot for the followers. The
+// snapshot includes only pages that were also cached at the previous call. If the data is larger
+// than the buffer pool, many pages are cached only briefly, and loading them would only keep the
+// followers' disks busy.
 func (w *Warmer) save(ctx context.Context) error {
 	turnover, err := w.o.Pool.PagesLoaded(ctx)
 	if err != nil || w.settled && turnover == w.turnover {
