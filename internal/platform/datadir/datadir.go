@@ -32,7 +32,7 @@ var ErrOtherNode = errors.New("the directory belongs to another node")
 
 // Claim creates the data directory and records this node as its owner. It rejects a directory that
 // belongs to another node (ErrOtherNode), contains unrelated files, or holds an incomplete restore.
-// The owner's ID may change as long as the log is empty; see Blank.
+// Another node may take the directory over as long as its replicated log is empty; see Blank.
 func Claim(dir string, node paxos.NodeID) error {
 	if err := CheckClaim(dir, node, false); err != nil {
 		return err

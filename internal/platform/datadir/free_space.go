@@ -11,9 +11,9 @@ import (
 // reserve is the space that must remain free in addition to the incoming data.
 const reserve = 256 << 20
 
-// CheckFreeSpace returns an error unless the directory's volume has space for the given amount of
-// server data, plus a margin for the server's own writes. The last parameter is a hint for the
-// user, which is attached to the error.
+// CheckFreeSpace returns an error unless the directory's volume has space for the given number of
+// bytes of MySQL data, plus a margin for mysqld's own writes. The parameter next tells the user
+// what to do about the error, and is attached to it as a hint.
 func CheckFreeSpace(dir string, bytes int64, next string) error {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {

@@ -18,10 +18,11 @@ const (
 	formerName   = ".former"   // subdirectory with the content that the node had under its previous ID
 )
 
-// Settle prepares the data directory of a node with automatic membership for a start. It returns
-// the node's ID, or 0 if the node must choose a new ID. If Discard was called or the replicated log
-// is missing, Settle moves the directory's content to a hidden subdirectory, and returns 0. It also
-// returns 0 after an interrupted restore, join or cluster creation.
+// Settle prepares the data directory at the start of a node that is configured with
+// bootstrap.members. It returns the node's ID, or 0 if the node must choose a new ID. If Discard
+// was called or the replicated log is missing, Settle moves the directory's content to the
+// subdirectory ".former", and returns 0. It also returns 0 after an interrupted restore, join or
+// cluster creation.
 func Settle(dir string) (paxos.NodeID, error) {
 	id, err := Owner(dir)
 	switch {
@@ -77,8 +78,8 @@ func HasFormer(dir string) bool { return has(dir, formerName) }
 // RemoveFormer deletes the old content that Settle has moved aside.
 func RemoveFormer(dir string) error { return os.RemoveAll(filepath.Join(dir, formerName)) }
 
-// setAside moves the directory's content to the subdirectory formerName. The discard marker is
-// removed last, so that the move is repeated after a crash.
+// setAside moves the directory's content to the subdirectory ".former". It removes the marker file
+// ".discard" last, so that the move is repeated after a crash.
 func setAside(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err == nil {
@@ -101,8 +102,9 @@ func setAside(dir string) error {
 	return Sync(dir)
 }
 
-// abandonJoin deletes the files of a join that has no log, and keeps the content that was moved aside
-// before that join. The node file is removed last, so that the deletion is repeated after a crash.
+// abandonJoin cleans up after a node that began to join a cluster, but stopped before it had
+// created its replicated log. It deletes the files of that attempt, and keeps the older data in
+// ".former". It removes node.json last, so that the deletion is repeated after a crash.
 func abandonJoin(dir string) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
