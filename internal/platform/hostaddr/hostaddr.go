@@ -25,8 +25,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// MaxLifetime is the longest lifetime that Add accepts. An address with a longer lifetime must
-// therefore have been configured by another program.
+// MaxLifetime is the longest lifetime that Add accepts. If an interface has an address with a
+// longer lifetime, another program must have configured it.
 const MaxLifetime = time.Minute
 
 // ErrNoNetwork means that an address belongs to none of this machine's networks.

@@ -34,8 +34,9 @@ func (a Address) Announce() error {
 	return a.send(fd, a.neighborMessage(neighborAdvertisement, overrideFlag, targetLinkOption), netip.IPv6LinkLocalAllNodes())
 }
 
-// Probe returns the hardware address of another machine that has the address, or nil if none
-// responds. It does not change what other machines have cached for the address.
+// Probe returns the MAC address of another machine that has the IP address, or nil if none
+// responds. It does not change the entries for that IP address in other machines' ARP or neighbor
+// caches.
 func (a Address) Probe() (net.HardwareAddr, error) {
 	fd, err := a.open()
 	if err != nil {
@@ -81,9 +82,9 @@ func (a Address) awaitOwner(fd int) (net.HardwareAddr, error) {
 	}
 }
 
-// isLocal reports whether a hardware address is one of this machine's. A probe must ignore such
-// responses: if a machine has two interfaces in one network, each responds to the requests of the
-// other.
+// isLocal reports whether a MAC address is one of this machine's. Probe must ignore responses from
+// this machine itself: if a machine has two interfaces in one network, each responds to the
+// requests of the other.
 func isLocal(mac net.HardwareAddr) bool {
 	list, _ := net.Interfaces() // after an error, the address counts as another machine's
 	return slices.ContainsFunc(list, func(i net.Interface) bool { return bytes.Equal(i.HardwareAddr, mac) })
@@ -139,8 +140,8 @@ const (
 	arpSize   = 28
 )
 
-// arpRequest returns a request for the address. The sender is 0.0.0.0 in a probe, and the address
-// itself in an announcement (RFC 5227).
+// arpRequest returns an ARP request for the IP address a.ip. The sender is 0.0.0.0 in a probe, and
+// a.ip in an announcement (RFC 5227).
 func (a Address) arpRequest(sender netip.Addr) []byte {
 	return slices.Concat([]byte(arpHeader), []byte{0, 1}, a.mac[:], sender.AsSlice(), make([]byte, 6), a.ip.AsSlice())
 }
