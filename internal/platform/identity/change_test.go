@@ -8,8 +8,9 @@ import (
 	"testing"
 )
 
-// An online rotation of the cluster secret has three steps. Nodes that are one step apart accept
-// each other. After the last step, the old secret is no longer accepted.
+// An online rotation of the cluster secret has three steps: a node also accepts the new secret,
+// then authenticates with the new secret, and finally drops the old one. Nodes that are one step
+// apart must accept each other.
 func TestNodesOneRotationStepApartAcceptEachOther(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, first, second string) *Secret {

@@ -76,8 +76,8 @@ type Credentials struct {
 	key  *Key             // the node key that cert uses; nil if cert uses an ephemeral key
 }
 
-// authorities holds the CAs of the primary secret and, during a rotation, of the second secret. It
-// is immutable.
+// authorities holds the CA that is derived from the cluster secret. While that secret is being
+// rotated, a node has two secrets, and authorities holds the CAs of both. It is immutable.
 type authorities struct {
 	of     *secretState
 	first  *authority
@@ -172,9 +172,10 @@ func (c *Credentials) certificate() (*tls.Certificate, error) {
 	return cert, nil
 }
 
-// CertificateFor returns a client certificate that the requesting server accepts, if possible. It
-// is meant for programs that connect on behalf of a node. During a secret rotation, the server may
-// trust only the CA of the second secret. CertificateFor then issues a certificate from that CA.
+// CertificateFor returns a client certificate that the requesting TLS server accepts, if possible.
+// It is meant for programs that connect on behalf of a node. While the cluster secret is being
+// rotated, this node has two secrets, and the server may trust only the second one (see
+// Secret.Second). CertificateFor then issues a certificate from the CA of that secret.
 func (c *Credentials) CertificateFor(info *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	cert, err := c.certificate()
 	if err != nil || info.SupportsCertificate(cert) == nil {
@@ -190,9 +191,9 @@ func (c *Credentials) CertificateFor(info *tls.CertificateRequestInfo) (*tls.Cer
 }
 
 // fresh reports whether a certificate can be used without renewal. A certificate needs renewal in
-// the last third of its lifetime. It also needs renewal if it is not yet valid, because peers would
-// reject it. A certificate becomes "not yet valid" if the clock is set back by more than the
-// backdate margin.
+// the last third of its lifetime. It also needs renewal if its NotBefore time is in the future,
+// because peers would reject it. That happens if the clock is set back by more than a day (the
+// constant backdate).
 func fresh(leaf *x509.Certificate, now time.Time) bool {
 	life := leaf.NotAfter.Sub(leaf.NotBefore) - backdate
 	return !now.Before(leaf.NotBefore) && now.Before(leaf.NotAfter.Add(-life/3))

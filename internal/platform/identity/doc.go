@@ -7,9 +7,9 @@
 // certificate for any node. Each node therefore also has its own private key, by which package
 // membership distinguishes a current member from a removed member.
 //
-// An external authority could replace the derived authority, because users of this package request
-// only configurations and a peer's node ID, never the secret. The package stores no user accounts
-// and opens no connections.
+// An external certificate authority could replace the derived one, because callers ask this package
+// only for TLS configurations and a peer's node ID, never for the secret. The package stores no
+// user accounts and opens no connections.
 //
 // Invariants: the certificate authority's key is never stored, nor returned by Derive; a node needs
 // no other node to get a certificate, however long it was offline; a node's key never changes.

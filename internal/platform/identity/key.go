@@ -86,8 +86,8 @@ func KeyIn(dir string) func() *Key {
 	}
 }
 
-// Derive returns a key for the purpose named by label, like Secret.Derive. No other node can
-// compute it.
+// Derive derives a key for the purpose named by label from this node's private key. No other node
+// can compute the result.
 func (k *Key) Derive(label string) []byte { return k.own.Derive(label) }
 
 // PublicKey is the encoded public part of a Key. The empty string means no key.
@@ -120,8 +120,8 @@ func (p PublicKey) Valid() bool {
 	return err == nil
 }
 
-// Shared returns a key for the purpose named by label. Only this node and the owner of the given
-// public key can compute that key (X25519).
+// Shared derives a symmetric key for the purpose named by label, using an X25519 key exchange. Only
+// this node and the owner of the given public key can compute the result.
 func (k *Key) Shared(with PublicKey, label string) ([]byte, error) {
 	at := string(with) + " " + label
 	if b, ok := k.shared.Load(at); ok {

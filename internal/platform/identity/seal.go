@@ -27,8 +27,9 @@ func (s *Secret) Open(label string, sealed []byte) ([]byte, error) {
 	return plain, err
 }
 
-// Outdated reports whether data was sealed with a secret other than the primary secret. That data
-// becomes unreadable when a rotation ends and removes the second secret.
+// Outdated reports whether the primary secret cannot decrypt the given output of Seal. During a
+// rotation, that applies to data that was encrypted with the second secret. The data becomes
+// unreadable when the rotation ends and removes the second secret.
 func (s *Secret) Outdated(label string, sealed []byte) bool {
 	_, err := s.open(label, sealed)
 	return err != nil
