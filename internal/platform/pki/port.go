@@ -20,16 +20,16 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
-// innerName is the server name in the certificates that members and their servers present to each
-// other. It is never resolved.
+// innerName is the TLS server name for the connections on which a member forwards a client, either
+// to another member or to the local mysqld. It is never resolved in DNS.
 const innerName = "client-port.phxsql.internal"
 
 // noClientCertURI marks a placeholder certificate. A member presents this placeholder on behalf of
 // a client that has no certificate.
 var noClientCertURI = &url.URL{Scheme: "phxsql", Host: "client-port", Path: "/no-client-certificate"}
 
-// Source holds what the CAs are derived from: one cluster secret's key derivation function, and the
-// cluster's name. See the fields of the same names in Options.
+// Source holds the inputs from which the CAs are derived. Derive derives a key from one cluster
+// secret, and Cluster is the cluster's name, which appears in the CAs' names.
 type Source struct {
 	Derive  func(label string) []byte
 	Cluster string
@@ -357,9 +357,9 @@ func (p *Ports) ToMember(client *x509.Certificate) (*tls.Config, error) {
 	return cfg, nil
 }
 
-// issueProxyCert issues a certificate with the same subject and issuer as the client's certificate.
-// A member presents the new certificate on behalf of that client. To reproduce the issuer, it first
-// creates an intermediate CA with the issuer's name.
+// issueProxyCert issues a certificate that a member presents on behalf of a client. It has the same
+// subject and issuer as the client's certificate, so that REQUIRE SUBJECT and REQUIRE ISSUER work.
+// To reproduce the issuer, issueProxyCert first creates an intermediate CA with the issuer's name.
 func (a *authority) issueProxyCert(client *x509.Certificate, now time.Time) (*tls.Certificate, error) {
 	issuer, err := a.issue(&x509.Certificate{RawSubject: client.RawIssuer, IsCA: true, KeyUsage: x509.KeyUsageCertSign}, nil, now)
 	if err != nil {
