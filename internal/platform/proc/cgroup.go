@@ -11,10 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cgroupDirs returns the directories below /sys/fs/cgroup that can hold a controller's files for
-// this process. The parameter membership is the content of /proc/self/cgroup. The list begins with
-// the process's own cgroup, and continues with its ancestors. It always ends with the root, which
-// in a container is the container's own cgroup. It can include directories that do not exist.
+// cgroupDirs returns the directories below /sys/fs/cgroup that can hold this process's files for a
+// cgroup controller, such as "memory". The parameter membership is the content of
+// /proc/self/cgroup. The list begins with the process's own cgroup, and continues with its
+// ancestors. It always ends with the root, which in a container is the container's own cgroup. It
+// can include directories that do not exist.
 func cgroupDirs(membership, controller string) (dirs []string) {
 	root, own := ".", "/" // cgroup v2
 	for line := range strings.Lines(membership) {

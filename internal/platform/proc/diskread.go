@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// DiskRead returns how many bytes a process has read from storage. Unlike IO, it does not count reads
-// from the page cache.
+// DiskRead returns how many bytes a process has read from storage (read_bytes in /proc/PID/io).
+// Reads from the page cache do not count.
 func DiskRead(pid int) (uint64, error) {
 	read, _, err := diskIO(pid)
 	return read, err

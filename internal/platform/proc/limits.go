@@ -18,8 +18,9 @@ var cpus = min(runtime.GOMAXPROCS(0), runtime.NumCPU())
 // CPUs returns how many processors this process and its children can keep busy.
 func CPUs() int { return cpus }
 
-// MemoryLimit returns the memory limit of the container in bytes, or 0 if there is none. Unlike
-// CurrentLimits, it ignores the limits of nested cgroups, such as that of a systemd service.
+// MemoryLimit returns the memory limit of the container in bytes, or 0 if there is none. It reads
+// only the root cgroup, so it misses a limit on a systemd service. CurrentLimits includes that
+// limit.
 func MemoryLimit() int64 { return memoryLimit(os.DirFS("/sys/fs/cgroup")) }
 
 // Memory returns how many bytes of memory this process and its children can use, or 0 if that is

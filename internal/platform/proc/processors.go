@@ -1,10 +1,10 @@
 // Package proc reads process statistics from /proc and limits the CPU overhead of the Go runtime.
 //
-// AdaptGOMAXPROCS saves CPU time by lowering GOMAXPROCS to 1 while the load is low. With an idle
-// processor, the Go runtime wakes a thread for each goroutine that becomes runnable. These wakeups
-// take an eighth of the CPU time of a lightly loaded agent. They gain nothing, because the steps of
-// a commit are sequential. Changing GOMAXPROCS briefly stops all goroutines, so AdaptGOMAXPROCS
-// changes it infrequently.
+// AdaptGOMAXPROCS saves CPU time by lowering GOMAXPROCS to 1 while the load is low. With a higher
+// GOMAXPROCS, the Go runtime wakes an idle thread for each goroutine that becomes runnable. These
+// wakeups take an eighth of the CPU time of a lightly loaded agent. They gain nothing, because the
+// steps of a commit are sequential. Changing GOMAXPROCS briefly stops all goroutines, so
+// AdaptGOMAXPROCS changes it infrequently.
 package proc
 
 import (

@@ -19,10 +19,10 @@ const (
 // agentSlack. It does nothing if the slack is already that large.
 //
 // The purpose is to save CPU time. While a goroutine runs, the runtime's sysmon thread checks every
-// 20 µs whether a system call is holding a processor. These checks take a sixth of the CPU time of
-// an agent with few commits, and a larger timer slack makes them much rarer. The agent does not
-// need frequent checks, because its only long system calls are log syncs, which release their
-// processor explicitly (see package vfs).
+// 20 µs whether a blocked system call is occupying one of the Go scheduler's processors (a P).
+// These checks take a sixth of the CPU time of an agent with few commits, and a larger timer slack
+// makes them much rarer. The agent does not need frequent checks, because its only long system
+// calls are syncs of the replicated log, which release their P explicitly (see package vfs).
 //
 // Re-executing is the only way to change sysmon's slack: sysmon starts before any program code
 // runs, and a thread can change only its own slack.
