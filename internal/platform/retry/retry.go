@@ -35,9 +35,9 @@ func Until(ctx context.Context, interval time.Duration, done func() bool) error 
 	return nil
 }
 
-// Within is like Until, but also stops when the condition returns an error, or when the time limit
-// has passed. It reports whether the condition became true. Reaching the limit is not an error, and
-// does not interrupt a running call.
+// Within calls done at the given interval until done returns true or an error, the time limit
+// passes, or ctx ends. It reports whether done returned true. Reaching the limit is not an error,
+// and does not interrupt a running call.
 func Within(ctx context.Context, limit, interval time.Duration, done func() (bool, error)) (bool, error) {
 	for end := time.Now().Add(limit); ; {
 		if ok, err := done(); ok || err != nil || !time.Now().Before(end) {

@@ -28,8 +28,9 @@ func Every(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
 	}
 }
 
-// Ticker ticks at period boundaries like Every, for select loops that also wait for other events.
-// Call Again after each receive from C.
+// Ticker ticks at the wall-clock times that are multiples of its period. It is for select loops
+// that also wait on other channels; other loops can use Every. Call Again after each receive from
+// C.
 //
 // A time.Ticker would keep its initial offset, so several tickers with the same period would each
 // wake the process at a slightly different time.
@@ -45,9 +46,9 @@ func NewTicker(period time.Duration) Ticker { return Ticker{time.NewTimer(UntilT
 // Again schedules a tick at the next period boundary.
 func (t Ticker) Again() { t.Reset(UntilTick(t.period)) }
 
-// early prevents two ticks for the same period boundary: UntilTick skips a boundary that is at most
-// period/early away. This is needed because the monotonic clock and the wall clock drift apart, so
-// a timer can fire slightly before its boundary.
+// early defines how early a timer may fire: by up to period/early. Timers can fire slightly before
+// a multiple of their period, because the monotonic clock and the wall clock drift apart. UntilTick
+// skips a multiple that is this close, so that it does not cause a second tick.
 const early = 16
 
 // UntilTick returns the time until the next period boundary. Boundaries are at multiples of the period,
