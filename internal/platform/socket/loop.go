@@ -15,14 +15,15 @@ import (
 
 // Loop is an event loop that reads many connections in one goroutine. See Watched.ServeReads.
 //
-// A goroutine per connection would be slower for two reasons. Its stack has often been evicted from
-// the CPU cache by the time it runs, and it makes one unsuccessful read before each wait. The loop
-// has its own epoll descriptor, which Go's poller watches like a connection. Unlike Go's poller,
-// the loop reports whether a peer has closed its stream. A reader can therefore stop after a short
-// read, without another read to check for EOF.
+// A goroutine per connection would be slower for two reasons. That goroutine's stack has often been
+// evicted from the CPU cache by the time it runs, and it makes one read that fails with EAGAIN
+// before each wait. The loop has its own epoll descriptor, which Go's poller watches like a
+// connection. Unlike Go's poller, the loop reports whether a peer has closed its stream
+// (EPOLLRDHUP). A reader can therefore stop after a short read, without another read to check for
+// EOF.
 //
-// If a read callback has to block, another goroutine takes over as the loop's worker; see
-// Watched.HandOff.
+// The goroutine that runs the loop is called the worker. If a read callback has to block, a new
+// goroutine takes over as the worker; see Watched.HandOff.
 type Loop struct {
 	mu       sync.Mutex
 	ep       int        // the epoll file descriptor; -1 when the loop is closed

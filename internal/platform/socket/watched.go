@@ -86,9 +86,10 @@ func (l *Loop) add(w *Watched) error {
 	return nil
 }
 
-// Pair declares that data read from either connection is written to the other connection. The read
-// callback of one connection can then block in a write to the other. In that case, another
-// goroutine takes over the event loop, so that the loop does not stall.
+// Pair declares that data read from either connection is written to the other, as in a proxy. The
+// read callback of a can then block in a write to b, or the reverse. When a write to a paired
+// connection has to wait, another goroutine takes over the event loop, so that the loop does not
+// stall.
 func Pair(a, b net.Conn) {
 	x, y := watched(a), watched(b)
 	if x != nil && y != nil {
@@ -272,9 +273,9 @@ func (w *Watched) poll(d *direction, try func(fd uintptr) bool) error {
 	}
 }
 
-// awaitWritable hands the event loop to another goroutine, and subscribes to EPOLLOUT. That event
-// is normally disabled, because it would wake the loop whenever the peer (for example mysqld) reads
-// from the socket.
+// awaitWritable prepares for a write that has to wait: it hands the event loop to another
+// goroutine, and subscribes to EPOLLOUT. EPOLLOUT is normally disabled, because it would wake the
+// loop whenever the peer (for example mysqld) reads from the socket.
 func (w *Watched) awaitWritable() {
 	w.HandOff()
 	if m := w.paired.Load(); m != nil {
