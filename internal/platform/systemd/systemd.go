@@ -50,9 +50,9 @@ const (
 	startExtension = 90 * time.Second
 )
 
-// ExtendStart keeps extending systemd's start timeout while the node is reading its log, until ctx
-// ends. If the node stops making progress, its start still times out. The first callback returns
-// the number of bytes that the process has read so far.
+// ExtendStart keeps extending systemd's start timeout while the node is reading its replicated log,
+// until ctx ends. If the node stops making progress, its start still times out. The callback read
+// returns the number of bytes that the process has read so far.
 func ExtendStart(ctx context.Context, read func() uint64, notify func(state string)) {
 	for before := read(); retry.Sleep(ctx, startPoll) == nil; {
 		if now := read(); now >= before+startProgress {
