@@ -1,4 +1,5 @@
-// Package telemetry sets up a node's log, the ring buffer of its latest events, and its metrics.
+// Package telemetry sets up a node's diagnostic log, a ring buffer of the latest log records, and
+// the node's metrics.
 //
 // Unlike the node's status (see package api), logs and metrics never affect the cluster's
 // decisions.
