@@ -52,8 +52,9 @@ func local(tz, etc, zones string) (string, bool) {
 	return search(zones, data)
 }
 
-// InTables reports whether MySQL's time zone tables will contain this name once they are filled
-// from Load. Names in those tables are case-insensitive. If Load fails, InTables reports true.
+// InTables reports whether mysql.time_zone_name will contain the given name, once the time zone
+// tables are filled with the zones that Load returns. Names in that table are case-insensitive. If
+// Load fails, InTables reports true.
 func InTables(name string) bool {
 	if Known(name) {
 		return true

@@ -19,8 +19,9 @@ const fileHorizon = 3002
 // posixRule matches the beginning of a TZ value that needs no zone file, such as CET-1CEST.
 var posixRule = regexp.MustCompile(`^(<[^>]+>|[A-Za-z]{3,})[+-]?\d`)
 
-// Available reports whether Supply can make a child process use the time zone. If the zone is not
-// available, the child's C library would silently use UTC instead.
+// Available reports whether a child process can use the time zone, if necessary with a zone file
+// that Supply generates. For a zone that is not available, the child's C library would silently use
+// UTC.
 func Available(name string) bool {
 	return onMachine(name) || Known(name) || posixRule.MatchString(name)
 }

@@ -212,9 +212,9 @@ func convert(loc *time.Location, year, limit int) Zone {
 		if end.IsZero() || end.Year() >= year || len(z.Transitions) == limit {
 			return z
 		}
-		// Make sure that the loop advances. time.Time.ZoneBounds also ends a period at the end of
-		// some years. On the last day of a leap year, it can return a period that has already
-		// ended. Skip one day in that case.
+		// Make sure that the loop advances. ZoneBounds can report the end of a year as the end of a
+		// period, even without a transition. On the last day of a leap year, that end time may not
+		// be after t. Skip one day in that case.
 		if !end.After(t) {
 			end = t.Add(24 * time.Hour)
 		}
