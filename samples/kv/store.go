@@ -132,8 +132,9 @@ func (s *store) Snapshot() (paxos.Instance, []byte, error) {
 	return s.saved, []byte(s.url), nil
 }
 
-// Restore implements node.Snapshotter by fetching another node's snapshot file. Restore fails if
-// the other node has meanwhile replaced that file with a newer snapshot.
+// Restore implements node.Snapshotter by fetching another node's snapshot file from the URL in
+// reference. Restore fails if the other node has meanwhile replaced that file with a newer
+// snapshot.
 func (s *store) Restore(ctx context.Context, through paxos.Instance, reference []byte) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, string(reference), nil)
 	if err != nil {
