@@ -91,9 +91,9 @@ func (a Anchor) digest(sum func(paxos.Instance) (entrySum, bool)) (string, bool)
 	return hex.EncodeToString(h.Sum(nil)[:digestSize]), true
 }
 
-// A link is the anchor of the instance just before a log object's first entry. It is stored in the
-// object as a zstd skippable frame (RFC 8878, section 3.1.2), which earlier releases ignore. All
-// integers are little-endian.
+// A link ties a log object to the entries before it: it is the Anchor (history fingerprint) of the
+// log just before the object's first entry. The link is stored in the object as a zstd skippable
+// frame (RFC 8878, section 3.1.2), which earlier releases ignore. All integers are little-endian.
 //
 //	+-----------+---------------+-----------+----------+-----------+-------------------+
 //	| magic u32 | size u32 = 36 | first u64 | last u64 | digest 16 | CRC-32 of the rest |

@@ -26,8 +26,9 @@ const (
 	currentName    = "current"
 )
 
-// Archive holds the objects of one timeline of a cluster in a store. The Cluster field is the
-// archive's name; see Timeline.Name.
+// Archive gives access to the full backups and the archived log of one Timeline (one history of a
+// cluster). The Cluster field names the archive's folder in the store: the cluster ID, with a
+// suffix such as ".2" for timelines after the first.
 type Archive struct {
 	store    Store
 	Cluster  string
@@ -110,8 +111,8 @@ func (a *Archive) Spans(ctx context.Context, from paxos.Instance) ([]Span, error
 	return spans, nil
 }
 
-// PutLog writes consecutive entries as one log object. Unlike PutLogAfter, it does not record the
-// fingerprint of the preceding log history in the object.
+// PutLog writes consecutive log entries as one object. It stores no fingerprint of the preceding
+// entries, so a restore cannot verify that the object continues them; PutLogAfter stores one.
 func (a *Archive) PutLog(ctx context.Context, entries []paxos.Entry, newest time.Time, to Recipients) (Span, error) {
 	return a.PutLogAfter(ctx, Anchor{}, entries, newest, to)
 }

@@ -46,9 +46,9 @@ type checker struct {
 	progress    func(done, total int64)
 	done, total int64
 	failed      map[string]error // by path
-	// wrongKey is the error from an object that could not be decrypted. The cause is either a wrong
-	// key or a damaged encryption header. The field opened tells the two apart: it is true if the
-	// same keys have decrypted another object, in which case the header is damaged.
+	// wrongKey is the error from an object that could not be decrypted. If the secret keys have
+	// decrypted some other object (opened is true), this object's encryption header is damaged.
+	// Otherwise the keys are wrong.
 	wrongKey error
 	opened   bool
 }
@@ -85,7 +85,8 @@ func (a *Archive) checkCopy(ctx context.Context, c FullBackup, keys Keys) error 
 	return errors.Join(err, r.Close())
 }
 
-// SaveDamage updates the archive's damage markers to match the result of Check. It writes nothing
+// SaveDamage records the result of Check in the archive, so that later listings know it. It stores
+// an empty marker object for each damaged object, and deletes obsolete markers. It writes nothing
 // to an intact archive.
 func (v *Inventory) SaveDamage(ctx context.Context) error {
 	for _, defect := range v.Defects() {

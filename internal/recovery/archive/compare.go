@@ -102,12 +102,13 @@ func compareAnchor(log journal.Log, a Anchor) (Comparison, error) {
 	return Comparison{Prefix, a.Last}, nil
 }
 
-// compareTimes compares the commit times in the spans' names with the commit times in the log. It
-// checks the spans that end after the given instance, newest first, until a comparison is
-// conclusive.
+// compareTimes tests whether archived log objects (spans) match a member's log. It compares the
+// commit time in each object's name with the latest commit time of the same instances in the
+// member's log. It checks the objects that end after the given instance, newest first, until a
+// comparison is conclusive.
 //
-// A comparison can be inconclusive, because the time in a span's name is only an upper bound. That
-// time can come from an earlier span, if the earlier span has a later commit time.
+// A comparison can be inconclusive, because a name holds the latest commit time so far, and that
+// commit may be in an earlier object.
 func compareTimes(log journal.Log, spans []Span, after paxos.Instance) (Comparison, error) {
 	first, chosen := log.First(), log.Chosen()
 	for n, s := range slices.Backward(spans) {

@@ -55,7 +55,7 @@ func branches(t *rapid.T) (common int, a, b memberLog, skew time.Duration) {
 }
 
 // upload archives a log, starting at the given instance. If the last argument is false, upload
-// omits the anchors, as earlier releases did.
+// omits the history fingerprints (see Anchor), as earlier releases did.
 func upload(t *rapid.T, a *Archive, log memberLog, next paxos.Instance, anchors bool) {
 	var current Progress
 	for ; next <= log.Chosen(); next = current.End + 1 {

@@ -20,8 +20,8 @@ import (
 // FullBackup describes a full backup of a server's data. All fields except Completed are encoded in
 // the object name.
 type FullBackup struct {
-	// Through is an instance at or after the last transaction in the backup. Next is the first
-	// instance to replay after the backup is restored.
+	// Through and Next are positions in the replicated log. The backup contains no transaction
+	// after Through. After the backup is restored, the replay of the log starts at Next.
 	Through, Next paxos.Instance
 	// Newest is an upper bound on the commit times of the transactions in the backup. Together with
 	// the log, the backup can restore any point in time from Newest onward.
@@ -61,8 +61,8 @@ type Manifest struct {
 	Executed string `json:"executed"`
 	Engine   string `json:"engine"` // server version
 	Parts    int    `json:"parts"`
-	// Repaired tells which row repairs (see Repair) the backup's data includes: those that were
-	// started at or before this log instance.
+	// Repaired is a log instance. The backup's data includes every row repair (see Repair) that a
+	// consistency check started at or before that instance.
 	Repaired paxos.Instance `json:"repaired,omitempty"`
 	// Anchor is the fingerprint of the log at FullBackup.Through. It identifies the history that
 	// the backup belongs to. Earlier releases omit it.
@@ -79,9 +79,9 @@ func partName(copyName string, n int) string {
 	return fmt.Sprintf("%s/%s.%08d", dataFolder, copyName, n)
 }
 
-// PutFullBackup writes a full backup. It seals (compresses and encrypts) the stream that the
-// callback writes, and uploads the sealed stream. It then uploads the manifest, which makes the
-// backup valid. PutFullBackup itself sets c.ID, to a random value, and m.Parts. On failure, it
+// PutFullBackup writes a full backup. It compresses, encrypts and uploads the stream that the
+// callback writes. It then uploads the manifest, which makes the backup valid. The caller need not
+// set c.ID or m.Parts: the ID is generated, and the parts are counted. On failure, PutFullBackup
 // tries to delete the uploaded objects.
 func (a *Archive) PutFullBackup(ctx context.Context, c FullBackup, m Manifest, to Recipients, data func(io.Writer) error) (_ FullBackup, err error) {
 	c.ID = rand.Text()[:8]

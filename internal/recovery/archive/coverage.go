@@ -116,8 +116,9 @@ func endsBefore(end time.Time, m RecoveryTarget) error {
 }
 
 // Candidates returns the full backups that can restore a point in time, newest first. If there are
-// none, it returns an error that explains why. It cannot check a point that is given as a GTID
-// (RecoveryTarget.Before), because locating the GTID requires reading the manifests and the log.
+// none, it returns an error that explains why. If the point in time is a GTID
+// (RecoveryTarget.Before), the result may include backups that already contain that transaction,
+// because Candidates reads neither the manifests nor the log.
 func (v *Inventory) Candidates(m RecoveryTarget) ([]Coverage, error) {
 	if len(v.FullBackups) == 0 {
 		return nil, ErrNoBackup
@@ -154,8 +155,8 @@ func (v *Inventory) CheckLatest() error {
 // Range is an interval in which every point in time can be restored.
 type Range struct{ From, To time.Time }
 
-// Ranges returns the intervals that can be restored, oldest first. It omits long-term backups; see
-// LongTerm.
+// Ranges returns the intervals that can be restored, oldest first. It omits the daily, weekly and
+// monthly backups that have outlived the log after them; LongTerm lists those.
 func (v *Inventory) Ranges() []Range {
 	all := slices.DeleteFunc(v.Coverage(), func(c Coverage) bool { return c.To.IsZero() || v.longTerm[c.ID] })
 	slices.SortFunc(all, func(a, b Coverage) int { return a.Newest.Compare(b.Newest) })

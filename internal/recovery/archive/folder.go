@@ -31,8 +31,8 @@ const (
 	tempFileMaxAge = 24 * time.Hour
 )
 
-// check verifies that the root directory exists. It never creates the directory: if the file system
-// is not mounted, the directory would end up on the underlying disk.
+// check verifies that the root directory exists. It never creates the root directory: if the
+// network file system is not mounted, backups would then be written to the local disk.
 func (f folder) check() error {
 	st, err := os.Stat(f.root)
 	if err == nil && !st.IsDir() {

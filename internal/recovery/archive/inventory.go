@@ -14,8 +14,8 @@ import (
 // Status reports, listings, checks, expiry and restores all use the Inventory to decide what is
 // restorable.
 //
-// It is built from object names and sizes, and needs no decryption key. Damage inside an object is
-// known only after a reader has found it; see MarkDamaged.
+// An Inventory is built from object names and sizes, and needs no decryption key. It therefore
+// knows of corruption inside an object only if an earlier reader has reported it with MarkDamaged.
 type Inventory struct {
 	FullBackups []FullBackup // full backups that have a manifest, oldest first
 	Progress    Progress
@@ -44,9 +44,10 @@ func (a *Archive) Inventory(ctx context.Context) (*Inventory, error) {
 	return v, err
 }
 
-// list builds the inventory. A concurrent upload must not look like a backup with missing objects.
-// Writers store the log first, then a backup's data, and then its manifest. This method lists the
-// folders in the opposite order, so it finds everything that a listed manifest depends on.
+// list builds the inventory by listing the archive's folders. The order keeps a concurrent upload
+// from looking like a backup with missing objects. Writers store the log first, then a backup's
+// data, and then its manifest. list reads the folders in the opposite order, so it finds everything
+// that a listed manifest depends on.
 func (a *Archive) list(ctx context.Context) (*Inventory, error) {
 	v := &Inventory{archive: a, parts: map[string][]Object{}, damaged: map[string]error{}, longTerm: map[string]bool{}}
 	if v.Progress, v.currentErr = a.current(ctx); v.currentErr != nil && !IsLost(v.currentErr) {
@@ -122,8 +123,8 @@ func (v *Inventory) addLog(o Object) {
 // it was marked as damaged.
 func (v *Inventory) IgnoreDamageMarkers() { clear(v.damaged) }
 
-// IgnoreRepairs makes the inventory disregard row repairs (see Repair). A restore is then allowed
-// even if the restored rows may differ from the master's rows.
+// IgnoreRepairs allows a restore that lacks the row repairs which a consistency check has made
+// outside the log (see Repair). The restored rows may then differ from the master's rows.
 func (v *Inventory) IgnoreRepairs() { v.repairs = nil }
 
 // Spans returns the log objects that are not known to be damaged.
@@ -198,8 +199,9 @@ func (v *Inventory) gaps(spans []Span, next paxos.Instance) []*GapError {
 	return gaps
 }
 
-// FirstNeeded returns the lowest log instance that a full backup needs. It ignores long-term backups.
-// The archived log must have no gap from that instance onward.
+// FirstNeeded returns the log instance from which the archived log must have no gap: the earliest
+// instance at which the replay after a full backup starts. Long-term backups do not count, because
+// they are kept without the later log.
 func (v *Inventory) FirstNeeded() paxos.Instance {
 	needed := v.end() + 1
 	for _, c := range v.FullBackups {
@@ -241,10 +243,10 @@ func (v *Inventory) Defects() []error {
 	return defects
 }
 
-// lostManifest reports whether the manifest of a backup has been lost, given that the backup's
-// completion marker exists. Earlier releases leave the marker behind when they delete
-// an expired backup. A backup therefore counts as expired rather than lost if its data is gone too,
-// and the oldest remaining backup is at least as new.
+// lostManifest reports whether the manifest of a completed backup is missing although the backup
+// has not expired. The completion marker alone does not prove this, because earlier releases leave
+// that marker behind when they delete an expired backup. A backup counts as expired if its data is
+// gone too, and no remaining backup is older.
 func (v *Inventory) lostManifest(backup FullBackup) bool {
 	if slices.ContainsFunc(v.FullBackups, func(c FullBackup) bool { return c.ID == backup.ID }) {
 		return false

@@ -9,8 +9,8 @@ import (
 	"filippo.io/age"
 )
 
-// ErrKeyNotCached means that the KeyCache has no key for an object, for example because another
-// process wrote it.
+// ErrKeyNotCached means that the KeyCache lacks the encryption key of an object, for example
+// because another process wrote the object.
 var ErrKeyNotCached = errors.New("it can be decrypted only with the secret key, or by the process that wrote it")
 
 // maxCachedKeys limits the size of a KeyCache. Objects written while the cache is full cannot be
@@ -63,8 +63,8 @@ func (m *KeyCache) Clear() {
 	clear(m.keys)
 }
 
-// removeBefore drops all keys except the keys of the given full backup and of the log objects after
-// it.
+// removeBefore drops all cached encryption keys, except those of the given full backup and of the
+// log objects that follow that backup.
 func (m *KeyCache) removeBefore(c FullBackup) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -78,8 +78,8 @@ func (m *KeyCache) removeBefore(c FullBackup) {
 	}
 }
 
-// SetKeyCache replaces the archive's own key cache with m. The keys of the objects that the archive
-// writes are then recorded in m.
+// SetKeyCache makes the archive record the encryption key of each object that it writes in m,
+// instead of in a private cache.
 func (a *Archive) SetKeyCache(m *KeyCache) { a.keyCache = m }
 
 // HasCopy reports whether the key of a full backup's data is cached.
@@ -94,8 +94,8 @@ func (m *KeyCache) HasLog(s Span) bool {
 	return known
 }
 
-// cachingRecipients wraps the recipients so that sealing the named object also caches the object's
-// key.
+// cachingRecipients returns the public keys with which to encrypt the named object. They are
+// wrapped so that the encryption also stores the object's random file key in the KeyCache.
 func (a *Archive) cachingRecipients(name string, to Recipients) Recipients {
 	if len(to.list) == 0 {
 		a.keyCache.put(name, nil)

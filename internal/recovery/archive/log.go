@@ -20,8 +20,9 @@ import (
 // a large transaction, the object is fetched again.
 const maxCachedSpans = 4
 
-// Log is the chosen log up to a point in time, read from an archive. Entries become visible as
-// Advance reads them. Log implements journal.Log and is safe for concurrent use.
+// Log presents the archived part of the replicated log, up to the point in time that is being
+// restored. It starts out empty: Read returns an entry only after Advance has reached that entry.
+// Log implements journal.Log and is safe for concurrent use.
 type Log struct {
 	archive *Archive
 	keys    Keys
@@ -126,9 +127,9 @@ func (l *Log) read(ctx context.Context, i paxos.Instance) (paxos.Entry, error) {
 	return entries[i-s.First], nil
 }
 
-// fetch reads the log object that holds instance i. If that object has been merged into a larger
-// object or cannot be opened, fetch tries other objects that hold the instance. Switching to
-// another object never changes where the Log ends.
+// fetch reads the log object that holds instance i. That object may be unreadable, or may have been
+// deleted after a merge into a larger object. fetch then lists the archive again and tries other
+// objects that hold the instance, provided that they still cover the log up to l.end.
 func (l *Log) fetch(ctx context.Context, i paxos.Instance) (Span, []paxos.Entry, error) {
 	for {
 		n, _ := slices.BinarySearchFunc(l.spans, i, func(s Span, i paxos.Instance) int { return cmp.Compare(s.Last, i) })
@@ -180,8 +181,8 @@ func (l *Log) Advance(ctx context.Context) (end paxos.Instance, err error) {
 	return l.end, l.checkEnd()
 }
 
-// lookahead returns the view of the log that Advance uses. It includes entries that are not yet
-// visible to other readers.
+// lookahead returns a view of the log in which Read is not limited to the entries that Advance has
+// already checked. Advance uses this view to read the next entry.
 func (l *Log) lookahead() journal.Log { return lookaheadLog{l} }
 
 type lookaheadLog struct{ *Log }
@@ -195,8 +196,8 @@ func (l *Log) publish(i paxos.Instance, last *paxos.Entry, newest time.Time) {
 	l.changed.Send()
 }
 
-// cut ends the log within the entry at instance i. The second argument says how many of the entry's
-// transactions precede the requested point in time, and are therefore kept.
+// cut ends the log at a point in time that falls within instance i. It keeps the given number of
+// that entry's transactions, drops the rest, and returns the last instance to apply.
 func (l *Log) cut(i paxos.Instance, keep int, newest time.Time) (paxos.Instance, error) {
 	if keep == 0 {
 		return i - 1, nil

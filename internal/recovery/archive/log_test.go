@@ -136,8 +136,8 @@ func (s *script) write(t *rapid.T, a *Archive, to Recipients) {
 	}
 }
 
-// executed reads an archived log to its end through a journal, as the replication source of a
-// follower does, and returns the resulting GTID set.
+// executed returns the GTID set that a restore from the archive would produce. It reads the
+// archived log through a journal.Journal, as the replication source of a follower does.
 func executed(ctx context.Context, a *Archive, base journal.Base, m RecoveryTarget, keys Keys) (*gtid.Set, error) {
 	v, err := a.Inventory(ctx)
 	if err != nil {

@@ -46,9 +46,9 @@ func (r Retention) longTerm(all []Coverage) map[string]bool {
 	return ids
 }
 
-// longTermPath returns the path of the marker for a long-term backup: a backup that is kept after
-// the log that follows it has expired. The marker keeps the missing log from being reported as a
-// defect.
+// longTermPath returns the path of the empty object that marks a backup as long-term. A long-term
+// backup is kept after the log that follows it has expired. Without the marker, that expired log
+// would be reported as a gap.
 func longTermPath(id string) string { return copiesFolder + "/" + longTermPrefix + id }
 
 // LongTerm returns the usable full backups that are kept without the later log, oldest first. Each

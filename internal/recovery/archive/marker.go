@@ -21,8 +21,9 @@ const (
 	damagedPrefix  = ".damaged-"
 )
 
-// completionMarker records the completion of a full backup. It lets an Inventory detect a
-// lost manifest or lost data without decrypting anything.
+// completionMarker is an empty object that is written after a full backup is complete. Its name
+// identifies the backup and includes the total size of the data. A listing therefore reveals a lost
+// manifest or lost data, and no decryption is needed.
 type completionMarker struct {
 	backup   FullBackup
 	stored   int64          // total size of its parts
@@ -48,7 +49,8 @@ func parseCompletionMarker(name string) (completionMarker, bool) {
 // Repair records that replaying the log may not reproduce the master's rows. Typically, a
 // consistency check has repaired rows without writing the change to the log. A restore then lacks
 // that change if it starts from a full backup that was taken before the repair. A Repair is also
-// recorded if a follower could not apply the log, or if an import has voided transactions.
+// recorded if a follower could not apply the log, or if transactions of an import were canceled
+// after they had been logged.
 type Repair struct {
 	Instance paxos.Instance // position of the log entry that started the repair
 	Exact    time.Time      // the last point in time before the rows diverged
@@ -121,9 +123,9 @@ func damageMarker(object string) string {
 	return path.Dir(object) + "/" + damagedPrefix + path.Base(object)
 }
 
-// MarkDamaged stores a damage marker if the given error says that an object is damaged. Every later
-// Inventory then knows of the damage. MarkDamaged ignores other errors. The marker becomes obsolete
-// when the object is written again.
+// MarkDamaged records that reading an object has failed with ErrDamaged, and ignores other errors.
+// It stores an empty marker object next to the damaged object, so that every later Inventory knows
+// of the damage. The marker becomes obsolete when the damaged object is written again.
 func (a *Archive) MarkDamaged(ctx context.Context, readErr error) error {
 	if object, ok := errors.AsType[*ObjectError](readErr); ok && errors.Is(object, ErrDamaged) {
 		return a.store.Put(ctx, damageMarker(object.path), nil)

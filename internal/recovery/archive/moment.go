@@ -52,9 +52,8 @@ type cutter struct {
 	newest time.Time // the latest commit time that was seen
 }
 
-// at scans the transactions of instance i for the first transaction that is past the point in time.
-// If it finds such a transaction, it returns the number of transactions before it in the instance,
-// and true.
+// at reports whether log instance i contains a transaction that is past the point in time to
+// restore. The first result counts the instance's transactions that precede that point.
 func (c *cutter) at(i paxos.Instance) (keep int, found bool, err error) {
 	err = c.txns.At(i, func(g gtid.GTID, events io.Reader) error {
 		committed, err := CommitTime(events)
@@ -99,9 +98,9 @@ func truncate(e paxos.Entry, keep int) (paxos.Entry, error) {
 	return e, nil
 }
 
-// LatestCommitTime returns the latest commit time in an entry, or zero if the entry has no transaction.
-// The result is only an upper bound, because the entry may come from a master that had already been
-// deposed. The transactions of such an entry were never committed.
+// LatestCommitTime returns the latest commit timestamp in a log entry, or zero if the entry has no
+// transaction. The result is only an upper bound on actual commits: if the entry comes from a
+// master that had already been deposed, its transactions were never committed.
 func LatestCommitTime(e paxos.Entry) (time.Time, error) {
 	var newest time.Time
 	if e.Kind != paxos.Normal {

@@ -22,8 +22,8 @@ func CheckOverwrite(ctx context.Context, store Store, name string) error {
 		return nil
 	}
 	name = "probes/" + name
-	// Do not fail yet if this first write fails. It may itself be a rejected overwrite, if an
-	// earlier probe could not delete its object.
+	// Continue even if this first write is rejected. An earlier call may have been unable to delete
+	// its test object, and this write is then already an overwrite.
 	writeErr := b.Put(ctx, name, []byte("first"))
 	if b.transient(writeErr) {
 		return writeErr

@@ -27,8 +27,8 @@ const stampLayout = "20060102T150405.000000Z"
 
 func stamp(t time.Time) string { return t.UTC().Format(stampLayout) }
 
-// name returns LAST-FIRST-TIME. Names sort by Last, so a listing can skip the spans that end before
-// an instance.
+// name returns the object name, LAST-FIRST-TIME. The last instance comes first in the name, so that
+// a sorted listing can skip all objects that end before a given instance.
 func (s Span) name() string {
 	return fmt.Sprintf("%020d-%020d-%s", s.Last, s.First, stamp(s.Newest))
 }
@@ -66,8 +66,9 @@ func (e *GapError) Error() string {
 // ErrorHint returns advice for the operator on what to do next.
 func (e *GapError) ErrorHint() string { return listHint }
 
-// Chain returns, in order, the fewest spans that cover the log from the given instance up to the
-// first gap. It also returns that gap, or nil if the spans have no gap.
+// Chain selects the log objects to read, from a list of spans that may overlap. It returns, in
+// order, the fewest spans that cover the log from the given instance up to the first gap. It also
+// returns that gap, or nil if there is none.
 func Chain(spans []Span, next paxos.Instance) ([]Span, *GapError) {
 	spans = slices.SortedFunc(slices.Values(spans), func(x, y Span) int { return cmp.Compare(x.First, y.First) })
 	var list []Span

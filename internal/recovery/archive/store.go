@@ -51,9 +51,9 @@ type Options struct {
 	RetryFor time.Duration
 	// OnRetry, if set, receives each failure that is retried, and nil when the retries end.
 	OnRetry func(error)
-	// InUse, if set, reports whether the target is known to hold backups. If it returns true and
-	// the target directory has no backups, every operation fails: the directory is presumably the
-	// mount point of a file system that is not mounted.
+	// InUse, if set, reports whether backups have been written to this target before. It serves to
+	// detect a file system that is not mounted: if InUse returns true and the target directory has
+	// no backups, every operation fails.
 	InUse func() bool
 }
 

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// abandonedAfter is how long Sweep keeps the uploaded parts of an unfinished full backup. The
-// period starts when the last part is written.
+// abandonedAfter is how long Sweep keeps the uploaded parts of an unfinished full backup, counted
+// from the upload of the most recent part.
 const abandonedAfter = 12 * time.Hour
 
 // errUploadStalled aborts a full backup whose upload has stalled. If the upload continued, Sweep

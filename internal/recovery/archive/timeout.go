@@ -14,8 +14,8 @@ const (
 	// causes an error.
 	defaultTimeout = 30 * time.Second
 	minThroughput  = 128 << 10 // bytes per second
-	// maxInFlight limits the number of concurrent operations. An operation that has timed out
-	// counts until it returns.
+	// maxInFlight limits the number of concurrent operations on a directory. An operation that has
+	// timed out still counts, until its blocked system call returns.
 	maxInFlight = 4
 )
 
