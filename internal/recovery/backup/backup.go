@@ -73,12 +73,12 @@ type Options struct {
 	StagingDir string
 	// UsedByOthers reports whether another member has written backups to a target.
 	UsedByOthers func(target string) bool
-	// Repaired tells which row repairs (see archive.Repair) the local server has performed: those
-	// that were started at or before the returned log instance.
+	// Repaired returns a log instance. The local server has performed every row repair (see
+	// archive.Repair) that a consistency check started at or before that instance.
 	Repaired func() paxos.Instance
-	// Settle waits until no concurrent ALTER TABLE (an ALTER that followers run at the same time as
-	// the master) is in progress. It prevents new ones from starting until the returned function is
-	// called. That function may be called more than once. Settle may be nil.
+	// Settle, if set, is called before the data is cloned. It waits until no concurrent ALTER TABLE
+	// (an ALTER that followers run at the same time as the master) is in progress. New ones cannot
+	// start until the caller calls the returned function, which it may do more than once.
 	Settle func(ctx context.Context) (end func(), err error)
 	// Elected reports whether this node is the backup sender, the member that uploads the backups;
 	// see Elect.
@@ -97,9 +97,9 @@ type Options struct {
 type Backup struct {
 	o        Options
 	requests *pendingRequests
-	// keyCache holds the keys of the objects that this process has uploaded. keyCacheScope
-	// identifies the target, public key and cluster for which the cache is valid. Both fields are
-	// owned by Run.
+	// keyCache holds the encryption keys of the objects that this process has uploaded.
+	// keyCacheScope identifies the backup target, public key and cluster for which the cache is
+	// valid. Only Run uses these fields.
 	keyCache      *archive.KeyCache
 	keyCacheScope string
 	timeline      string       // the name of the archive that keyCache belongs to
@@ -178,8 +178,9 @@ func (b *Backup) open(c config.Backup, cluster string) (*session, error) {
 		return nil, err
 	}
 	if scope := c.Target + " " + c.PublicKey + " " + cluster; b.keyCacheScope != scope {
-		// Request a new full backup when the settings change, because the public key may be new.
-		// The matching secret key cannot decrypt the existing backups.
+		// The backup target, the public key or the cluster has changed, so request a new full
+		// backup. For example, the secret key of a new key pair cannot decrypt the existing
+		// backups.
 		if b.keyCacheScope != "" {
 			b.requests.add(requestSet{copy: true})
 		}

@@ -21,8 +21,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// cloneName is the name of the directory that holds a clone until the clone is uploaded. That
-// directory is in the staging directory, or next to the server's data.
+// cloneName is the name of the directory into which CLONE LOCAL copies the server's data for a full
+// backup. It is created in Options.StagingDir, or by default next to the server's data.
 const cloneName = "data.backup"
 
 func (b *Backup) serverDir() string { return filepath.Dir(b.o.Server.Socket()) }
@@ -87,9 +87,9 @@ func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir str
 	if err != nil {
 		return err
 	}
-	// Take c.Through and c.Newest from the end of the archived log. This gives two guarantees:
-	// every commit up to the time c.Newest is at or before the instance c.Through, and no commit in
-	// the cloned data is later than c.Newest.
+	// Label the backup with the last archived instance (c.Through) and the latest archived commit
+	// time (c.Newest). This gives two guarantees: every commit up to that time is at or before that
+	// instance, and no commit in the cloned data is later than that time.
 	c.Through, c.Newest = archived.Last, archived.Newest
 	if m.Anchor, err = archive.AnchorAt(o.Log, c.Through); err != nil {
 		return err

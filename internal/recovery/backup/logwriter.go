@@ -28,9 +28,9 @@ type logWriter struct {
 	next     paxos.Instance // first instance that is not archived; 0 if unknown
 	newest   time.Time      // upper bound on the commit times of the archived transactions; see archive.Span
 	unmerged []unmergedSpan // consecutive objects that are not merged yet
-	// interrupted tells the session to list the archive again, because the restorable points in
-	// time may have changed. It is set when the writer starts, which may leave a gap in the log,
-	// and when it records a row repair.
+	// interrupted is set when the restorable points in time may have changed, and makes
+	// session.advance list the archive again. There are two causes: the writer has just started,
+	// possibly after a gap in the log, or it has recorded a row repair.
 	interrupted bool
 	diverged    divergence
 }
@@ -40,9 +40,9 @@ type unmergedSpan struct {
 	bytes int // the object's size before compression and encryption; may be an underestimate
 }
 
-// locate positions the writer at the end of the archived log. If this node has already trimmed that
-// position, the writer starts at the beginning of this node's log instead. This leaves a gap in the
-// archive, which session.refreshInventory detects.
+// locate positions the writer at the end of the archived log. If this node has already trimmed the
+// entries that follow, the writer starts at the oldest entry that this node has. That leaves a gap
+// in the archive, which session.refreshInventory detects.
 func (w *logWriter) locate(ctx context.Context, now time.Time) error {
 	first := w.log.First()
 	spans, err := w.archive.Spans(ctx, max(first, 2)-1)
@@ -130,9 +130,9 @@ func (w *logWriter) gather(from, end paxos.Instance, want int) (entries []paxos.
 	return entries, size, nil
 }
 
-// merge replaces a run of small objects with one object. It takes the entries from this node's log,
-// because the archived objects are encrypted. If this node's log no longer has an object's entries,
-// that object is left unchanged.
+// merge replaces consecutive small log objects with one large object. It reads their entries from
+// this node's log, because the archived objects are encrypted. If this node has trimmed any of
+// those entries, the small objects are kept.
 func (w *logWriter) merge(ctx context.Context) error {
 	size := 0
 	for n, s := range w.unmerged {

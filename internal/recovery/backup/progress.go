@@ -12,8 +12,8 @@ const maxProgressSamples = 1000
 
 // progressSamples determines which point in time the archive has reached. It is a queue of samples
 // such as "at 12:00:05, the master's last chosen instance was 900". Once instance 900 is archived,
-// the archive has every commit up to 12:00:05. Keeping only the latest sample would not work,
-// because under write load the archive never catches up with it.
+// the archive has every commit up to 12:00:05. Older samples must be kept, because under write load
+// the archive is always behind the newest sample.
 type progressSamples struct{ list []archive.Progress }
 
 func (m *progressSamples) add(c archive.Progress) {

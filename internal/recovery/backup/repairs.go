@@ -21,9 +21,9 @@ import (
 // TABLE too, so the restored rows can also differ from the master's rows. Replaying the rest of the
 // log does not repair them.
 //
-// However, the log does contain the entry that starts the repair. The member that archives this
-// entry also stores an archive.Repair. That record limits the points in time that earlier full
-// backups can restore, and triggers a new full backup.
+// The log does, however, contain an entry that announces the repair. The member that archives this
+// entry also stores a marker in the archive (archive.Repair). The marker triggers a new full
+// backup, and limits earlier full backups to the points in time before the rows diverged.
 
 // maxRepairScan limits how many bytes of the log are searched for the cause of a repair.
 const maxRepairScan = 1 << 30
@@ -34,19 +34,19 @@ type auditPass struct {
 	number uint64
 }
 
-// divergence caches the result of lastExact for one table: the last time at which its rows were
-// presumably identical on all servers. A long row repair has many log entries, and the cache avoids
-// a search of the log for each of them.
+// divergence holds the last time at which a table's rows were presumably identical on all servers.
+// Finding that time requires a search of the log (see lastExact). The result is cached, because the
+// repair of one table can span many log entries.
 type divergence struct {
 	pass  auditPass
 	table consistency.Table
 	exact time.Time
 }
 
-// recordRepair stores a marker (see archive.Repair) if the entry shows that a restore from an
-// earlier backup may be inexact or fail. This applies to three kinds of entries: the start of a row
-// repair, a report that a follower could not apply the log, and the cancellation of imported
-// transactions. The last argument is the newest commit time so far.
+// recordRepair stores a marker in the archive (see archive.Repair) if log entry e shows that a
+// restore from an earlier backup may produce wrong rows or fail. Three kinds of entries show this:
+// the start of a row repair, a report that a follower could not apply the log, and the cancellation
+// of imported transactions. The last argument is the newest commit time so far.
 func (w *logWriter) recordRepair(ctx context.Context, e paxos.Entry, now time.Time) error {
 	v := valueOf(e)
 	round, ok := auditRound(v)
@@ -78,9 +78,9 @@ func (w *logWriter) recordRepair(ctx context.Context, e paxos.Entry, now time.Ti
 // consistency check of the table.
 func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, now time.Time) time.Time {
 	exact, altered, repairing := now, false, map[auditPass]bool{}
-	// reachedEnd records, for each pass of a consistency check, whether that pass covered the last
-	// chunk of the table. The entries of several passes can be interleaved in the log, and only a
-	// pass that covered the whole table ends the search.
+	// reachedEnd records, for each run (pass) of a consistency check, whether the run compared the
+	// last chunk of the table. A run ends the backward search only if it compared the whole table.
+	// Runs are tracked separately, because their log entries can be interleaved.
 	reachedEnd := map[auditPass]bool{}
 	for i, size := notice, 0; i >= max(log.First(), 1) && size < maxRepairScan; i-- {
 		e, err := log.Read(i)
@@ -109,10 +109,10 @@ func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, 
 	return exact
 }
 
-// lastApplied returns the last point in time that a failed follower is known to have replayed. The
-// two log positions are the last entry that the follower applied, and the entry that reports its
-// failure. The result is the time just before the first transaction between them, or the given time
-// if there is none. Trimmed entries are skipped.
+// lastApplied returns the last point in time that a follower is known to have reached before it
+// failed to apply the log. The two instances are the last entry that the follower applied, and the
+// entry that reports its failure. The result is the time just before the first transaction between
+// these entries, or the given time if there is no transaction. Trimmed entries are skipped.
 func lastApplied(log journal.Log, applied, notice paxos.Instance, now time.Time) time.Time {
 	for i := max(applied+1, log.First()); i < notice; i++ {
 		e, err := log.Read(i)
@@ -136,10 +136,10 @@ func valueOf(e paxos.Entry) entry.Value {
 	return entry.Value{}
 }
 
-// replayFailed reports whether v is an event saying that a follower was rebuilt because it could
-// not apply the log. A restore from an earlier full backup may fail at the same transaction. The
-// first result is the log position through which the follower had applied everything, or 0 if that
-// position is unknown.
+// replayFailed reports whether v is a cluster event (see package events) saying that a follower was
+// rebuilt because it could not apply the log. A restore from an earlier full backup may fail at the
+// same transaction as that follower. The first result is the log position through which the
+// follower had applied everything, or 0 if that position is unknown.
 func replayFailed(v entry.Value) (applied paxos.Instance, failed bool) {
 	if v.Kind != entry.Event {
 		return 0, false
@@ -148,8 +148,9 @@ func replayFailed(v entry.Value) (applied paxos.Instance, failed bool) {
 	return e.Applied, err == nil && e.Kind == events.Rebuilt && e.Cause == events.CauseDiverged
 }
 
-// voids reports whether v is a settings change that voids (cancels) transactions of an import. A
-// restore from an earlier full backup may apply those transactions before it reads this change.
+// voids reports whether v is the settings change (journal.VoidKey) that cancels transactions which
+// an import has already written to the log. A restore from an earlier full backup may apply the
+// canceled transactions before it reaches this change.
 func voids(v entry.Value) bool {
 	if v.Kind != entry.Settings {
 		return false

@@ -17,10 +17,10 @@ import (
 
 var orders = consistency.Table{Schema: "shop", Name: "orders"}
 
-// scriptedLog is a log described by one word per instance. The word "compare1" is a log entry of
-// consistency check number 1 that compares the table "orders", and "repair1" is an entry that
-// repairs it. Any other word is an ALTER of the table with that name. Instance i commits at second
-// i.
+// scriptedLog is a test log that is written as one word per instance. "compare1" means that run 1
+// of a consistency check compares the table "orders", and "repair1" means that the run repairs that
+// table. Any other word, such as "users", is an ALTER TABLE of the table with that name. Instance i
+// commits at second i.
 type scriptedLog struct {
 	*fakeLog
 	words []string

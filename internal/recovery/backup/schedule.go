@@ -85,10 +85,10 @@ func (s *session) sweep(ctx context.Context) (*archive.Inventory, error) {
 	return s.refreshInventory(ctx)
 }
 
-// untilDue returns the time until the next scheduled full backup. Two clocks record when the last
-// backup was completed, this node's and the store's, and untilDue uses the later time. Otherwise a
-// store with a slow clock could date a backup before backup.time, and that backup would be
-// repeated.
+// untilDue returns the time until the next scheduled full backup. The completion time of the last
+// backup is taken from this node's clock or the store's clock, whichever is later. With only a slow
+// store clock, a backup that started on schedule (backup.time) could appear to precede the
+// scheduled time, and would be taken again.
 func (s *session) untilDue(newest archive.FullBackup) time.Duration {
 	last := newest.Completed
 	if s.copied.After(last) {
@@ -111,9 +111,8 @@ func (s *session) idleFor(newest archive.FullBackup) time.Duration {
 // constant repair.
 const replacementsPerHour = 10
 
-// replacement tracks whether the newest full backup must be replaced. A replacement is needed if
-// that backup cannot restore the latest archived point in time. The type is safe for concurrent
-// use.
+// replacement tracks whether an unscheduled full backup is needed, because the newest full backup
+// cannot restore the latest archived point in time. It is safe for concurrent use.
 type replacement struct {
 	mu     sync.Mutex
 	needed bool

@@ -111,8 +111,8 @@ func (s *session) awaitLog(ctx context.Context, next paxos.Instance) bool {
 }
 
 // advance records how far the log has been uploaded, first in the archive and then in the backup
-// status. The last argument points to the record that was last written to the archive, and advance
-// keeps it up to date.
+// status. The last argument is the caller's copy of the archive.Progress in the archive; advance
+// updates that copy after each write.
 func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Progress) error {
 	if chosen, at, ok := s.b.o.Chosen(); ok {
 		s.chosen.add(archive.Progress{Through: chosen, At: at})

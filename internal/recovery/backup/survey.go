@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
 
-// The interval between listings of the target is surveyInterval, plus another surveyInterval for
-// every surveyPage objects. This limits the rate of requests for a large archive.
+// The sender lists the backup target periodically. To limit the request rate, the interval grows
+// with the archive: it is surveyInterval, plus another surveyInterval for every surveyPage objects.
 const (
 	surveyInterval = 10 * time.Second
 	surveyPage     = 4000

@@ -16,9 +16,9 @@ import (
 )
 
 // usedTargetName is the name of a file in the data directory that records which backup target is
-// known to hold backups. The file keeps an unmounted target, which appears as an empty directory,
-// from being mistaken for a new target. Every member has the file, so that the check also works
-// after a restart or a change of the backup sender.
+// known to hold backups. Without this record, an unmounted target would be mistaken for a new one,
+// because both appear as an empty directory. Every member has the file, so that an unmounted target
+// is also detected after a restart or a change of the backup sender.
 const usedTargetName = "backup-target"
 
 func (b *Backup) usedTargetFile() string { return filepath.Join(b.dataDir(), usedTargetName) }
@@ -41,10 +41,11 @@ func (b *Backup) setUsedTarget(target string) {
 	}
 }
 
-// trackTarget updates the record of which target holds backups, given the previous and the current
-// value of backup.target. It records the current target if another member has written backups
-// there. It clears the record when the setting changes away from the recorded target. A change from
-// an empty value is ignored, because the setting is temporarily empty while a node replays its log.
+// trackTarget keeps this member's record of the backup target in use (see usedTargetName) up to
+// date. Its arguments are the previous and the current value of backup.target. It records the
+// current target if another member has written backups there, and clears the record when
+// backup.target stops naming the recorded target. A previous value of "" is not treated as a
+// change, because the setting is temporarily empty while a node replays its log.
 func (b *Backup) trackTarget(previous, target string) {
 	switch {
 	case target != "" && b.o.UsedByOthers(target):

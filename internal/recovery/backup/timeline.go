@@ -55,8 +55,8 @@ func (s *session) enterTimeline(ctx context.Context) error {
 }
 
 // findTimeline returns the newest timeline whose archive matches this member's log, or a new
-// timeline if no archive matches. If the newest timeline cannot be compared with the log, it counts
-// as a match.
+// timeline if no archive matches. The newest timeline also counts as a match if no comparison is
+// possible, for example because its archive is empty.
 func (s *session) findTimeline(ctx context.Context) (t archive.Timeline, isNew bool, err error) {
 	all, err := archive.Timelines(ctx, s.store, s.timeline.Cluster)
 	if err != nil || len(all) == 0 {
@@ -117,9 +117,10 @@ func (s *session) awaitChosen(ctx context.Context, i paxos.Instance) (lost bool,
 	return false, nil
 }
 
-// verifyTimeline ends the session if another cluster has written a different history to the
-// archive. Usually the archive still has the fingerprint (anchor) that this member last wrote, and
-// no further check is needed. Otherwise verifyTimeline compares the archive with this member's log.
+// verifyTimeline stops the uploads of this session if another cluster has written a different
+// history to the archive. Usually the archive still has the log fingerprint (archive.Anchor) that
+// this member last wrote, and no further check is needed. Otherwise verifyTimeline compares the
+// archive with this member's log.
 func (s *session) verifyTimeline(ctx context.Context) error {
 	stored, err := s.archive.Anchor(ctx)
 	if err != nil || stored == s.anchor {

@@ -75,8 +75,9 @@ func planTrial(last archive.Trial, newest archive.FullBackup, decryptable bool, 
 	since := now.Sub(last.At)
 	switch {
 	case last.Failure != "" && last.Copy == newest.ID:
-		// The backup failed its test restore. After the first failure, take and verify a new
-		// backup immediately. After further failures, do so once per verification interval.
+		// The newest backup failed its test restore. If this is the first failure since the last
+		// success, take and verify a new backup immediately. Otherwise do so only once per
+		// backup.verify interval.
 		try = last.Failures == 1 || since >= every
 		return try, try
 	case last.Failure != "", since >= every:
@@ -116,8 +117,8 @@ type trialResult struct {
 	err     error // why the test restore was not completed
 }
 
-// interrupted reports whether the test restore was cut short, and can be retried after a new full
-// backup or on another member.
+// interrupted reports whether the test restore was aborted for a reason that a retry can overcome,
+// either after a new full backup or on another member.
 func (r trialResult) interrupted() bool {
 	_, repaired := errors.AsType[*archive.InexactError](r.err)
 	return repaired || errors.Is(r.err, errCopyRequested) || errors.Is(r.err, archive.ErrKeyNotCached) ||

@@ -11,8 +11,9 @@ import (
 // maxRestarts limits how often a requested test restore starts again after an interruption.
 const maxRestarts = 3
 
-// Verify requests a test restore, and returns the time of the request. That time identifies the
-// result in api.Backup.Verification. The time is zero if this node is not the backup sender.
+// Verify requests a test restore, and returns the time of the request. The caller can recognize the
+// result by that time, in api.Backup.Verification.Requested. The time is zero if this node is not
+// the backup sender.
 func (b *Backup) Verify() (time.Time, error) {
 	if t := b.o.Trials; t.IsFollower != nil && !t.IsFollower() {
 		return time.Time{}, api.Refused("no_follower", "only a follower runs test restores, and none is available",
@@ -37,8 +38,8 @@ func (b *Backup) Verify() (time.Time, error) {
 	return status.Verification.Requested, nil
 }
 
-// takeRequests removes and returns the pending requests. If they include a test restore, it also
-// returns the status record of that request.
+// takeRequests removes and returns the pending requests for a full backup or a test restore. If a
+// test restore is requested, the second result is its record in the backup status.
 func (b *Backup) takeRequests() (requestSet, *api.BackupVerification) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -49,8 +50,8 @@ func (b *Backup) takeRequests() (requestSet, *api.BackupVerification) {
 	return asked, b.status.Verification
 }
 
-// completeRequest publishes the result of a requested test restore. If it was interrupted,
-// it queues the request again instead.
+// completeRequest puts the result of a requested test restore into the backup status. If the test
+// restore was interrupted, the request is queued again instead, up to maxRestarts times.
 func (s *session) completeRequest(request *api.BackupVerification, r trialResult) {
 	if request == nil {
 		return
