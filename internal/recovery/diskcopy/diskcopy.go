@@ -83,8 +83,8 @@ func withDisk(cfg config.Config, f func(*disk) (Outcome, error)) (res Result, er
 type ForkOptions struct {
 	// From is the ID of the original cluster.
 	From string
-	// Keep names one of the hosts in bootstrap.members. That host's copy provides the fork's data.
-	// The default is the first host.
+	// Keep is the host whose copied data directory provides the fork's data. It must be listed in
+	// bootstrap.members, and defaults to the first host there.
 	Keep string
 	// SameHost confirms that the directory is a copy, even though this host has the same name as
 	// the host that the directory was copied from.
@@ -115,8 +115,9 @@ func (d *disk) fork(o ForkOptions) (Outcome, error) {
 	if err != nil {
 		return "", err
 	}
-	// A node that is joining a fork still replays entries with the original cluster's ID, so only
-	// its join request identifies the fork.
+	// On a node that is still joining a fork, the log can show the original cluster's ID, because
+	// the node replays entries from before the fork. Only its pending join request has the fork's
+	// cluster ID.
 	join, joins := pendingJoin.Get()
 	m, member := d.Members.Find(d.Self)
 	switch {
@@ -166,8 +167,8 @@ type MoveOptions struct {
 	Others map[paxos.NodeID]string
 }
 
-// Move binds a member's data directory to the address that its node advertises now. The cluster
-// commits that address after the node has started.
+// Move records in a member's data directory that the member now has the peer address that its node
+// advertises. After the node has started, the cluster commits the new address to the membership.
 func Move(ctx context.Context, cfg config.Config, o MoveOptions) (Result, error) {
 	return withDisk(cfg, func(d *disk) (Outcome, error) { return d.move(ctx, o) })
 }

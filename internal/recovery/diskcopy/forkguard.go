@@ -35,10 +35,11 @@ const (
 	stepTimeout     = 30 * time.Second
 )
 
-// pendingFork is the content of a file that marks a new fork until the fork has removed the
-// original cluster's settings. The file is written before the log gets the fork's cluster ID, so a
-// crash can leave it behind although no fork was created. It is therefore valid only if its Cluster
-// field equals the log's cluster ID.
+// pendingFork is the content of fork.json. That file exists from the creation of a fork until the
+// fork has removed the settings that it inherited from the original cluster.
+//
+// The file is valid only if its Cluster field equals the cluster ID in the log. The IDs can differ
+// because the file is written first, and a crash can then keep the log from getting the new ID.
 type pendingFork struct {
 	Format  int            `json:"format"` // 1
 	From    string         `json:"from"`
