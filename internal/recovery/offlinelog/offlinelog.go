@@ -19,8 +19,8 @@ import (
 type reader struct {
 	dir    string
 	states map[uint8][]byte
-	// latest maps each instance to the sequence number of its last record, which supersedes the
-	// instance's earlier records.
+	// latest maps each instance to the ordinal number of its last record in the log files. An
+	// instance can be written several times, and only its last record counts.
 	latest map[uint64]int
 	trim   uint64 // the trim position: lower instances are no longer kept
 }
@@ -100,7 +100,8 @@ func (o *reader) scan() error {
 }
 
 // print is the second pass over the log files. It calls f for the entries in the requested range.
-// It also decodes the entries outside the range, because they determine the current epoch.
+// It also decodes the entries outside the range, because describing an entry requires knowing which
+// master's epoch was current.
 func (o *reader) print(chosen, from, to paxos.Instance, f func(api.LogEntry) error) error {
 	var d api.Describer
 	n := 0
