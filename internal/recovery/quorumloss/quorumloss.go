@@ -33,7 +33,7 @@ type Report struct {
 	Self    paxos.NodeID  `json:"self"`
 	Members paxos.Members `json:"members"`
 	// Changes lists the membership changes that this member has accepted, but does not know to be
-	// chosen. The other members may have chosen them.
+	// chosen (committed). Any of them may already be in effect on the other members.
 	Changes []paxos.Members `json:"changes,omitempty"`
 	// Last is the last instance in the member's log, and Ballot is the ballot under which that
 	// entry was accepted. When two members are compared, the member with the higher Ballot is more
@@ -127,9 +127,10 @@ func (s *Survivor) read(i paxos.Instance) (e paxos.Entry, ok bool) {
 	return e, err == nil
 }
 
-// findLastTransaction sets r.GTID and r.At. It must be called for each entry, newest first, until
-// it returns true. A large transaction spans several entries: its last chunk proves that it is
-// complete, and its first chunk has the commit time.
+// findLastTransaction searches for the last complete transaction in the log, and stores its GTID
+// and commit time in r. It must be called for each log entry, newest first, until it returns true.
+// A large transaction spans several entries: its last chunk proves that it is complete, and its
+// first chunk has the commit time.
 func (r *Report) findLastTransaction(e paxos.Entry) (done bool) {
 	if e.Kind != paxos.Normal {
 		return false
@@ -159,9 +160,9 @@ func (r *Report) Complete() bool {
 	return r.Damaged == 0 && !r.majority(func(id paxos.NodeID) bool { return id != r.Self })
 }
 
-// majority reports whether the members for which the given function returns true form a quorum. It
-// checks the current membership, and each membership change that may have been chosen
-// (Report.Changes).
+// majority reports whether the members for which the given function returns true form a quorum in
+// at least one possible membership. The possible memberships are the current one, and those in
+// Report.Changes, which may have been chosen.
 func (r *Report) majority(remaining func(paxos.NodeID) bool) bool {
 	for _, ms := range append(r.Changes, r.Members) {
 		votes := 0

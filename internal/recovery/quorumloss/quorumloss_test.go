@@ -100,8 +100,9 @@ func TestLastTransactionMaySpanEntries(t *testing.T) {
 	}
 }
 
-// A member counts as up if anything listens at its address, even a process that hangs. A failed
-// connection means that the member is down only if the cause is not on this machine.
+// A member counts as up if anything listens at its address, even a process that hangs. If the
+// connection fails for a local reason, such as ENETUNREACH, the member's state is unknown. After
+// any other failure, the member counts as down.
 func TestProbeDetectsMembersThatMayBeUp(t *testing.T) {
 	ln, err := net.Listen("tcp", net.JoinHostPort(netlab.Loopback(), "0"))
 	if err != nil {
