@@ -62,8 +62,8 @@ func bootstrap(o bootstrapOptions) (cluster string, err error) {
 	if err := store.Write(b); err != nil {
 		return "", err
 	}
-	// Recover turns the directory into a cluster member's data directory. The node also calls it at
-	// startup.
+	// Recover installs the start position and the membership from b in the empty write-ahead log,
+	// as if a snapshot had been installed. The directory is then a cluster member's data directory.
 	if _, err := store.Recover(); err != nil {
 		return "", err
 	}

@@ -52,10 +52,10 @@ func (r *restorer) createCluster(ctx context.Context, p *replay, res *Result) er
 	return datadir.EndRestore(c.Node.DataDir)
 }
 
-// persistGTIDs ensures that the server keeps the GTIDs of all completed transactions across a
-// restart. A replica holds some GTIDs only in memory, such as the GTID of an XA PREPARE, and the
-// new cluster has no log that could supply them again. persistGTIDs therefore restarts the server
-// to find out which GTIDs get lost, and adds those to gtid_purged.
+// persistGTIDs ensures that the server's gtid_executed still includes all completed transactions
+// after a restart. A replica holds some GTIDs only in memory, such as the GTID of an XA PREPARE,
+// and the new cluster has no log that could supply them again. persistGTIDs therefore kills and
+// restarts the server, and adds the GTIDs that are then missing to gtid_purged.
 //
 // The first set holds the completed transactions, and the second holds the XA transactions that are
 // still prepared.

@@ -18,9 +18,9 @@ import (
 )
 
 // DatabaseLoader restores a database into a running cluster, as an ordinary client. The database
-// must be absent or empty. The tables are first loaded and verified. Then they all become visible
-// at once, with their AUTO_INCREMENT counters, foreign keys and triggers. Routines, views and
-// events are created last.
+// must be absent or empty. The tables are first loaded and verified under temporary names. One
+// RENAME TABLE then gives them their final names, with their AUTO_INCREMENT counters, foreign keys
+// and triggers in place. Routines, views and scheduled events are created last.
 type DatabaseLoader struct {
 	*staging
 	into    string
@@ -33,8 +33,8 @@ type DatabaseResult struct {
 	Tables, Triggers, Routines, Views int
 	// Events lists the scheduled events, which are restored in a disabled state.
 	Events []table.Name
-	// Warnings describes the events that the server has discarded, and the rows that violate a
-	// foreign key.
+	// Warnings describes the rows that violate a foreign key, and the scheduled events that the
+	// server has dropped because their schedule has ended.
 	Warnings []string
 }
 
@@ -86,8 +86,9 @@ func (l *DatabaseLoader) requireEmpty(ctx context.Context) error {
 	return err
 }
 
-// abandon removes the staged tables. If this loader created the database, abandon also drops the
-// database, provided that the database is empty.
+// abandon cleans up after a restore that will not be completed. It drops the tables that were
+// loaded under temporary names. It also drops the database, if this loader created it and it is now
+// empty.
 func (l *DatabaseLoader) abandon(ctx context.Context) error {
 	if err := l.remove(ctx); err != nil || !l.created {
 		return err
@@ -103,9 +104,10 @@ func (l *DatabaseLoader) abandon(ctx context.Context) error {
 	return nil
 }
 
-// Copy copies a database from a restored server. If it fails before the tables become visible, it
-// removes what it has created. If it fails later, it keeps the tables, because clients may have
-// written to them; the error then lists the missing objects.
+// Copy copies a database from the temporary server that holds the restored backup into the cluster.
+// If Copy fails before the tables get their final names, it removes what it has created. If it
+// fails later, it keeps the tables, because clients may have written to them; the error then lists
+// the missing objects.
 func (l *DatabaseLoader) Copy(ctx context.Context, server *mysqld.Server, from string, onProgress func(Progress)) (DatabaseResult, error) {
 	source, err := openSource(ctx, server)
 	if err != nil {
@@ -169,9 +171,10 @@ func (l *DatabaseLoader) createAll(ctx context.Context, objects []object, collat
 	return errors.Join(rejected...)
 }
 
-// create creates an object with its original session settings. The server stores the database's
-// collation with each stored program. If necessary, this method therefore switches the database
-// temporarily to the collation with which the object was originally created.
+// create creates a view or stored program with its original session settings, such as sql_mode.
+// MySQL records the database's current collation in each stored program. If the original had a
+// different one, this method sets that collation with ALTER DATABASE, and sets the given collation
+// again afterward.
 func (l *DatabaseLoader) create(ctx context.Context, o object, collation string) (err error) {
 	what := "create " + o.String()
 	if o.unusable != nil {

@@ -140,11 +140,10 @@ func (o *object) moveToStagedTable(name string, tables []*tableCopy) bool {
 	return true
 }
 
-// columnsOfTableNamedLikeSchema returns the lowercase column names of the table that has the same
-// name as its database, if there is such a table. They are needed to interpret qualified names: in
-// a database shop with a table shop, shop.price can mean a column rather than an object of the
-// database. A column is omitted if the database also has an object of that name, because the
-// qualified name is then ambiguous.
+// columnsOfTableNamedLikeSchema helps to interpret qualified names. If the database shop has a
+// table that is also named shop, then shop.price can be a column of that table rather than an
+// object of the database. The result holds the lowercase column names of that table, if the table
+// exists. It omits a column if the database also has an object of that name.
 func (d *database) columnsOfTableNamedLikeSchema(schema string) map[string]bool {
 	columns := map[string]bool{}
 	for _, t := range d.tables {
@@ -161,9 +160,9 @@ func (d *database) columnsOfTableNamedLikeSchema(schema string) map[string]bool 
 }
 
 // qualifiesWith reports whether a statement may contain a name that is qualified with the given
-// schema. It also searches strings that could be executed as prepared statements. The last argument
-// lists the columns of a table that is named like the schema; references to these columns do not
-// count.
+// schema, such as shop.orders. If the statement contains PREPARE, its string literals are searched
+// too. The last argument lists the columns of a table that has the same name as the schema: if it
+// includes price, then shop.price does not count.
 func qualifiesWith(tokens sqltext.Tokens, schema string, columns map[string]bool) bool {
 	dynamic := slices.ContainsFunc(tokens, func(t sqltext.Token) bool { return t.Is("prepare") })
 	for i, t := range tokens {

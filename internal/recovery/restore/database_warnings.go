@@ -12,8 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// examine adds the warnings about a restored database to a result, and removes the events that the
-// server has discarded.
+// examine checks a restored database, and returns res with warnings added. It warns of rows that
+// violate a foreign key, and of scheduled events that the server has dropped because their schedule
+// has ended. The dropped events are removed from res.Events.
 func (l *DatabaseLoader) examine(ctx context.Context, res DatabaseResult) (DatabaseResult, error) {
 	created, err := catalog.List(ctx, l.session.Conn, catalog.Scope{Schema: l.into}, catalog.Event)
 	if err != nil {

@@ -56,9 +56,9 @@ type optionHistory struct {
 }
 
 // newOptionHistory returns a history of the master's server options that begins at the log position
-// of base. The second argument holds the earliest cluster-wide options that the log records, or
-// nil. They also apply to earlier log positions, because the master had them before it recorded
-// them.
+// of base. The second argument holds the first cluster-wide mysqld options that appear in the log,
+// or nil. These options also apply to the preceding log positions, because the master was already
+// running with them.
 func newOptionHistory(file config.Config, first config.Common, base journal.Base) *optionHistory {
 	h := &optionHistory{file: file.WithCommon(first), epoch: base.Epoch.Instance}
 	h.observe(0, cmp.Or(base.Settings, &journal.Settings{}), false)
@@ -67,8 +67,8 @@ func newOptionHistory(file config.Config, first config.Common, base journal.Base
 
 // observe implements journal.SettingsObserver.
 func (h *optionHistory) observe(i paxos.Instance, s *journal.Settings, newEpoch bool) {
-	// The error is ignored, because settings that conflict with the configuration file do not
-	// affect the server options.
+	// Resolve fails if replicated settings conflict with the configuration file. The error is
+	// ignored, because such conflicts do not affect the server options.
 	c, _ := settings.Resolve(h.file, s)
 	options := c.Common()
 	maps.DeleteFunc(options, func(name, _ string) bool {
@@ -96,12 +96,14 @@ func (h *optionHistory) at(i paxos.Instance) config.Common {
 	return h.periods[next-1].options
 }
 
-// differs reports whether the replaying server must restart, because the master had other options
-// at log instance i. If the time zone tables now contain a default time zone that was missing, it
-// also sets that zone and returns true.
+// differs reports whether the server that replays the log must restart, because its options differ
+// from the master's options at log instance i. It also returns true if the zone in
+// default_time_zone was unknown when the server started, but can be set now because the time zone
+// tables have been loaded.
 //
-// The result is always false for instances up to h.restartedAt. The latest restart may have lost
-// their transactions, and applying them again must not cause another restart.
+// The result is always false for instances up to h.restartedAt, the position of the latest restart.
+// The server may have lost transactions in that restart, and receiving them again must not cause
+// another one.
 func (h *optionHistory) differs(ctx context.Context, server *mysqld.Server, i paxos.Instance) (bool, error) {
 	h.mu.Lock()
 	later, changed, zone := i > h.restartedAt, !maps.Equal(h.at(i), h.applied), h.missingZone
@@ -127,9 +129,10 @@ func setNamedZone(ctx context.Context, server *mysqld.Server, zone string) (know
 	return err == nil, err
 }
 
-// use returns the master's options at log instance i, and records that the replaying server is
-// being started with them. The first start leaves h.restartedAt zero: the backup's data can be
-// older than instance i, so earlier instances may still require a restart with other options.
+// use returns the master's options at log instance i, and records that the server that replays the
+// log is being started with them. On a restart, it also records i in h.restartedAt, which rules out
+// further restarts for earlier instances. It does not do so on the first start: the backup's data
+// can be older than instance i, so earlier instances may still need other options.
 func (h *optionHistory) use(i paxos.Instance) config.Common {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -19,17 +19,17 @@ const (
 )
 
 // prepared describes the XA transactions that are prepared, but not committed or rolled back, at
-// the restored point in time. A server rolls these transactions back when it restarts as a replica,
-// and must then receive them from the log again. The new cluster's log must therefore begin with
-// them. The zero value has no transactions.
+// the restored point in time. The new cluster's log must begin with these transactions, because
+// mysqld rolls them back when it restarts as a replica, and must then receive them again. The zero
+// value has no transactions.
 type prepared struct {
 	log   journal.Log
 	start journal.Base         // a log position before the first of the transactions
 	sizes map[gtid.GTID]uint64 // the size of each transaction's events, in bytes
 }
 
-// findPrepared scans the log for undecided XA transactions. The journal must have processed the log
-// from base to its end.
+// findPrepared scans the log for XA transactions that are prepared, but not committed or rolled
+// back. The journal must have processed the log from base to its end.
 func findPrepared(log journal.Log, j *journal.Journal, base journal.Base) (prepared, error) {
 	first := j.Undecided()
 	if first == 0 {

@@ -40,8 +40,8 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 		return res, cmp.Or(context.Cause(ctx), err)
 	}
 	_, _, res.Newest = p.log.Progress()
-	// Check again that the backup covers the restore point. For a point given as a GTID, the commit
-	// time is known only now.
+	// Check again that this backup can restore the requested point in time, which fails after a row
+	// repair, for example. If that point was given as a GTID, its commit time is known only now.
 	if from.Limit != nil && res.Newest.After(from.To) {
 		return res, from.Limit
 	}
@@ -68,9 +68,9 @@ func (r *restorer) replay(ctx context.Context, p *replay, fail func(error)) (*gt
 			end <- last
 		}
 	}()
-	// The server must start with the options that were in effect at the end of the backup. To learn
-	// them, first read the log up to that position. The error is ignored, because the restore point
-	// can precede that position.
+	// The server must start with the options that the master had at the backup's last instance
+	// (Through), so wait until the log has been read that far. The error is ignored, because the
+	// log ends earlier if the requested point in time precedes that instance.
 	_ = p.log.WaitChosen(reading, p.from.Through)
 	if err := p.journal.Advance(ctx); err != nil {
 		return nil, err

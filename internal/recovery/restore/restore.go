@@ -35,8 +35,8 @@ type Options struct {
 	AllowInexact bool
 	// Backup, if set, is the ID of the only full backup to use.
 	Backup string
-	// AtBackup, if true, selects the point in time at which the backup Options.Backup was taken.
-	// Options.Moment is ignored in that case.
+	// AtBackup, if true, restores the point in time of the full backup whose ID is in
+	// Options.Backup. Options.Moment is then ignored.
 	AtBackup bool
 	Config   config.Config // configuration of the new node; its data directory must be empty or absent
 	Group    paxos.Group
@@ -47,9 +47,10 @@ type Options struct {
 	OnProgress func(Progress)
 	// Adjust, if set, modifies the configuration of the server that applies the log.
 	Adjust func(*mysqld.Config)
-	// AtAudit, if set, is called at each log position at which a consistency check has compared
-	// rows. The text is that of the entry.Audit value at that position. At the time of the call,
-	// the server has been sent exactly the transactions before it. An error aborts the restore.
+	// AtAudit, if set, lets a test restore compare rows. It is called at each log entry
+	// (entry.Audit) at which a consistency check compared the cluster's rows, and receives that
+	// entry's text. At the time of the call, the server has been sent exactly the transactions
+	// before that entry. An error aborts the restore.
 	AtAudit func(ctx context.Context, s *mysqld.Server, text []byte) error
 	Logger  *slog.Logger
 }

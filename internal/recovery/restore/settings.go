@@ -31,8 +31,9 @@ func pauseEvents(s *journal.Settings) {
 }
 
 // adoptDataOptions copies the options with which the backup's data directory was initialized, such
-// as lower_case_table_names, into the given map. The server does not start with other values. The
-// second argument holds the cluster-wide mysqld options, as returned by firstCommon.
+// as lower_case_table_names, into the given map. mysqld refuses to start if these options differ
+// from the data directory's. The second argument is the encoded setting settings.CommonKey, which
+// holds the old cluster's mysqld options.
 func adoptDataOptions(options map[string]string, recorded string) error {
 	if recorded == "" {
 		return nil

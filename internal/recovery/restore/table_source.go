@@ -60,10 +60,9 @@ func (s *tableSource) describe(ctx context.Context, name table.Name) (*tableCopy
 	return &tableCopy{source: d, status: status}, err
 }
 
-// standaloneDefinition returns a CREATE TABLE statement for the staged table. The constraint names
-// in that statement must not conflict with the constraint names of the original table. The
-// statement is therefore derived from CREATE TABLE ... LIKE, which omits foreign keys and renames
-// check constraints.
+// standaloneDefinition returns the CREATE TABLE statement for a copy of a table that can coexist
+// with the original. Constraint names must be unique within a schema. The statement is therefore
+// derived from CREATE TABLE ... LIKE, which omits foreign keys and renames check constraints.
 func (s *tableSource) standaloneDefinition(ctx context.Context, t *tableCopy) (string, error) {
 	clone := table.Name{Schema: "phxsql_restoring", Name: t.staged.Name}
 	statements := []string{

@@ -24,9 +24,10 @@ import (
 // staging builds tables in a running cluster under temporary names, and then renames them all at
 // once. The work continues after a failover.
 //
-// An interrupted restore can leave these staged tables behind. So that a later restore can safely
-// remove them, an extra table, the marker, identifies the tables with its name prefix as belonging
-// to a restore.
+// An interrupted restore can leave these staged tables behind, and a later restore must drop them
+// without touching a user's tables. A restore therefore first creates an empty marker table,
+// phxsql_restoring_HASH, with a special comment. The staged tables are named
+// phxsql_restoring_HASH_0, and so on, and are dropped only if that marker table exists.
 type staging struct {
 	marker  table.Name
 	db      *sql.DB
@@ -165,9 +166,9 @@ func (s *staging) publish(ctx context.Context, tables []*tableCopy) error {
 	for _, t := range tables {
 		renames = append(renames, t.staged.Quoted()+" TO "+t.final.Quoted())
 	}
-	// Rename each child table again, to make the server load its foreign keys. This works around a
-	// defect of MySQL 8.4: if a parent table gets its final name after its child table, the server
-	// does not enforce the foreign key until the next restart.
+	// Rename each child table to its temporary name and back, to make the server load its foreign
+	// keys. This works around a defect of MySQL 8.4: if a parent table gets its final name after
+	// its child table, the server does not enforce the foreign key until the next restart.
 	for _, t := range tables {
 		if strings.Contains(t.create, " FOREIGN KEY ") {
 			renames = append(renames, t.final.Quoted()+" TO "+t.staged.Quoted(), t.staged.Quoted()+" TO "+t.final.Quoted())
