@@ -34,8 +34,9 @@ var errRestart = errors.New("restart the undo")
 
 var hashSeed = maphash.MakeSeed()
 
-// exclusions holds the reasons why rows are left unchanged, indexed by a hash of the table and the
-// row's key. If one change of a row conflicts, all changes of that row are skipped.
+// exclusions lists the rows that an undo must leave unchanged. It maps a hash of the table name and
+// the row's key to the reason. If one change of a row conflicts, all changes of that row are
+// skipped.
 type exclusions map[uint64]string
 
 func rowHash(name table.Name, key string) uint64 {
@@ -93,8 +94,9 @@ func (a *attempt) revertAll(ctx context.Context) error {
 	return nil
 }
 
-// recordAction adds an applied or skipped row change to the result, and saves its foreign key
-// values for the later check. It refuses the undo if there are too many conflicts.
+// recordAction adds an applied or skipped row change to the undo's result. It also saves the row's
+// foreign key values, which are checked after all rows have been written. It refuses the undo if
+// there are too many conflicts.
 func (a *attempt) recordAction(t *target, action *action) error {
 	a.report.add(t, action)
 	if a.report.conflicts > maxConflicts || a.violations > maxViolations {

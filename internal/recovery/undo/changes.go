@@ -34,8 +34,8 @@ type ChangesOptions struct {
 	Chosen   func() paxos.Instance
 }
 
-// Changes searches the log for row changes, and runs undos on the current master. It is safe for
-// concurrent use.
+// Changes implements the admin API calls that find row changes in the log and revert them.
+// Reverting always runs on the current master. Changes is safe for concurrent use.
 type Changes struct{ o ChangesOptions }
 
 // NewChanges returns a Changes, and registers its handlers for calls from other nodes.

@@ -58,8 +58,8 @@ func (c *collector) Statement(schema, text string) error {
 }
 
 // Row implements rowevent.Handler. It writes one record per row change to the spool file. The
-// record holds the transaction's sequential number, the index of the table layout, and the before
-// and after images.
+// record holds the transaction's sequential number, the position of the logged table definition in
+// target.layouts, and the before and after images.
 func (c *collector) Row(change *rowevent.RawChange) error {
 	name := table.Name{Schema: change.Table.Schema, Name: change.Table.Name}
 	switch {

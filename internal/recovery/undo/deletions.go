@@ -5,8 +5,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// maxDeletionBytes limits the memory that the type deletions uses for one transaction. A foreign
-// key cascade that exceeds the limit is reported as a conflict.
+// maxDeletionBytes limits the memory for the keys of the rows that one transaction has deleted; see
+// the type deletions. Beyond the limit, the keys are forgotten, and a foreign key cascade can then
+// be reported as a conflict.
 const maxDeletionBytes = 16 << 20
 
 // deletions tracks which rows a transaction deletes after the change that is currently being
@@ -23,8 +24,8 @@ type deletions struct {
 	size        int
 }
 
-// mark sets s.superseded if the same transaction later deletes the step's row. It must be called
-// for the steps of a table in reverse log order.
+// mark sets s.superseded if the transaction that made the row change s later deleted the same row.
+// It must be called for the row changes of a table in reverse log order.
 func (d *deletions) mark(s *step, key []int) {
 	if d.transaction != s.transaction || d.size > maxDeletionBytes {
 		*d = deletions{transaction: s.transaction, keys: map[string]bool{}}

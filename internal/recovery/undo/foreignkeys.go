@@ -33,8 +33,8 @@ type reference struct {
 	// tuples holds the key values to check: values that the undo has written to the child table, or
 	// has removed from the parent table.
 	tuples stack
-	// displaced is true if the undo has skipped a change that would have restored a parent row's
-	// former key. Another row may have that key now, so restored child rows could refer to the
+	// displaced is true if the undo could not give a parent row its former key back, because of a
+	// conflict. An unrelated row may have that key now, so restored child rows could refer to the
 	// wrong parent.
 	displaced bool
 }
@@ -158,8 +158,10 @@ func (k *foreignKey) checkAll(ctx context.Context, s table.Session, tuples *stac
 	return k.check(ctx, s, slices.Sorted(maps.Keys(batch)))
 }
 
-// check verifies a group of foreign key values. The group passes if every value has a parent row,
-// or if no value has a child row. Otherwise check splits the group in half and checks each half.
+// check returns an error if one of the given foreign key values occurs in the child table, but not
+// in the parent table. It queries all values at once: they are valid if the parent table has all of
+// them, or the child table has none. Otherwise check splits the values in half and checks each
+// half.
 func (k *foreignKey) check(ctx context.Context, s table.Session, tuples []string) error {
 	if parents, err := k.parent.count(ctx, s, tuples, len(tuples)); err != nil || parents == len(tuples) {
 		return err

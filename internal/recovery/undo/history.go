@@ -74,8 +74,9 @@ func (h *history) reverted() (*gtid.Set, error) {
 	return &complete, nil
 }
 
-// Statement implements rowevent.Handler. It tracks the outcome of XA transactions: their rows are
-// logged under the GTID of XA PREPARE, but their commit or rollback has a separate GTID.
+// Statement implements rowevent.Handler. It tracks whether the selected XA transactions were
+// committed or rolled back. The rows of an XA transaction are logged under the GTID of XA PREPARE,
+// but XA COMMIT and XA ROLLBACK have a separate GTID.
 func (h *history) Statement(_, text string) error {
 	verb, xid, isXA := rowsearch.ParseXA(text)
 	first, open := h.prepared[xid]
@@ -109,9 +110,9 @@ func (h *history) Annotation(text string) error {
 	return nil
 }
 
-// WantsRows implements rowevent.Handler. It requests the rows of the selected transactions,
-// although history does not use rows. Otherwise the decoder would also skip the statements that
-// follow the rows.
+// WantsRows implements rowevent.Handler. It returns true for the selected transactions, although
+// only their statements are needed. If it returned false, the decoder would skip not only the row
+// events, but also the statements that follow them.
 func (h *history) WantsRows() bool { return h.selected.Contains(h.current) }
 
 // Row implements rowevent.Handler.

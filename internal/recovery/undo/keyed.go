@@ -138,9 +138,9 @@ func (k keyed) lockRows(ctx context.Context, actions []action, columns []int) (m
 	return rows, nil
 }
 
-// decide determines whether to skip or apply an action. To skip the action, it only marks the
-// action. To apply the action, it appends an edit to the given list, and updates the in-memory
-// rows.
+// decide determines whether one row change can be reverted, given the table's current rows by key.
+// If so, it appends the row change to write to the list of edits, and updates the map of rows.
+// Otherwise it marks the action as skipped.
 func (k keyed) decide(a *action, rows map[string]row, edits *[]edit) error {
 	found, key := a.from, a.fromKey
 	if rows[key] == nil {
@@ -221,10 +221,11 @@ func (k keyed) skip(a *action, reason string) {
 	k.excluded.add(reason, k.name, a.fromKey, a.toKey)
 }
 
-// keepsTimestamp reports whether column i is an ON UPDATE timestamp that the undo must leave
-// unchanged. This is the case if the logged change updated the timestamp as a side effect, and a
-// later change has updated it again. The timestamp counts as a side effect if the logged change
-// also wrote an ordinary column. Such a timestamp is not a conflict, and is not reverted.
+// keepsTimestamp reports whether column i is an ON UPDATE CURRENT_TIMESTAMP column that must keep
+// its current value. For example, the UPDATE that is being reverted changed a price, and thereby
+// the timestamp. A later UPDATE of another column changed the timestamp again. The undo then
+// reverts only the price, and reports no conflict. If the reverted UPDATE changed no ordinary
+// column, it assigned the timestamp explicitly, and the result is false.
 func (k keyed) keepsTimestamp(a *action, i int) bool {
 	if !k.columns[i].OnUpdate || a.from == nil || a.to == nil || a.before[i] == a.expected[i] {
 		return false
@@ -242,8 +243,8 @@ func (k keyed) reverts(a *action, i int) bool {
 	return a.changed[i] && (a.conflict != "" || !k.keepsTimestamp(a, i))
 }
 
-// keepsLaterChanges reports whether some columns of the row keep values from later changes after
-// the undo. If so, the reverted row differs from the logged before-image.
+// keepsLaterChanges reports whether the reverted row will differ from the logged before-image,
+// because a later transaction has changed columns that the undo does not write.
 func (k keyed) keepsLaterChanges(a *action) bool {
 	for i := range k.columns {
 		if !k.columns[i].Generated && !k.reverts(a, i) && a.before[i] != a.restored[i] {
@@ -253,8 +254,9 @@ func (k keyed) keepsLaterChanges(a *action) bool {
 	return false
 }
 
-// update returns the edit that reverts the changed columns of a row. It also stores the resulting
-// row in a.after. The parameter found is a row image that supplies the row's current key.
+// update returns the row update that sets the changed columns back to their old values. It also
+// stores the resulting row in a.after. The last argument is a row image that has the row's current
+// key.
 func (k keyed) update(a *action, found rowevent.Image) edit {
 	e := edit{before: k.keyImage(found), after: k.keyImage(a.to)}
 	if !k.keepsLaterChanges(a) {

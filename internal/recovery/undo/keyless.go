@@ -23,10 +23,11 @@ const (
 	unpackBytes = 128 << 10
 )
 
-// keyless reverts the changes of a table without a usable key. In such a table, a row is identified
-// by all its columns. keyless computes the net effect of a batch, deletes the surplus rows with one
-// event, and inserts the missing rows. It avoids updates, because the server applies the rows of an
-// event in table order, and that order can violate a nullable unique key.
+// keyless reverts the changes of a table without a unique NOT NULL key, in which a row is
+// identified by all its columns. It computes the net effect of a batch, deletes the surplus rows
+// with one Delete_rows event, and inserts the missing rows. It avoids Update_rows events, because
+// the server applies their rows in table order rather than in event order, which can violate a
+// nullable unique key.
 type keyless struct {
 	*attempt
 	*target
@@ -141,9 +142,9 @@ func (k keyless) writeNet(ctx context.Context, batch []pair) error {
 			missing = append(missing, p.to)
 		}
 	}
-	// Delete with the default session variables, because followers use the defaults to search for
-	// the rows. If the master deleted a row that can be found only with other settings, the
-	// followers would not find it.
+	// Delete with the default session variables, such as the default time zone. Followers use the
+	// defaults when they search for the deleted rows, and would fail at a row that the master found
+	// only with other values.
 	if err := k.apply(ctx, k.target, surplus, table.Variables{}); err != nil {
 		return err
 	}

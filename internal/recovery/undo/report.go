@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/rowsearch"
 )
 
-// These constants limit the size of an undo's result. Row changes beyond the limits are counted but
-// not listed.
+// These constants limit how many row changes the result of an undo lists. Further row changes are
+// only counted.
 const (
 	maxListed      = 500
 	maxListedBytes = 256 << 10

@@ -141,8 +141,8 @@ const withParent = "CREATE TABLE p (id INT PRIMARY KEY); INSERT p VALUES (10), (
 
 const withLoops = withKey + "; UPDATE t SET b = 1; ALTER TABLE t ADD FOREIGN KEY (b) REFERENCES t (id) ON DELETE SET NULL"
 
-// testCycle reverts the deletion of rows that refer to each other. MySQL logs one of these rows
-// twice, which stops an unmodified MySQL replica.
+// testCycle reverts the deletion of two rows that refer to each other with ON DELETE CASCADE. MySQL
+// logs the deletion of one of these rows twice, which stops an ordinary MySQL replica.
 func testCycle(f *fixture) {
 	if f.value("SELECT 0 /*!90600 + 1 */") == "0" {
 		f.Skip("the server does not log cascades")
@@ -223,8 +223,8 @@ var schemaScenarios = []scenario{
 	{name: "table truncated overwrite", mistake: deleteAll, later: "TRUNCATE t", overwrite: true, want: original},
 }
 
-// testRepeated checks that repeating an undo changes nothing. It uses a table without a key,
-// because the rows of that table do not reveal that the first undo has already happened.
+// testRepeated checks that repeating an undo changes nothing. It uses a table without a key, where
+// a second undo would cause no key conflict and would simply insert the rows again.
 func testRepeated(f *fixture) {
 	f.exec(withoutKey)
 	first, second := f.exec(deleteAll+" LIMIT 1"), f.exec(deleteAll)

@@ -17,10 +17,10 @@ type layout struct {
 	unloggedCascades  bool
 	removed, modified []string // removed lists the columns that later DDL has dropped or renamed; modified lists the redefined columns
 
-	// These two slices have one element per logged column. position holds the column's index in the
-	// current table definition, or -1 if the undo does not write the column. In that case, lost
-	// holds the reason why the column cannot be restored, or nil if it is a generated column that
-	// the server computes.
+	// These two slices have one element per logged column. The slice position holds the column's
+	// number in the current table definition, or -1 if the undo does not write the column. For -1,
+	// the slice lost holds the reason, such as "was dropped or renamed", or nil for a generated
+	// column that the server computes.
 	position []int
 	lost     []error
 }
@@ -56,13 +56,15 @@ type step struct {
 	from, to rowevent.Image
 	// changed is true for each column that the logged change wrote.
 	changed []bool
-	// lost, if not nil, explains why the row images lack a column. This can happen only for a
-	// column that the logged change left unmodified.
+	// lost, if not nil, explains why the row images lack a column, for example because later DDL
+	// has dropped it. It is set only for a column that the logged change left unmodified; otherwise
+	// the undo is refused.
 	lost error
 	// transaction is a number that all steps of one transaction share.
 	transaction uint64
-	// superseded is set if the transaction that made this change later deleted the same row. The
-	// row may then differ from step.from without being a conflict; see the type deletions.
+	// superseded is set if the transaction that made this change later deleted the same row. A
+	// difference between the stored row and step.from is then not a conflict, because a foreign key
+	// cascade can cause it; see the type deletions.
 	superseded bool
 }
 

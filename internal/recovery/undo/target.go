@@ -107,8 +107,9 @@ func (t *target) chooseKey(ctx context.Context, s table.Session) error {
 	return err
 }
 
-// row holds each column's value in a form that can be compared, or "" if the value is not known.
-// For key and foreign key columns, that form is an SQL literal.
+// row holds the values of a table row as strings that can be compared for equality. The string is
+// "" if the value is not known. For columns of the unique key or of a foreign key, the string is
+// always an SQL literal.
 type row []string
 
 func (r row) pick(columns []int) []string {

@@ -97,17 +97,18 @@ func run(ctx context.Context, env environment, req api.UndoRequest) (res api.Und
 	if res.Committed = req.Commit && (res.Changed == 0 || req.Partial); !res.Committed {
 		return res, table.Exec(ctx, u.conn, "ROLLBACK")
 	}
-	// Commit with the session variables that were used for the rows, because followers compute
-	// generated columns in the time zone that the session has at the commit.
+	// Commit with the non-default session variables, such as time_zone, that were used to write the
+	// rows. Followers compute generated columns in the time zone that the session has at the
+	// commit.
 	if err := u.logged.With(ctx, u.conn, func() error { return table.Exec(ctx, u.conn, "COMMIT") }); err != nil {
 		return res, fmt.Errorf("%w: %w", errOutcome, err)
 	}
 	return res, nil
 }
 
-// prepareSession configures both sessions and takes the lock that serializes undos. The lock is
-// held in mysqld rather than in this process, because a canceled undo can still be committing after
-// its request has ended.
+// prepareSession configures both connections, and serializes undos with GET_LOCK. A mutex in this
+// process would not be enough, because mysqld can still be committing a canceled undo after the
+// request has ended.
 func (u *undo) prepareSession(ctx context.Context) error {
 	var locked bool
 	var packet int
@@ -203,9 +204,11 @@ func readCharsets(ctx context.Context, s table.Session) (rowevent.Charsets, erro
 	})
 }
 
-// revert reverts all changes and leaves the transaction open. A partial undo must skip all changes
-// of a conflicting row, but it may detect the conflict only after it has reverted one of them. It
-// therefore starts over, until an attempt finds no new conflicts.
+// revert reverts all changes and leaves the transaction open.
+//
+// A partial undo must skip all changes of a conflicting row, but it may detect the conflict only
+// after it has reverted a later change of that row. It then rolls back and starts over, until an
+// attempt finds no new conflicts.
 func (u *undo) revert(ctx context.Context) (api.UndoResult, error) {
 	prefix := completeMarker
 	for n := 0; n < maxAttempts+len(u.incomplete); n++ {

@@ -17,8 +17,8 @@ import (
 // edit is a row change to write.
 type edit struct {
 	before, after rowevent.Image // see rowevent.Encoder.Add
-	// result is the logged row image that the edit restores. It is nil if the edit deletes the row,
-	// or produces a row that differs from the logged image.
+	// result is the logged before-image, if this edit restores the row to exactly that image. It is
+	// nil if the edit deletes the row, or keeps values that later transactions have written.
 	result rowevent.Image
 }
 
@@ -42,8 +42,8 @@ func (a *attempt) write(ctx context.Context, t *target, edits []edit) error {
 	return err
 }
 
-// variables returns the session variables with which each edit must be written. With these
-// variables, the server computes the original values of the row's stored generated columns.
+// variables returns the session variables, such as time_zone, with which each edit must be written,
+// so that the server computes the original values of the row's stored generated columns.
 func (a *attempt) variables(ctx context.Context, t *target, edits []edit) ([]table.Variables, error) {
 	all := make([]table.Variables, len(edits))
 	rows, positions := t.results(edits)
@@ -88,9 +88,9 @@ func (t *target) results(edits []edit) (rows []table.Row, positions []int) {
 	return rows, positions
 }
 
-// encoder returns an encoder for the row events of one BINLOG statement. Every statement carries
-// the marker that names the reverted transactions. One copy would not be enough, because the server
-// omits a statement from the binary log if it changes nothing.
+// encoder returns an encoder for the row events of one BINLOG statement. Every statement includes
+// the Rows_query event that names the reverted transactions (the marker). Including it in only one
+// statement would not be enough, because the server does not log a statement that changes nothing.
 func (a *attempt) encoder(t *target) *rowevent.Encoder {
 	return rowevent.NewEncoder(t.encoding, a.marker, a.serverID, time.Now())
 }
