@@ -82,7 +82,8 @@ func (s *Server) showReplicas(x Session, old bool) error {
 }
 
 // showGrants answers SHOW GRANTS. The cluster grants narrower privileges in place of RELOAD and
-// REPLICATION SLAVE. The result shows the original names, because tools check for them.
+// REPLICATION SLAVE. The result nevertheless shows RELOAD and REPLICATION SLAVE, because tools
+// check for these names.
 func showGrants(x Session, text string) error {
 	return x.Amend(text, rewrite.DisplayGrant, rewrite.ShownGrantWarning)
 }

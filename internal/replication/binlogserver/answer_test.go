@@ -115,8 +115,9 @@ func TestBinlogStatementsAreAnsweredFromClusterLog(t *testing.T) {
 	}
 }
 
-// A lagging server reports its own position, so that a client that copies its tables can resume
-// from there.
+// SHOW BINARY LOG STATUS reports the position that the local mysqld has executed, not the end of
+// the log. A client that copies the tables of a lagging member can then replicate from that
+// position without missing a transaction.
 func TestPositionOfLocalServerIsReportedAsBinlogStatus(t *testing.T) {
 	s := newTestServer(t, busyLog())
 	have := &gtid.Set{}

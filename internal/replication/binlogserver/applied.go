@@ -8,18 +8,19 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// A dump delays each transaction until the local server has executed it. These constants bound the
-// interval at which the dump polls the server meanwhile. A blocking wait in the server would react
-// faster than polling, but would keep a follower from merging transactions into batches.
+// A binary log dump sends a transaction only after the local mysqld has executed it. These
+// constants bound the interval at which the dump polls the server's executed GTID set meanwhile. A
+// blocking wait inside mysqld would react faster, but would keep a follower from applying several
+// transactions as one batch.
 const (
 	minAppliedPoll = 2 * time.Millisecond
 	maxAppliedPoll = 50 * time.Millisecond
 )
 
-// awaitApplied waits until the local server has executed a transaction, and sends heartbeats in the
-// meantime. The wait is needed because readers also query the tables and SHOW BINARY LOG STATUS
-// through the same port. They assume that these results include every transaction that the stream
-// has delivered.
+// awaitApplied waits until the local mysqld has executed a transaction, and sends heartbeats in the
+// meantime. The wait is needed because binary log clients also query tables and run SHOW BINARY LOG
+// STATUS through the same port. The clients expect those results to include every transaction that
+// they have received.
 //
 // A non-blocking dump fails after Options.CatchUpTimeout, because its client expects the dump to
 // end.

@@ -22,9 +22,9 @@ const (
 
 const (
 	// maxEdited limits how many bytes of a query event or table map event are buffered for
-	// conversion. The text of a longer statement is passed on unchanged. The limit does not apply
-	// to statements after an import with a filter, because each of them must be checked for excluded
-	// objects. Only max_allowed_packet limits those.
+	// conversion. The text of a longer statement is passed on unchanged. If the import excluded
+	// some objects, however, query events are buffered whole, up to max_allowed_packet, because
+	// every statement must be checked for those objects.
 	maxEdited = 1 << 20
 	// rowsHead is the size of the table ID (u48) and the flags (u16) at the start of table map and
 	// row events.
@@ -36,15 +36,16 @@ const (
 	flagIgnorable = 0x80 // flag of an event that a replica need not understand
 )
 
-// stopStatement replaces DDL that the former source must not execute. It makes replication stop
-// with an error, because it calls a procedure that does not exist. The replaced statement is
-// appended as a comment. A syntax error would not work, because the operator could not skip it:
-// MySQL 5.7 parses even a transaction that is skipped by its GTID.
+// stopStatement replaces DDL that must not run on the server that the cluster was migrated from. It
+// calls a procedure that does not exist, so replication stops with an error. The original DDL is
+// appended as a comment. A syntax error would also stop replication, but the operator could not
+// skip it: MySQL 5.7 parses even a transaction that is skipped by its GTID.
 const stopStatement = "CALL phxsql.excluded_from_import # "
 
-// downgrader converts a stream of transactions for the server that the cluster was migrated from;
-// see FormerSource. Every transaction keeps its size, so positions stay valid. A damaged event
-// keeps an invalid checksum. The conversions are:
+// downgrader converts a stream of transactions for the former source: the server that the cluster
+// was migrated from, which now replicates from the cluster. Every transaction keeps its size, so
+// binary log positions stay valid. An event that arrives with an invalid checksum also leaves with
+// one. The conversions are:
 //
 //   - All events get the cluster's server ID. A replica silently skips events with its own ID, and a
 //     member may have the same ID as the former source.

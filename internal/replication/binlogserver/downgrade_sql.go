@@ -18,9 +18,10 @@ func (f *FormerSource) isInternalSchema(name string) bool {
 	return name == "mysql" || slices.Contains(f.InternalSchemas, name)
 }
 
-// isHousekeeping reports whether a statement is internal to the cluster. A statement is internal if
-// it affects only an account or schema that was created for the migration, or only account
-// attributes that the cluster maintains.
+// isHousekeeping reports whether a statement is internal to the cluster, and must not run on the
+// server that the cluster was migrated from. Examples are statements on an account or schema that
+// was created for the migration, and an ALTER USER that sets only the cluster's own "phxsql_"
+// attributes.
 func (f *FormerSource) isHousekeeping(q queryevent.Query) bool {
 	s := sqltext.Tokenize(q.Text, q.Mode)
 	account := 0
@@ -66,16 +67,18 @@ func (f *FormerSource) changesExcluded(q queryevent.Query) bool {
 		slices.ContainsFunc(d.Objects, func(n ddl.Name) bool { return !f.Migrated.Schema(n.Schema) })
 }
 
-// liftsRestrictions reports whether a statement is a GRANT with which the agent removes partial
-// revokes on the mysql schema. The former source has no such revokes, and may lack the account.
+// liftsRestrictions reports whether a statement is a GRANT with which the PhxSQL agent removes an
+// account's partial revokes on the mysql schema. The server that the cluster was migrated from has
+// no partial revokes, and may lack that account.
 func liftsRestrictions(s sqltext.Tokens, account int) bool {
 	return s.Is(0, "grant") && s.Is(account+3, "as") && rewrite.Reserved(s.At(account+4).Value(), s.At(account+6).Value()) &&
 		!slices.ContainsFunc(privileges(s[1:max(s.Find(1, "on"), 1)]), func(p string) bool { return !slices.Contains(rewrite.SystemWrites, p) })
 }
 
-// setsUpDefinerAccount reports whether a statement is part of the agent's setup of the locked account
-// root@'%'. The agent repeats that setup whenever it creates an administrator. The former source
-// must not apply these statements, because they would change its own root account.
+// setsUpDefinerAccount reports whether a statement is one with which the PhxSQL agent sets up the
+// locked account root@'%'. The agent runs these statements whenever it creates an administrator.
+// The server that the cluster was migrated from must not apply them, because they would change its
+// own root account.
 func setsUpDefinerAccount(s sqltext.Tokens) bool {
 	switch {
 	case s.Match(0, "create", "user", "if"):
@@ -101,8 +104,9 @@ func (f *FormerSource) collation(id uint16) uint16 {
 	return generalCI
 }
 
-// convert rewrites a statement for the former source. It removes what the cluster has added to the
-// user's text, and replaces the default collation with the former source's default. The byte slice
+// convert rewrites a statement for the server that the cluster was migrated from. It removes
+// clauses that were added when the statement was logged, such as START TRANSACTION after CREATE
+// TABLE. For MySQL 5.7, it also replaces utf8mb4_0900_ai_ci with utf8mb4_general_ci. The byte slice
 // must hold a copy of q.Text, and is changed in place.
 func (f *FormerSource) convert(q queryevent.Query, text []byte) {
 	if !sqltext.Head(q.Text, q.Mode, 1).Is(0, "grant", "revoke", "create", "alter") {

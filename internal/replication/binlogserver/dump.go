@@ -33,8 +33,8 @@ type midResponseError struct {
 func (e *midResponseError) Error() string { return e.err.Error() }
 func (e *midResponseError) Unwrap() error { return e.err }
 
-// reader describes the client of a dump, with the options that the client has set through user
-// variables.
+// reader describes a client that has sent COM_BINLOG_DUMP or COM_BINLOG_DUMP_GTID. It includes the
+// options that the client has set through user variables, such as @source_heartbeat_period.
 type reader struct {
 	Reader
 	checksum  bool // the reader expects a checksum even on the first event of the dump
@@ -77,8 +77,8 @@ func queryReaderOptions(x Session, serverID uint32) (reader, error) {
 }
 
 // maxName is the length in bytes to which the name of a binary log reader is truncated. An operator
-// can make the cluster retain the log for a named reader. The names in that setting are shorter
-// than maxName, so a truncated name never matches one by accident.
+// can list reader names in a setting, to make the cluster retain the log for those readers. The
+// listed names must be shorter than maxName, so a truncated name never matches one by accident.
 const maxName = 200
 
 func readerName(given []byte) string {
@@ -226,8 +226,9 @@ func (s *Server) reaches(p journal.Position) bool {
 	return p.File < end.Number || p.File == end.Number && p.Pos <= end.Size
 }
 
-// containsReaderSet reports whether the log has the reader's transactions. It checks only source
-// UUIDs that occur in the log, because a replica may also have its own transactions.
+// containsReaderSet reports whether this member's log has caught up with the GTID set that a binary
+// log reader has sent. It ignores server UUIDs that do not occur in the log, because a replica may
+// also have its own transactions.
 func (s *Server) containsReaderSet(set *gtid.Set) bool {
 	executed := s.o.Journal.Binlog().Executed
 	for src, theirs := range set.Sources() {
@@ -255,9 +256,10 @@ func (s *Server) await(ctx context.Context, done func() bool) error {
 	return errAhead
 }
 
-// aheadError returns the error for a reader that is still ahead of the log after Server.await. If
-// this member has the whole log, the error is fatal and stops a replica. Otherwise the error makes
-// the replica retry.
+// aheadError returns the error for a reader whose start position is still beyond this member's log
+// after Options.CatchUpTimeout. If this member is up to date, the position is invalid, and the
+// result is error 1236, which stops a replica. Otherwise the result is error 1105, which makes the
+// replica retry.
 func (s *Server) aheadError(err error, reason string) error {
 	if !errors.Is(err, errAhead) {
 		return err
@@ -305,8 +307,9 @@ func (d *dump) end() error {
 	return d.out.packets.W.Flush()
 }
 
-// wait waits for new entries, and sends heartbeats in the meantime. The heartbeat period counts
-// from the last event sent, because many entries contain nothing to send.
+// wait waits for new entries in the replicated log, and sends heartbeats in the meantime. The
+// heartbeat period counts from the last event sent rather than from the last entry, because many
+// entries contain no binary log events.
 func (d *dump) wait(ctx context.Context) error {
 	for {
 		if err := d.heartbeatIfDue(); err != nil {
@@ -352,10 +355,10 @@ func (d *dump) begin(pos uint64) error {
 	return d.open(d.file, pos)
 }
 
-// open starts sending a file, from its beginning or from a position within it. It first sends an
-// artificial rotate event, and then the format description event. If the reader starts at the
-// beginning of the file, the format description event carries its real position. Otherwise it
-// carries the position zero.
+// open starts sending a binary log file, from its beginning or from a position within it. Like
+// MySQL, it first sends an artificial rotate event, and then the format description event. The
+// log_pos field of the format description event is zero, unless the reader starts at the beginning
+// of the file.
 func (d *dump) open(f journal.Files, pos uint64) error {
 	o := &d.s.o
 	first := d.lastSent.IsZero()
@@ -387,8 +390,8 @@ func (d *dump) open(f journal.Files, pos uint64) error {
 	return nil
 }
 
-// startOf returns the first transaction of a binary log file. It calls Server.startOf, and caches
-// the latest result.
+// startOf returns the GTID and commit time of the first transaction in a binary log file. It caches
+// the result for the most recently requested file.
 func (d *dump) startOf(number uint64) (_ fileStart, err error) {
 	if d.start.number != number {
 		d.start, err = d.s.startOf(d.ctx, number)

@@ -77,8 +77,9 @@ func packets(t *testing.T, b []byte) [][]byte {
 	return all
 }
 
-// received runs a dump and returns a line for each event, with its position. Artificial events
-// update the position, and are not listed.
+// received runs a binary log dump and returns one line of text for each event, with the event's
+// file and position. It omits artificial events (those with log_pos 0), but follows the file
+// changes that they announce.
 func received(t *testing.T, s *Server, command []byte) ([]string, error) {
 	t.Helper()
 	x := &session{grants: reads, checksum: "NONE"}
@@ -176,8 +177,8 @@ func TestLaterRotateEventsKeepTheirChecksum(t *testing.T) {
 	}
 }
 
-// The logical sequence numbers of transactions restart when the master rotates its binary log, but
-// must continue in the cluster's binary log. Otherwise a MySQL 8.4 replica stops at that point.
+// The sequence_number in GTID events restarts when the master rotates its own binary log, but must
+// keep increasing in the cluster's binary log. Otherwise a MySQL 8.4 replica stops at that point.
 func TestSequenceNumbersContinueAcrossRotation(t *testing.T) {
 	l := newLog()
 	l.master()
@@ -310,8 +311,9 @@ func TestHeartbeatsContinueWhileEntriesHaveNoTransactions(t *testing.T) {
 	})
 }
 
-// A file begins with the commit time of its first transaction, and ends with a rotate event that
-// has a time. A reader can resume at the size that SHOW BINARY LOGS reports.
+// The format description event of a file has the commit time of the file's first transaction, and
+// the final rotate event also has a timestamp. A reader can resume at the file size that SHOW
+// BINARY LOGS reports.
 func TestFirstAndLastEventsOfFileHaveTimestamps(t *testing.T) {
 	s := newTestServer(t, busyLog())
 	x := &session{grants: reads, checksum: "CRC32"}

@@ -49,8 +49,9 @@ func (s *Server) findExecutedPosition(ctx context.Context, x Session) (executedP
 }
 
 // File implements journal.Visitor. It is called when the log continues in another binary log file.
-// The position moves to that file immediately only if the file is empty. Otherwise it moves when
-// the file's first transaction turns out to be executed.
+// If the new file is empty, the result (r.at) moves to that file immediately. Otherwise the
+// Transaction method moves it there, provided that mysqld has executed the file's first
+// transaction.
 func (r *executedPosition) File(f journal.Files) error {
 	if f.End == f.Start() {
 		r.at = journal.Position{File: f.Number, Pos: f.End}

@@ -14,8 +14,9 @@ import (
 type FormerSource struct {
 	// UUID is the former source's server_uuid, by which its requests for the log are recognized.
 	UUID string
-	// Users are the accounts with which the former source may log in. They identify it when it
-	// queries gtid_mode, which a replica does before it sends its UUID.
+	// Users are the accounts with which the former source may log in to the cluster. A replica
+	// queries gtid_mode before it sends its UUID, so for that query the former source can be
+	// recognized only by its account.
 	Users []string
 	// Version is the former source's MySQL version, as a number such as 50720.
 	Version int
@@ -89,11 +90,11 @@ func (f *FormerSource) uses(account string) bool {
 	return slices.Contains(f.Users, account[:max(strings.LastIndexByte(account, '@'), 0)])
 }
 
-// admit prevents the former source from reading the part of the log that precedes the cut-over.
-// That part contains the initial copy of the former source's data, and replaying it would drop and
-// rewrite the original tables. If the request uses auto-positioning, this method adds the GTIDs of
-// that part to the request, so that the dump skips them. If the request names a file position
-// before the cut-over, this method returns an error.
+// admit prevents the former source from reading the log from before the cut-over. That part of the
+// log contains the initial copy of the former source's data, and replaying it would drop and
+// rewrite the original tables. If the dump request uses auto-positioning, admit adds the GTIDs from
+// before the cut-over to the request, so that the dump skips them. If the request names a file
+// position before the cut-over, admit returns an error.
 func (f *FormerSource) admit(r *request) error {
 	if r.executed != nil {
 		if before, err := gtid.ParseSet(f.Executed); err == nil && !before.Empty() {

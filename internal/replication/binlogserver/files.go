@@ -13,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// fileStart identifies the first transaction of a file. That transaction's commit time is used as
-// the file's creation time. This time is the same on all members, and no event in an earlier file
-// has a later time.
+// fileStart identifies the first transaction of a binary log file. Its commit time serves as the
+// file's creation time, because it is the same on all members, and no event in an earlier file is
+// newer.
 type fileStart struct {
 	number    uint64
 	gtid      gtid.GTID
@@ -61,9 +61,10 @@ func (f *fileStart) Events(b []byte) error {
 // Committed implements journal.Visitor.
 func (f *fileStart) Committed(*entry.Txn) error { return nil }
 
-// closingEvent returns the rotate event that follows the last transaction of a file, at position
-// pos. Unlike an artificial rotate event, it has a time and a position. Some readers release their
-// table maps only at such an event.
+// closingEvent returns the rotate event that follows the last transaction of a binary log file, at
+// position pos. The event is a real rotate event, with a timestamp and a log_pos. An artificial
+// rotate event would not do, because some readers release their cached table maps only at a real
+// one.
 func closingEvent(next uint64, serverID uint32, at time.Time, pos uint64) []byte {
 	body := append(binary.LittleEndian.AppendUint64(nil, uint64(binlog.MagicSize)), journal.FileName(next)...)
 	h := binlog.Header{Timestamp: uint32(max(at.Unix(), 1)), Type: binlog.Rotate, ServerID: serverID}

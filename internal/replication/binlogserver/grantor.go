@@ -10,11 +10,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
 
-// withoutGrantor removes the grantor clause from a GRANT if the grantor is the agent's account. The
-// server logs a global GRANT as GRANT ... AS account WITH ROLE ..., and a cluster's first accounts
-// get their privileges from the agent. A replica would stop at such a statement, because the log
-// never creates the agent's account. The clause is overwritten with spaces, so that no position
-// changes.
+// withoutGrantor removes the clause "AS account WITH ROLE ..." from a logged GRANT, if the account
+// is that of the PhxSQL agent. mysqld adds this clause to a global GRANT, and the agent is the
+// grantor for a cluster's first accounts. A replica would stop at such a statement, because the log
+// never creates the agent's account. The clause is overwritten with spaces, so that binary log
+// positions do not change.
 //
 // The slice b must start at the beginning of the transaction. It is not modified.
 func withoutGrantor(b []byte, agent string) []byte {
@@ -33,9 +33,10 @@ var newPrivileges = []string{"ALLOW_NONEXISTENT_DEFINER", "FLUSH_PRIVILEGES", "S
 // any privilege that it does not know. A plain MySQL server does not cause this failure, because it
 // logs GRANT ALL with the keyword ALL. The cluster, however, logs the full list of privileges.
 //
-// The function moves the privileges listed in newPrivileges into an executable comment. Debezium
-// skips the comment, whereas a replica executes it. The spaces in the list are removed to make room
-// for the comment.
+// The function moves the privileges that MySQL 8.0 lacks (newPrivileges) into an executable
+// comment, as in GRANT SELECT/*!,SET_ANY_DEFINER*/ ON ... Debezium skips the comment, whereas a
+// replica executes it. The statement must not grow, so the spaces between the privileges are
+// removed.
 //
 // The slice b must start at the beginning of the transaction. It is not modified.
 func withNewPrivilegesInComment(b []byte) []byte {

@@ -96,9 +96,9 @@ func (s *server) transactions(t *testing.T) (list []entry.Txn, events [][]byte) 
 
 var clusterUUID = gtid.UUID{0xcc}
 
-// front starts two proxies and returns their addresses: that of a master node, and that of a second
-// node that forwards clients to the master. The master uses s as its mysqld and serves the log l,
-// which holds the transactions of s.
+// front starts the proxies of two nodes and returns their addresses. The first node is the master:
+// it uses s as its mysqld, and serves the log l to binary log readers. The second node forwards its
+// clients to the master.
 func front(t *testing.T, s *server, l *binlogserver.Chosen, beats *atomic.Int64) (master, other string) {
 	t.Helper()
 	j := journal.New(l, journal.Base{}, slog.New(slog.DiscardHandler))

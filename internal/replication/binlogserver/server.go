@@ -21,14 +21,14 @@ import (
 // response.
 type Session interface {
 	io.Writer // writes packets to the client
-	// Query executes a statement in the session. It returns a server error as a *wire.Error, and a
-	// NULL value as nil.
+	// Query runs a statement of this package's own in the client's session; the client does not see
+	// the result. Query returns a server error as a *wire.Error, and a NULL value as nil.
 	Query(sql string) (columns []string, rows [][][]byte, err error)
 	// Amend executes a statement and sends the result to the client, after passing each value
 	// through the edit function. If any value changes, the response carries the given warning.
 	Amend(sql string, edit func(string) string, warning string) error
-	// Forward passes the client's command on to mysqld, with the given text in place of the
-	// original statement. mysqld then sends the response.
+	// Forward sends the client's pending query to mysqld, with the given SQL in place of the
+	// original text. The client then receives mysqld's response.
 	Forward(sql string)
 	// Stream marks the response as an unbounded stream.
 	Stream()
@@ -56,9 +56,9 @@ type Options struct {
 	// Agent is the user name of the agent's MySQL account. The log contains no statement that
 	// creates this account.
 	Agent string
-	// CaughtUp returns the instance that the journal must reach before this member's log counts as
-	// complete. Until then, a reader that is ahead of the log gets no fatal error. The second
-	// result is false if that instance is not known yet.
+	// CaughtUp returns the log instance that this member must have processed to count as up to
+	// date, or false if that instance is not known yet. Until the member is up to date, a reader
+	// that is ahead of its log gets a retryable error instead of a fatal one.
 	CaughtUp func() (paxos.Instance, bool)
 	// FormerSource, if set, returns the server that the cluster was migrated from, or nil if there
 	// is no such server.
@@ -66,8 +66,10 @@ type Options struct {
 	// Supersede, if set, records that a standby cluster is taking over from this cluster; see
 	// SupersedeStatement.
 	Supersede func(ctx context.Context) error
-	// AwaitCompleteGTIDSet, if set, waits until the server's GTID set has no gaps from batched
-	// apply. It is called before the server's binary log position is derived from that set.
+	// AwaitCompleteGTIDSet, if set, waits until the server's gtid_executed has none of the
+	// temporary gaps that arise when a follower applies several transactions as one batch. It is
+	// called before a binary log position is derived from gtid_executed, as for SHOW BINARY LOG
+	// STATUS.
 	AwaitCompleteGTIDSet func(ctx context.Context) error
 	// CatchUpTimeout is how long a reader that is ahead of this member waits for the log to catch up.
 	// Zero selects the default.

@@ -101,10 +101,10 @@ func parseStatement(text string) statement {
 	return statement{}
 }
 
-// snapshotPattern matches the SHOW STATUS patterns with which tools ask Percona Server for the
-// binary log position of a snapshot. Such a query is intercepted, because a position in mysqld's
-// own binary log is not valid in the cluster's. A query for the snapshot's GTID set does not match,
-// and goes to mysqld, because GTIDs are the same in both.
+// snapshotPattern matches the SHOW STATUS patterns, such as 'binlog_snapshot_%', with which tools
+// ask Percona Server for the binary log position of a snapshot. These queries are intercepted,
+// because a position in mysqld's own binary log is not valid in the cluster's binary log.
+// Binlog_snapshot_gtid_executed does not match, because GTIDs are the same in both logs.
 var snapshotPattern = regexp.MustCompile(`(?i)^binlog\\?_snapshot(\\?_)?(%|file|position)$`)
 
 // alone reports whether no other statement follows.

@@ -51,9 +51,9 @@ const maxQueryTokens = 1 << 18
 // tokenized.
 var incomplete = sqltext.Token{Kind: sqltext.End}
 
-// evaluatingVerbs are the first tokens of the statements in which variables can safely be replaced.
-// These statements evaluate their expressions immediately, and their text is not written to the
-// binary log.
+// evaluatingVerbs are the first tokens of the statements in which a system variable can safely be
+// replaced with its current value. These statements evaluate their expressions immediately, and
+// their text is not written to the binary log.
 var evaluatingVerbs = []string{"select", "with", "(", "values", "do", "set", "call", "insert", "replace", "update", "delete"}
 
 func parseVariableQuery(text string) variableQuery {
@@ -136,8 +136,9 @@ func mayBeValid(text string, mode sqltext.Mode) bool {
 	return !l.Unterminated()
 }
 
-// with returns the query's text with each variable replaced by the expression that the given
-// function supplies. The edited query has the same result columns as the original.
+// with returns the query's text, rewritten to read the cluster's values of variables such as
+// @@gtid_purged. The given function supplies the SQL expression that replaces each variable. The
+// rewritten query has the same result columns as the original.
 func (q variableQuery) with(from source) string {
 	e := sqltext.Editor{Text: q.text}
 	earlier := q.earlier
@@ -196,17 +197,18 @@ func editShow(e *sqltext.Editor, head, filter sqltext.Tokens, from source) {
 	e.Replace(head, query)
 }
 
-// reference is an expression whose value the node replaces. It reads either a variable with a
-// cluster-wide value (clusterVariables), or a result of the previous statement
-// (previousStatementResults).
+// reference is an expression in a client's query that the node replaces with a value. It is either
+// a variable with a cluster-wide value, such as @@gtid_purged (see clusterVariables), or a result
+// of the previous statement, such as ROW_COUNT() (see previousStatementResults).
 type reference struct {
 	tokens sqltext.Tokens
 	name   string
 }
 
-// references returns each @@name and @@GLOBAL.name for one of clusterVariables. It omits server_id
-// and server_uuid if the statement also calls CONNECTION_ID(). Such a client needs the identity of
-// the mysqld that has assigned the connection ID, for example to guard a KILL.
+// references finds the expressions @@name and @@GLOBAL.name that must return the cluster's value;
+// see clusterVariables. If the statement also calls CONNECTION_ID(), it omits readerVariables such
+// as server_uuid. The client then needs the identity of the mysqld that assigned the connection ID,
+// for example to check that a later KILL reaches the same server.
 func references(s sqltext.Tokens) (list []reference) {
 	local := slices.ContainsFunc(s, func(t sqltext.Token) bool { return t.Is("connection_id") })
 	for i := range s {
@@ -249,8 +251,9 @@ func earlierReferences(s sqltext.Tokens) (list []reference) {
 // These are the lengths of the longest alias that mysqld accepts in a result, and in a derived table.
 const maxAlias, maxInnerAlias = 255, 64
 
-// editReferences replaces the references in a statement. A column without an alias is named after
-// its expression, so each edited column gets its original name as an alias.
+// editReferences replaces the listed expressions, such as @@server_id, in a statement. MySQL names
+// a result column without an alias after its expression. To keep that name, each edited column gets
+// its original text as an alias.
 func editReferences(e *sqltext.Editor, s sqltext.Tokens, list []reference, from source) {
 	var edited []int
 	for _, r := range list {

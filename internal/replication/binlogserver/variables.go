@@ -22,9 +22,9 @@ var clusterVariables = append([]string{"gtid_purged", "log_replica_updates", "lo
 var readerVariables = []string{"binlog_expire_logs_seconds", "log_bin_basename", "log_bin_index", "server_id", "server_uuid"}
 
 // previousStatementResults are the expressions that describe the session's previous statement.
-// Before it forwards a client's query, the node may run its own statements in the session, such as
-// SHOW GRANTS, and these change the values. The node therefore reads the values first, and
-// substitutes them in the client's query.
+// Before the node forwards a client's query, it may run its own statements in the session, such as
+// SHOW GRANTS. ROW_COUNT() would then describe the node's statement instead of the client's. The
+// node therefore evaluates these expressions first, and puts their values into the client's query.
 var previousStatementResults = []string{"row_count()", "found_rows()", "@@warning_count", "@@error_count"}
 
 // values holds values as text, by their name in clusterVariables or previousStatementResults.
@@ -133,9 +133,9 @@ func (s *Server) Bind(variables []string, run func(sql string) (rows [][][]byte,
 
 func userVariable(name string) string { return "@phxsql_" + strings.Trim(name, "@()") }
 
-// source is a function that supplies the replacement for one of clusterVariables or
-// previousStatementResults, as an SQL expression of string type. It returns "" if mysqld's own
-// value applies. Its second argument is an SQL expression for mysqld's value.
+// source is a function that returns the SQL expression, of string type, that replaces a variable or
+// function such as gtid_purged or ROW_COUNT() in a client's query. It returns "" to keep mysqld's
+// own value. Its second argument is an SQL expression for mysqld's value.
 type source func(name, own string) string
 
 // typed returns the SQL expression that replaces a reference to the named variable or function in a

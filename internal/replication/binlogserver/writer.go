@@ -12,9 +12,9 @@ import (
 // sendBuffer is the size of the write buffer for a reader, in bytes.
 const sendBuffer = 128 << 10
 
-// eventWriter packs events into packets, and replaces each event's position with its position in
-// the cluster's binlog. Events may arrive in fragments of any size, and are streamed, so memory use
-// does not depend on their size.
+// eventWriter sends binary log events to a reader as protocol packets. It rewrites the log_pos
+// field of each event to match the cluster's binary log. Events may arrive in fragments of any
+// size, and are streamed, so memory use does not depend on their size.
 type eventWriter struct {
 	packets wire.PacketWriter
 	prefix  []byte // precedes each event: the semi-sync header, or empty
@@ -59,8 +59,8 @@ func (o *eventWriter) begin(h binlog.Header, head []byte) error {
 	return o.write(head)
 }
 
-// body writes the next bytes of the current event. The event's header has been given a new file
-// position, so body also corrects any checksum bytes in b.
+// body writes the next bytes of the current event. The method begin has changed log_pos in the
+// event's header, so body also corrects any checksum bytes in b.
 func (o *eventWriter) body(b []byte) error {
 	if o.drop {
 		return nil
@@ -79,8 +79,8 @@ func (o *eventWriter) body(b []byte) error {
 	return o.write(o.scratch[:len(b)-rest])
 }
 
-// event writes a generated event unchanged. The event either needs no file position, or already has
-// the correct position.
+// event sends an event that this package has generated, such as a heartbeat or a rotate event. The
+// event is sent unchanged, so its log_pos field must already be correct.
 func (o *eventWriter) event(b []byte) error {
 	if err := o.open(len(b)); err != nil {
 		return err
