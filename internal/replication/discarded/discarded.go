@@ -3,10 +3,11 @@
 // because the node deletes the binary log before each start of the server. The package also records
 // whether any of them had been acknowledged.
 //
-// Before the server starts, its latest binary log is hard-linked into the directory "discarded",
-// with an Origin that identifies the server run. Once the node has caught up with the replicated
-// log, Folder.Compare compares the file with that log. It keeps the file's transactions from the
-// first unchosen one onward, in a subdirectory:
+// Before mysqld starts, its latest binary log is hard-linked into the directory "discarded", next
+// to a file that identifies the mysqld run that wrote it (Origin). Once the node has caught up with
+// the replicated log, Folder.Compare looks for transactions that are in the saved binary log but
+// not in the replicated log. It copies the first such transaction and all later ones into a
+// subdirectory:
 //
 //	discarded/1-binlog.000007           hard link, not yet checked
 //	discarded/1-binlog.000007.life      its Origin, as JSON
@@ -15,8 +16,8 @@
 //	    evidence.json                   the result of the check
 //
 // Invariants: only complete transactions count, and a partially written file is read up to the
-// damage. maxOne, maxAll and maxFolders limit the size of the directory; the oldest entries are
-// removed first.
+// damage. The size of the directory is limited (see maxOne, maxAll and maxFolders), and the oldest
+// files are removed first.
 package discarded
 
 import (
@@ -117,8 +118,9 @@ type Comparison struct {
 	Set    *gtid.Set // the unchosen transactions
 	Count  uint64    // number of unchosen transactions
 	Chosen uint64    // number of chosen transactions
-	// InEngine is the number of unchosen transactions that the server has executed. BeforeAck is
-	// the number of unchosen transactions that precede the acknowledged file offset, Known.Acked.
+	// InEngine is the number of unchosen transactions that mysqld has committed. BeforeAck is the
+	// number of unchosen transactions that were acknowledged nevertheless: they end at or before
+	// the file offset Known.Acked.
 	InEngine, BeforeAck uint64
 }
 
@@ -132,10 +134,11 @@ type Known struct {
 // compare compares a binary log with the known state, to find the transactions that were not chosen.
 //
 // The unchosen transactions are usually at the end of the file, but a chosen transaction can follow
-// an unchosen transaction. For example, a master proposes transactions A and B, and fails. The next
-// leader chooses another value at the instance of A, and a later leader recovers B. This is safe
-// because both transactions were still waiting in COMMIT: neither was acknowledged to a client, and
-// neither could see the other's changes.
+// an unchosen transaction. For example, a master proposes transaction A for log instance 7 and
+// transaction B for instance 8, and fails. The next leader gets another value chosen for instance
+// 7, and a later leader recovers B for instance 8. This is safe because both transactions were
+// still waiting in COMMIT: neither was acknowledged to a client, and neither could see the other's
+// changes.
 func compare(r io.Reader, k Known) (Comparison, error) {
 	j := Comparison{Set: &gtid.Set{}}
 	head, err := scan(r, func(t Txn) error {

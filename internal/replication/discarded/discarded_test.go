@@ -172,7 +172,8 @@ func TestBinlogWithoutTransactionsIsNotSaved(t *testing.T) {
 	}
 }
 
-// Pending removes the files of an interrupted Save, but must leave those of a running Save alone.
+// Listing the saved binary logs (Folder.Pending) removes the leftovers of an interrupted Save. It
+// must not remove the files of a Save that is still running.
 func TestListingDoesNotRemoveBinlogThatIsBeingSaved(t *testing.T) {
 	f := Folder{Dir: t.TempDir()}
 	name := filepath.Join(t.TempDir(), "binlog.000007")

@@ -48,8 +48,8 @@ type Pending struct {
 	path string
 }
 
-// Evidence is the result of checking a binary log. It is stored in the file evidence.json, next to the
-// preserved transactions.
+// Evidence is the result of comparing a saved binary log with the replicated log. It is stored in
+// the file evidence.json, next to the transactions that the replicated log lacks.
 type Evidence struct {
 	Origin
 	Judged    time.Time `json:"judged"`
