@@ -6,9 +6,10 @@ import (
 	"slices"
 )
 
-// Builder builds one Transactions or Chunk value in a single buffer. The caller writes events
-// directly into the buffer. Finish and FinishChunk append the list of transactions, and hand the
-// buffer over to the caller. Call Start before using a zero Builder.
+// Builder encodes a log value of the kind Transactions or Chunk in a single buffer. The caller
+// writes binary log events directly into the buffer. Finish and FinishChunk append the GTID and
+// size of each transaction, and hand the buffer over to the caller. Call Start before using a zero
+// Builder.
 type Builder struct {
 	buf  []byte
 	txns []Txn // reused across values
@@ -40,8 +41,8 @@ func (bl *Builder) Extend(n int) []byte {
 // Append copies b to the end of the events.
 func (bl *Builder) Append(b []byte) { bl.buf = append(bl.buf, b...) }
 
-// Open returns the events added since the last EndTxn. The slice is valid until the Builder is next
-// modified.
+// Open returns the binary log events of the unfinished transaction: those added since the last
+// EndTxn. The slice is valid until the Builder is next modified.
 func (bl *Builder) Open() []byte { return bl.buf[bl.open:] }
 
 // Replace discards the events added since the last EndTxn, and appends the given parts instead. The

@@ -17,8 +17,8 @@ const MaxChange = 64 << 10
 // ignore.
 type Change struct {
 	Format int `json:"format"` // 1
-	// After is the instance of the last change that had taken effect when this change was computed,
-	// or 0 if there was no such change.
+	// After identifies the version of the settings on which this change is based. It is the log
+	// instance of the latest earlier change that took effect, or 0 if there was none.
 	After uint64 `json:"after"`
 	// At is the time on the proposing node's clock, and By is the self-reported author. Both are
 	// informational.

@@ -1,5 +1,6 @@
-// Package entry encodes and decodes the application's values in the replicated log, such as a
-// master's binary log events and the start of its epoch.
+// Package entry encodes and decodes the values that PhxSQL stores in the entries of the replicated
+// log. For example, a value can hold a master's binary log events, or announce a new master's epoch
+// (its term of office).
 //
 // The package does not store the log. It also does not decide which values are void, such as those
 // that a deposed master proposed; package journal does that.
@@ -31,9 +32,9 @@ const (
 	Chunk        Kind = 3 // a part of one transaction that is too large for one value
 	Settings     Kind = 4 // a change of the cluster-wide settings; see Change
 
-	// FirstNotice is the lowest Kind that is a notice. A notice is a value that contains no
-	// transaction, belongs to no epoch, and does not affect which values are valid. A reader can
-	// therefore skip notices of unknown kinds.
+	// FirstNotice and all higher kinds are notices. A notice is a value that contains no
+	// transaction, is not tied to a master's epoch, and has no effect on whether other values are
+	// valid. A reader can therefore skip notices of unknown kinds.
 	FirstNotice Kind = 128
 	Event       Kind = 128 // a cluster event and its cause; see package events
 	Audit       Kind = 129 // marks the log position at which a consistency check compares rows; see package consistency
@@ -80,8 +81,9 @@ type Txn struct {
 //
 // An Epoch value holds the new master's server UUID and no events.
 //
-// In a notice, Events is the text and Node is the sender. In a Settings value, which belongs to no
-// epoch, Events is an encoded Change and Node is the leader that proposed it.
+// Two kinds of values use the Events field for data other than binary log events. In a notice (see
+// FirstNotice), Events is the notice's text and Node is the sender. In a Settings value, which
+// belongs to no epoch, Events is an encoded Change and Node is the leader that proposed it.
 type Value struct {
 	Kind       Kind
 	Epoch      uint64 // the value's epoch; in an Epoch value, the number of the new epoch
