@@ -18,9 +18,9 @@ type Match struct {
 	Text   string
 }
 
-// matchKey reports whether the row matches all values of the key, either before or after the
-// change. A row that does not match might still be the row that the user is looking for, for
-// example if a value differs only in case. The second result then explains why.
+// matchKey reports whether the before-image or the after-image of a row change has all the given
+// column values. If neither does, the row might still be the one that the user is looking for, for
+// example if a value differs only in case. The second result then explains the doubt.
 func matchKey(c *rowevent.Change, key []Match) (match bool, caveat string) {
 	for _, row := range []rowevent.Row{c.Before, c.After} {
 		if row == nil {
@@ -54,9 +54,9 @@ func matchRow(c *rowevent.Change, row rowevent.Row, key []Match) (match bool, ca
 	return caveat == "", caveat
 }
 
-// similar reports whether a displayed value might be the value that the user is looking for. A
-// binary string also counts as similar to its text form, and to a UUID with the same hexadecimal
-// digits.
+// similar reports whether a column value, as displayed, might be the value that the user typed. It
+// ignores case, accents, trailing spaces and insignificant zeros. A binary string such as 0x616E
+// also counts as similar to its text form "an", and to a UUID with the same hexadecimal digits.
 func similar(shown, wanted string) bool {
 	if digits, ok := strings.CutPrefix(shown, "0x"); ok {
 		for _, form := range []string{hex.EncodeToString([]byte(wanted)), strings.ReplaceAll(strings.TrimPrefix(wanted, "0x"), "-", "")} {

@@ -33,8 +33,8 @@ type Query struct {
 	// Key lists values that a row must all have, before or after the change.
 	Key []Match
 	// Cascades, if set, returns a map from each parent table to the child tables that its foreign
-	// key cascades can change. It is called at most once, when the search first finds a change
-	// whose cascades were not logged.
+	// key cascades can change. The search uses the map to warn of row changes that MySQL has not
+	// logged. It calls Cascades at most once, at the first change whose cascades were not logged.
 	Cascades func() (children map[string][]string, err error)
 }
 
@@ -102,8 +102,8 @@ func newSearch(q Query, f func(Found) error, trimmed bool) *search {
 	return s
 }
 
-// withUnquoted adds the unquoted form of each quoted table name. It also keeps the original,
-// because the backticks may be part of the name.
+// withUnquoted returns the table names, plus the unquoted form of each quoted name: `shop`.`orders`
+// adds shop.orders. The quoted form is kept, because the backticks may be part of the name.
 func withUnquoted(tables []string) []string {
 	all := slices.Clone(tables)
 	for _, text := range tables {
