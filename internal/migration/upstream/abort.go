@@ -60,10 +60,10 @@ func (f *Replicator) onAbort(ctx context.Context, _ paxos.NodeID, req api.Follow
 	})
 }
 
-// abort performs the abort on the leader. It waits until the leader's server has applied the whole
-// log, and only then ends the import. The wait is needed because a transaction can still fail to
-// apply. Such a transaction must be voided (canceled in the log), which is possible only during the
-// import.
+// abort ends an import that the operator has aborted. It runs on the leader, and first waits until
+// the leader's server has applied the whole replicated log. Until then, a transaction of the source
+// could still fail to apply. The leader would have to void it (make all members skip it), which is
+// possible only while the import is active.
 func (f *Replicator) abort(ctx context.Context, st State) error {
 	if st.Release {
 		if err := f.cutover.release(ctx, st); err == nil || time.Since(st.Since) < releaseTimeout {

@@ -27,10 +27,10 @@ type Clients struct {
 	Bytes    uint64 // the total received from clients
 }
 
-// onClients reports whether clients are using this node's read-write port. It observes the port
-// briefly. The port is in use if it has sessions at both the start and the end of that time. It is
-// also in use if clients send data, which detects applications that connect for each request. A
-// health check that only connects does not count.
+// onClients reports whether clients are using this node's read-write port. It samples the port
+// twice, observeFor apart. The port is in use if both samples show sessions. It is also in use if
+// clients send data, which detects applications that connect for each request. A health check that
+// only connects does not count.
 func (f *Replicator) onClients(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (bool, error) {
 	before := f.o.Clients()
 	err := retry.Sleep(ctx, observeFor)

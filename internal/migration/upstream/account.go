@@ -17,8 +17,8 @@ import (
 // stored in the log, encrypted with the cluster secret.
 type sourceAccount struct {
 	o *Options
-	// addrOffset counts the failed attempts to replicate. It selects which of the source's
-	// addresses is tried first, so that each retry begins with the next address.
+	// addrOffset is the index in State.Addrs of the address to try first. It is incremented after
+	// each failed attempt to replicate, so that each retry begins with the next address.
 	addrOffset atomic.Uint32
 }
 

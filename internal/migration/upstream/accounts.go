@@ -39,8 +39,8 @@ func (m *mirror) reconcileAccounts(ctx context.Context, s *mirrorSessions) (find
 	return m.reconciler.Run(ctx, s.job)
 }
 
-// executeAccount applies an account statement on all members. It serves as acl.Job.Execute, and
-// therefore returns a server's error as an acl.Refusal.
+// executeAccount runs a statement such as CREATE USER or GRANT on all members. If their servers
+// reject the statement, the error is an acl.Refusal, as acl.Job.Execute requires.
 func (m *mirror) executeAccount(ctx context.Context, text string) error {
 	err := m.executeMirrored(ctx, Statement{Text: text})
 	if wire.IsServerError(err) {
@@ -55,8 +55,9 @@ func (m *mirror) executeMirrored(ctx context.Context, s Statement) error {
 	return m.applier.execute(ctx, s)
 }
 
-// onReset handles a password reset during an import. It verifies the supplied password against the
-// matching accounts on the source, and then makes the cluster accept that password for them.
+// onReset handles 'phxsql accounts reset' during an import. It checks that the supplied password is
+// valid for the named account on the source, and then sets the same password in the cluster. If the
+// request matches several accounts, each is handled in this way.
 func (m *mirror) onReset(ctx context.Context, _ paxos.NodeID, req api.ResetRequest) (res api.ResetResult, err error) {
 	st, ok := m.state()
 	if !ok {

@@ -227,8 +227,7 @@ type handover struct {
 }
 
 // synchronize makes the cluster's accounts and scheduled events match the source's for the last
-// time, during the cut-over. The last argument tells whether the source has stopped accepting
-// writes.
+// time, during the cut-over. The parameter stopped is true if the source no longer accepts writes.
 func (m *mirror) synchronize(ctx context.Context, st State, stopped bool) (handover, error) {
 	err := m.withNewConn(ctx, st, func(ctx context.Context, s *mirrorSessions) error { return m.reconcile(ctx, s, true) })
 	if reason, do := lockedOut(m.lastFindings(), st.Accept); err == nil && reason != "" && !st.Force {
@@ -240,17 +239,16 @@ func (m *mirror) synchronize(ctx context.Context, st State, stopped bool) (hando
 	return m.handOver(ctx, stopped, err), nil
 }
 
-// withoutSource takes the place of synchronize in a forced cut-over whose source is unreachable.
-// Accounts and scheduled events stay as they were last reconciled, and the operator is warned that
-// later changes may be missing.
+// withoutSource hands over accounts and scheduled events in a forced cut-over whose source is
+// unreachable. They stay as they were last copied, and the operator is warned that later changes on
+// the source may be missing.
 func (m *mirror) withoutSource(ctx context.Context) handover {
 	return m.handOver(ctx, true, errors.New("it cannot be reached"))
 }
 
-// handOver decides in which state the cut-over leaves the scheduled events, and collects the
-// notices about accounts and events for the operator. It is called after accounts and events have
-// been copied from the source for the last time. The last argument is the error of that copy, or
-// nil.
+// handOver decides whether the imported scheduled events run after the cut-over, and collects the
+// notices about accounts and events for the operator. The parameter failed is the error of the
+// final attempt to copy accounts and events from the source, or nil.
 func (m *mirror) handOver(ctx context.Context, stopped bool, failed error) handover {
 	h := m.handOverEvents(ctx, stopped)
 	for _, a := range m.lastFindings() {

@@ -31,9 +31,9 @@ type alterations struct {
 	epoch   atomic.Uint64
 }
 
-// beginEpoch is called with the leader's epoch (term) when this node starts to read the source's
-// binary log. If the epoch differs from that of the last call, another leader may have read DDL in
-// the meantime. All tables are then marked as altered.
+// beginEpoch marks all tables as altered if the leader's epoch (term) has changed since the last
+// call. In that case, another leader may have replicated DDL that this node has not seen. It is
+// called whenever this node starts to read the source's binary log.
 func (a *alterations) beginEpoch(epoch uint64) {
 	if a.epoch.Swap(epoch) != epoch {
 		a.record(nil)
@@ -93,9 +93,9 @@ func (c *cutover) remainingTables(st State, unlogged suspectTables) func(table.N
 	}
 }
 
-// compareRemaining compares the tables whose rows the last complete comparison has not proved
-// equal; see remainingTables. Writes on the source must have stopped, and this node's server must
-// have applied every write.
+// compareRemaining is the last comparison of rows in a cut-over. It covers the tables that the last
+// complete comparison skipped, and those that may have diverged since; see remainingTables. Writes
+// on the source must have stopped, and this node's server must have applied every write.
 func (c *cutover) compareRemaining(ctx context.Context, st State) error {
 	if st.Force {
 		return nil

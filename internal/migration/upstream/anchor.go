@@ -14,10 +14,11 @@ import (
 )
 
 // A plain MySQL server reuses file names, positions and GTIDs after RESET MASTER, and after it has
-// lost the end of its binary log. A replica then skips new transactions without an error. The
-// leader therefore remembers a point in the binary log that it has read, called the anchor. It
-// verifies that the source's binary log still contains that point. If this cannot be verified, the
-// cut-over compares all rows again. For a source that is a cluster, see checkContinuity.
+// lost the end of its binary log. A replica then mistakes new transactions for ones that it already
+// has, and silently skips them. To detect this, the leader remembers a binary log position that it
+// has read, called the anchor, and verifies that the source's binary log still contains the anchor.
+// If verification is impossible, the cut-over compares all rows again. For a source that is a
+// cluster, see checkContinuity.
 
 // errLogReset means that the source's binary log does not continue the one that the cluster has
 // read.
@@ -69,9 +70,9 @@ func (n *newestAnchor) set(st State, a anchor) {
 	n.own, n.at = st.Own, a
 }
 
-// advance moves the anchor forward to the given point in the source's binary log. It ignores an
-// earlier point, and a point in a file that has the anchor's file name but a different creation
-// time. Accepting either would hide a reset of the source's binary log.
+// advance moves the anchor forward to a. It ignores a if a is an earlier position, or if the
+// anchor's file has been recreated under the same name. Both can result from RESET MASTER on the
+// source, and moving the anchor would hide the reset.
 func (n *newestAnchor) advance(st State, a anchor) {
 	switch old := n.get(st); {
 	case a == anchor{}, a.File == old.File && a.Created != old.Created:
@@ -80,9 +81,10 @@ func (n *newestAnchor) advance(st State, a anchor) {
 	}
 }
 
-// verifyAnchor returns errLogReset if the source's binary log no longer contains the newest anchor.
-// The check is impossible if the anchor's file was purged or belongs to another server. In that
-// case, verifyAnchor makes the cut-over compare all rows again.
+// verifyAnchor detects a reset of the source's binary log. It returns errLogReset if the last
+// position that this node has read (the anchor) no longer exists there. The check is impossible if
+// the anchor's file was purged or belongs to another server. In that case, verifyAnchor makes the
+// cut-over compare all rows again.
 func (f *Replicator) verifyAnchor(ctx context.Context, st State, src *source) error {
 	a := f.anchor.get(st)
 	if a == (anchor{}) {
@@ -104,10 +106,10 @@ func (f *Replicator) verifyAnchor(ctx context.Context, st State, src *source) er
 }
 
 // verifyIfStalled detects a reset of the source's binary log while the stream is connected. After a
-// reset, the source can keep sending heartbeats for the deleted file. The stream is then idle
-// although it has not reached the end of the binary log, and in that case verifyIfStalled calls
-// verifyAnchor. The last argument remembers the end position at the latest successful check, so
-// that the check is not repeated while the source stays idle.
+// reset, the source can keep sending heartbeats for the deleted file. The symptom is a stream that
+// is idle although it has not reached the end of the binary log. Only then does verifyIfStalled
+// call verifyAnchor. After a successful check, it stores the end position in *verified, and does
+// not check again until the end position changes.
 func (f *Replicator) verifyIfStalled(ctx context.Context, st State, r *stream, src *source, end binlogEnd, verified *binlogPos) error {
 	at := binlogPos{file: end.file, position: end.position}
 	if _, idle := r.age(); !idle || at == f.anchor.get(st).pos() || at == *verified {
@@ -151,8 +153,8 @@ func (f *Replicator) findAnchor(ctx context.Context, st State, src *source, a an
 	return nil
 }
 
-// readStart reads a new dump up to its format description event. If the requested position is
-// unreadable, the server sends an error instead.
+// readStart reads the first events of a binary log dump, up to the format description event. It
+// returns the source's error if the source cannot send the requested position.
 func (r *stream) readStart() error {
 	for range 2 { // a rotate event precedes the format description
 		h, head, err := r.events.header()

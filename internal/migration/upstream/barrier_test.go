@@ -47,7 +47,7 @@ func TestBarrierBlocksLaterTransactions(t *testing.T) {
 	})
 }
 
-func TestBarrierReturnsCancellationAndFlushErrors(t *testing.T) {
+func TestWaitAtBarrierEndsOnCancellationOrFlushError(t *testing.T) {
 	var b barrier
 	b.set(true, binlogPos{})
 	why := errors.New("why")

@@ -181,9 +181,9 @@ func (f *Replicator) probeSource(ctx context.Context, st *State, req *api.Follow
 	return a, nil
 }
 
-// checkUnusedGTIDs detects a source whose binary log was reset after an earlier import. The
-// cluster's log then has GTIDs that the source has not assigned since the reset, and the source
-// refuses to send its binary log. checkUnusedGTIDs returns an error that explains this.
+// checkUnusedGTIDs explains one reason why a source refuses to send its binary log: it ran RESET
+// MASTER after an earlier import. For example, the cluster has uuid:1-100 from that import, but the
+// source's gtid_executed is now uuid:1-5. In all other cases, the result is nil.
 func (f *Replicator) checkUnusedGTIDs(ctx context.Context, st State, src *source, a sourceInfo) error {
 	uuid, invalid := gtid.ParseUUID(a.uuid)
 	has, err := src.end(ctx)
@@ -200,9 +200,9 @@ func (f *Replicator) checkUnusedGTIDs(ctx context.Context, st State, src *source
 		"repeat the import when the source's gtid_executed includes them; or import into a new cluster")
 }
 
-// checkNoErrantTransactions is used if the source is another cluster that has replaced this one as
-// the primary cluster. It returns an error if this cluster has transactions that the other cluster
-// never received.
+// checkNoErrantTransactions returns an error if this cluster has transactions that the source never
+// received. It is called when a former primary cluster starts to replicate from the cluster that
+// has replaced it.
 func (f *Replicator) checkNoErrantTransactions(ctx context.Context, st State, src *source) error {
 	has, err := src.end(ctx)
 	if err != nil {

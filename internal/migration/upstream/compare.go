@@ -19,9 +19,9 @@ import (
 )
 
 // The leader compares the source server's rows with the rows on its own server, using snapshots at
-// the same position. It first starts a snapshot on the source server. It then keeps later
-// transactions out of the log until its own server has applied all earlier transactions and has
-// started a snapshot too.
+// the same position. It first starts a snapshot on the source. It then holds back the source's
+// later transactions, waits until its own server has applied all earlier ones, and starts the
+// second snapshot there.
 
 const (
 	// maxSnapshotAge limits how long a pair of snapshots stays open, because both servers must keep
@@ -58,10 +58,10 @@ type comparison struct {
 	demanded time.Time // a complete comparison that starts after this time is required; set by the demand method
 	asked    time.Time // the last call of the demand method
 
-	// These fields hold the source's write statistics, which are used to detect changes that
-	// bypassed the binary log. The field running is from the start of the current comparison, and
-	// the field complete is from the start of the last complete comparison. Both are nil if the
-	// source is a cluster, whose clients cannot turn off the binary log.
+	// These fields hold the source's write statistics, which are used to detect changes made with
+	// sql_log_bin = 0. They were read at the start of the running comparison and of the last
+	// complete comparison, respectively. Both are nil if the source is a PhxSQL cluster, whose
+	// clients cannot turn off the binary log.
 	running, complete *baseline
 	recopies          recopies
 }
@@ -118,24 +118,25 @@ func (c *comparison) skippedTables() []importer.Skip {
 	return c.skipped
 }
 
-// urgent reports whether a comparison of all rows has been requested (see the demand method) and is
-// not complete yet.
+// urgent reports whether a cut-over has requested a comparison of all rows that is not complete
+// yet.
 func (c *comparison) urgent() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.demanded.After(c.covered)
 }
 
-// outdated reports whether the running comparison of rows started too early to satisfy the latest
-// request for a comparison; see the demand method.
+// outdated reports whether the running comparison of rows must be restarted, because a cut-over
+// requires one that started later.
 func (c *comparison) outdated() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.demanded.After(c.began)
 }
 
-// startPass starts a comparison of all rows from the first table. It does nothing if a comparison
-// is already running and is recent enough; see the outdated method. Known differences are kept.
+// startPass starts a comparison of all rows from the first table. A comparison that is already
+// running continues instead, unless a cut-over requires one that started later. Known differences
+// are kept.
 func (c *comparison) startPass() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -155,9 +156,9 @@ func (c *comparison) compared(st State) *api.FollowCompared {
 	return &s
 }
 
-// begin prepares to compare the rows of the import that st describes. It keeps the progress of an
-// earlier comparison if State.sameSource reports the same import. Otherwise it starts over, and
-// knows only the differences that an earlier leader has found (the last argument).
+// begin prepares the comparison of rows for a new binary log stream. After a mere reconnect (see
+// State.sameSource), the comparison continues where it was. Otherwise it starts over. Until it
+// completes, the status reports the inherited differences, which an earlier leader found.
 func (c *comparison) begin(st State, inherited []api.RowDifference) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -387,8 +388,8 @@ func (c *comparer) finishPass() {
 }
 
 // alignSnapshots returns snapshots of the source server and of this node's server that contain the
-// same transactions. To get them, it holds back replication with the stream's barrier. Replication
-// is still held back when alignSnapshots returns, even after an error.
+// same transactions. To get them, it holds back replication by closing c.r.barrier. The caller must
+// open the barrier again, even after an error.
 func (c *comparer) alignSnapshots(ctx context.Context) (importer.View, func(), error) {
 	limited, cancel := context.WithTimeout(ctx, alignTimeout)
 	defer cancel()

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestOutdatedComparisonIsRestartedOnDemand(t *testing.T) {
+func TestRowComparisonRestartsIfCutOverRequiresLaterOne(t *testing.T) {
 	var c comparison
 	var st State
 	c.startPass()

@@ -63,8 +63,8 @@ func (f *Replicator) checkContinuity(ctx context.Context, st State, creds login,
 	return err
 }
 
-// executedWith waits briefly for the source to execute transaction g, and then returns the source's
-// gtid_executed.
+// executedWith returns the source's gtid_executed. If that set lacks g, executedWith first waits up
+// to sourceLagLimit for the source to execute g.
 func (s *source) executedWith(ctx context.Context, g gtid.GTID) (*gtid.Set, error) {
 	for began := time.Now(); ; {
 		e, err := s.end(ctx)
@@ -78,10 +78,10 @@ func (s *source) executedWith(ctx context.Context, g gtid.GTID) (*gtid.Set, erro
 }
 
 // expect detects a primary cluster that has reused a GTID for a different transaction. It verifies
-// that a binary log dump begins with transaction g, and that g has the given commit time. The last
-// argument tells whether the source has executed g at all. The check is skipped if the source is a
-// plain MySQL server, because a plain server and its replicas record different commit times for the
-// same transaction.
+// that a binary log dump begins with transaction g, and that g has the given commit time. The
+// parameter present is true if the source's gtid_executed contains g. The check is skipped if the
+// source is a plain MySQL server, because a plain server and its replicas record different commit
+// times for the same transaction.
 func (r *stream) expect(g gtid.GTID, committed time.Time, present bool) error {
 	_ = r.conn.SetDeadline(time.Now().Add(resendTimeout))
 	for {

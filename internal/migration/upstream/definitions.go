@@ -15,8 +15,8 @@ import (
 
 // The definitions on the source and in the cluster can differ even though replication reported no
 // error. This happens after DDL with sql_log_bin = 0, or after a statement was skipped or replaced.
-// The cut-over therefore compares them. The text of a definition differs between MySQL releases, so
-// only the names of objects and some of their attributes are compared.
+// The cut-over therefore compares the definitions. The text of a definition differs between MySQL
+// releases, so only the names of objects and some of their attributes are compared.
 
 // definition names an object, or a part of a table.
 type definition struct {
@@ -79,9 +79,9 @@ func readDefinitions(ctx context.Context, s table.Session, selected filter.Filte
 	return all, nil
 }
 
-// omitExpired removes the expired events that have ON COMPLETION NOT PRESERVE from the given set of
-// definitions. The source keeps such an event while it is disabled, but the cluster cannot have it,
-// because a server drops the event as soon as it is created.
+// omitExpired removes from the given set the scheduled events that have expired and are defined
+// with ON COMPLETION NOT PRESERVE. The source keeps a disabled event of this kind. The cluster
+// cannot have it, because CREATE EVENT drops it at once.
 func omitExpired(ctx context.Context, s table.Session, all map[definition]bool) error {
 	expired, err := table.Strings(ctx, s, `SELECT event_schema, event_name FROM information_schema.events
 		WHERE on_completion = 'NOT PRESERVE' AND CONVERT_TZ(COALESCE(execute_at, ends), time_zone, '+00:00') <= UTC_TIMESTAMP()`)

@@ -14,8 +14,8 @@ import (
 type attributeQuery struct {
 	name string
 	// The field query holds the SQL text. The first four columns of each result row identify an
-	// object, like the fields of the type definition. The fifth column is one element of the
-	// attribute's value, such as one column of an index. The order of the rows does not matter.
+	// object: its kind, schema, table and name. The fifth column is one element of the attribute's
+	// value, such as one column of an index. The order of the rows does not matter.
 	query string
 	// The field ofAllTables says how to treat a table for which the query returns no rows. If it is
 	// true, the table's attribute is empty. If it is false, the attribute is unknown and is not
@@ -43,8 +43,8 @@ var attributeQueries = []attributeQuery{
 	{name: "SQL SECURITY", query: "SELECT 'view', table_schema, table_name, '', security_type FROM information_schema.views"},
 }
 
-// addAttributes runs attributeQueries and stores the results in the last argument. It keeps only
-// the results for the given definitions and for the databases that contain them.
+// addAttributes reads attributes such as foreign keys and partitions (see attributeQueries), and
+// adds them to the last argument. It covers only the given objects and their databases.
 func addAttributes(ctx context.Context, s table.Session, of map[definition]bool, all map[definition]content) error {
 	databases := map[definition]bool{}
 	for d := range of {

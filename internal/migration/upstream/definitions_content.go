@@ -12,8 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// content holds the attributes of an object, column or index in a form that does not depend on the
-// MySQL release. An attribute is missing if the server may print it inexactly.
+// content holds the attributes of an object, column or index, such as its type and default value,
+// in a form that does not depend on the MySQL release. An attribute is left out if
+// information_schema may show it inexactly, as with a default value that is not ASCII.
 type content struct {
 	attributes map[string]string
 	// modified is the Unix time at which a stored program was defined.
@@ -95,8 +96,8 @@ func columnContent(dataType, columnType, nullable, collation, extra, value strin
 
 // differingContents lists the attributes that differ between an object on the source and the same
 // object in the cluster. It compares only attributes that both servers report. It ignores the body
-// of a stored program whose definition is more recent in the cluster than on the source. The import
-// has created that definition, and may have rewritten its body for the cluster's MySQL version.
+// of a stored program that was defined later in the cluster than on the source. The import created
+// that program, and may have adapted its body to the cluster's MySQL version.
 func differingContents(source, cluster map[definition]content) (differ []mismatch) {
 	for d, theirs := range source {
 		ours := cluster[d]

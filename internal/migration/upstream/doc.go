@@ -2,12 +2,13 @@
 // source server's binary log and proposes its transactions to the replicated log, from which all
 // members apply them.
 //
-// The source is a replicated setting, and the replication position is derived from the log, so a
-// new leader resumes at exactly the next transaction. Transactions keep their GTIDs. If the
-// source has no GTIDs, the cluster assigns them in binary log order; see Mark.
+// The source's address is stored in the cluster's replicated settings, and the replication position
+// is derived from the replicated log. A new leader therefore resumes at exactly the next
+// transaction. Transactions keep their GTIDs. If the source has no GTIDs, the cluster assigns them
+// in binary log order; see Mark.
 //
-// Package decide reads the same setting to keep the cluster read-only. Package importer makes the
-// initial copy of the data.
+// While a source is configured, package decide keeps the cluster read-only. Package importer makes
+// the initial copy of the data.
 //
 // Invariants:
 //

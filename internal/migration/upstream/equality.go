@@ -39,8 +39,8 @@ var (
 )
 
 // judge decides whether differences between the source and the cluster prevent the cut-over. It
-// returns an error if the operator has not accepted every one of them with --accept. If all are
-// accepted, it returns a notice that lists them. If there are none, it returns nothing.
+// returns an error unless the operator has accepted every difference with --accept. Accepted
+// differences are returned as a notice.
 func (k mismatchKind) judge(found []mismatch, accept []string) ([]api.Problem, error) {
 	var all, refused, names []string
 	for _, m := range found {

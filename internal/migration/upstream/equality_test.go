@@ -44,7 +44,7 @@ func TestComparisonMustStartAfterFirstCutOverAttempt(t *testing.T) {
 	}
 }
 
-func TestAnchorNeverMovesBackwardOrToRecreatedFile(t *testing.T) {
+func TestLastReadBinlogPositionNeverMovesBackwardOrToRecreatedFile(t *testing.T) {
 	st := State{Own: "a", Anchor: anchor{"s", "log.000002", 100, 7}}
 	var n newestAnchor
 	for _, a := range []anchor{{}, {"s", "log.000001", 900, 8}, {"s", "log.000002", 900, 8}} {

@@ -105,8 +105,8 @@ func (r *eventReader) readWhole(h binlog.Header, head []byte) ([]byte, error) {
 	return binary.LittleEndian.AppendUint32(event, sum), nil
 }
 
-// verify reads the checksum at the end of an event, and compares it with the given checksum. If the
-// event has no checksum, nothing is compared.
+// verify reads the checksum at the end of an event, if there is one, and compares it with sum,
+// which the caller has computed from the event's bytes.
 func (r *eventReader) verify(h binlog.Header, sum uint32) error {
 	if r.unpacked != nil {
 		return nil

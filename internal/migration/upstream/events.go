@@ -21,9 +21,9 @@ func (m *mirror) enabled(e sqladmin.Event) bool {
 	return e.Status != "DISABLED" && !m.o.Journal.Disabled().Has(e.Schema, e.Name)
 }
 
-// eventsAtStart returns the initial state of the scheduled events for a new import. If there was no
-// initial copy, all data in the cluster, including all events, is considered to come from the
-// source.
+// eventsAtStart lists the enabled scheduled events that the cluster had before the import, as
+// eventState.Own. If there was no initial copy, the list is empty, because all data in the cluster
+// is then considered to come from the source.
 func (m *mirror) eventsAtStart(ctx context.Context) (es eventState, err error) {
 	own, end, err := m.o.Server.Session(ctx)
 	if err != nil {
@@ -83,9 +83,9 @@ func sourceEvents(ctx context.Context, source *sql.Conn) (map[eventName]string, 
 	return statuses, nil
 }
 
-// reconcileEvents gives each imported event the status that it has on the source. If an event is
-// missing on the source, replication may be about to drop or rename it in the cluster. Such an
-// event is therefore left alone, except in the final reconciliation.
+// reconcileEvents enables or disables each imported scheduled event to match the source. It leaves
+// alone an event that is missing on the source, because a DROP EVENT or a rename may still be on
+// its way to the cluster. Only during the cut-over (final is true) does it disable a missing event.
 func (m *mirror) reconcileEvents(ctx context.Context, s *mirrorSessions, final bool) (notices []api.Problem, err error) {
 	es, err := m.readScheduler(ctx, s)
 	if err != nil {

@@ -14,13 +14,13 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// settleTimeout is how long a command waits for the master to disable the imported events; see
-// holdEvents.
+// settleTimeout is how long the commands that end an import wait for the master to disable the
+// imported scheduled events; see holdEvents.
 const settleTimeout = 10 * time.Second
 
-// handOverEvents decides whether the imported events run in the cluster after the cut-over. The
-// last argument is true if the source has stopped accepting writes, and thus can no longer run the
-// events.
+// handOverEvents decides whether the imported scheduled events run in the cluster after the
+// cut-over. The parameter stopped is true if the source no longer accepts writes, and thus cannot
+// run the same events too.
 func (m *mirror) handOverEvents(ctx context.Context, stopped bool) handover {
 	now, _ := m.o.Journal.Settings()
 	es := eventsKey.Get(now)
@@ -54,8 +54,8 @@ func (m *mirror) handOverEvents(ctx context.Context, stopped bool) handover {
 	return h
 }
 
-// importedEvents returns the names of the enabled imported events, and reports whether any imported
-// events exist.
+// importedEvents returns the names of the imported scheduled events that are enabled, and reports
+// whether any imported events exist.
 func (m *mirror) importedEvents(ctx context.Context, es eventState) (enabled []string, exist bool, err error) {
 	own, end, err := m.o.Server.Session(ctx)
 	if err != nil {
@@ -90,8 +90,8 @@ func releaseEvents(run string) func(*journal.Settings, *entry.Change) error {
 // holdEvents keeps the imported scheduled events from running when an import ends. It turns the
 // event scheduler off, in the same settings change that ends the import. It cannot disable the
 // individual events yet: unlike a settings change, ALTER EVENT is not possible in every state of
-// the cluster. Later, the master disables them and restores the scheduler's previous setting; see
-// settleEvents.
+// the cluster. Later, the master disables the events and restores the scheduler's previous setting;
+// see settleEvents.
 func holdEvents(now *journal.Settings, c *entry.Change) error {
 	es := eventsKey.Get(now)
 	if es.Held, es.RunEvents = true, now.Values[config.RunEventsKey].Value; es.RunEvents != "false" {
@@ -100,10 +100,10 @@ func holdEvents(now *journal.Settings, c *entry.Change) error {
 	return eventsKey.Set(c, es)
 }
 
-// settleEvents disables the imported scheduled events after an import has ended; holdEvents has
-// turned the event scheduler off until then. It then restores the scheduler's previous setting.
-// Only the master does this work. The result is true while the work is still pending. settleEvents
-// is called only while no import is active.
+// settleEvents completes the work of holdEvents, which turned the event scheduler off when an
+// import ended. On the master, it disables the imported scheduled events and then restores the
+// scheduler's previous setting. On every member, it returns true while this work is pending. It is
+// called only while no import is active.
 func (m *mirror) settleEvents(ctx context.Context) (pending bool) {
 	m.setFindings(nil, nil)
 	now, _ := m.o.Journal.Settings()
@@ -153,8 +153,8 @@ func restoreScheduler(now *journal.Settings) (entry.Change, error) {
 }
 
 // awaitEvents waits until the master has disabled the imported scheduled events after the end of an
-// import; see settleEvents. If the command returned earlier, the user could create an event that
-// the master would then disable too.
+// import; see settleEvents. If 'phxsql import abort' or 'phxsql import finish' returned without
+// waiting, the user could create a new event, and the master would mistake it for an imported one.
 func (m *mirror) awaitEvents(ctx context.Context) {
 	_ = await(ctx, settleTimeout, func() bool { // after a timeout, the master keeps retrying
 		now, _ := m.o.Journal.Settings()

@@ -9,11 +9,12 @@ import (
 
 // eventState is the replicated state of scheduled events during an import.
 //
-// No event runs during an import, because the cluster has no master. The next master enables all
-// events, except the events that the log lists as disabled (journal.DisabledEvents). The leader
-// therefore keeps that list in sync with the source. As a result, the right events are enabled
-// after a cut-over, even if the source or the operator's command is no longer running. If an import
-// ends without a cut-over, the imported events must be disabled again; see holdEvents.
+// No scheduled event runs during an import, because the cluster has no master. The next master
+// enables all events, except those that the replicated log lists as disabled
+// (journal.DisabledEvents). The leader therefore keeps that list in sync with the source. As a
+// result, the right events are enabled after a cut-over, even if the source or the operator's
+// command is no longer running. If an import ends without a cut-over, the imported events must be
+// disabled again; see holdEvents.
 type eventState struct {
 	// Own lists the enabled events that the cluster had before the import.
 	Own []eventName `json:"own,omitempty"`

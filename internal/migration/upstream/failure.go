@@ -74,9 +74,9 @@ func (f *failureTracker) get() applyFailure {
 
 func (f *failureTracker) persists() bool { return f.get().persists }
 
-// update calls the given function to modify the recorded applier failure. The first argument is the
-// field applyFailure.executed as the caller last read it. If that field has changed, the failure
-// has been cleared or replaced in the meantime, and update does nothing.
+// update calls change to modify the recorded applier failure, unless the failure has been cleared
+// or replaced since the caller read it. To identify the failure that it read, the caller passes
+// that failure's field executed.
 func (f *failureTracker) update(executed *gtid.Set, change func(*applyFailure)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -85,9 +85,9 @@ func (f *failureTracker) update(executed *gtid.Set, change func(*applyFailure)) 
 	}
 }
 
-// applier makes all members apply a transaction, by writing the transaction to the log. If the
-// members fail to apply it, applier voids the transaction, which makes them apply an empty
-// transaction instead.
+// applier makes all members apply a transaction, by writing it to the replicated log. It is not
+// MySQL's replication applier. If the members' servers fail to apply the transaction, applier voids
+// it, which makes them apply an empty transaction instead.
 type applier struct {
 	*node
 	writer   writer
@@ -227,7 +227,7 @@ type refusal struct {
 }
 
 // void cancels a transaction that the members cannot apply, and all later transactions in the log.
-// It records the reason, such as a pause of the import, in the same change of the settings. With
+// The same settings change records the consequence, which is usually a pause of the import. With
 // two separate changes, the operator could resume the import before the transaction is canceled,
 // and the next leader would pause the import again.
 func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFailure, first journal.Missing) error {
@@ -256,10 +256,9 @@ func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFai
 }
 
 // pauseUnlessComputed voids (cancels in the log) a transaction that the members cannot apply, and
-// normally pauses the import. It does not pause if the cause is differing rows in a table whose
-// values the cluster has computed itself, such as generated columns. Instead, it adds the table to
-// State.Stale, so that the table is copied again. The import then continues by reading the
-// transaction from the source again.
+// pauses the import. There is one exception: a row event that failed on a table whose values the
+// cluster has computed itself, such as generated columns. That table is added to State.Stale to be
+// copied again, and the import continues by reading the transaction from the source again.
 func (a *applier) pauseUnlessComputed(ctx context.Context, p api.FollowPause, voiding func(*entry.Change) error) error {
 	if p.RowsDiffer {
 		if marked, err := a.markStale(ctx, tablesInError(string(p.Reason))); err != nil {

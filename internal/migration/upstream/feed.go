@@ -23,8 +23,9 @@ const (
 // no longer the leader.
 var errNotChosen = errors.New("log entry not known to be committed")
 
-// Proposer queues values for the replicated log. If Propose returns nil, the callback is called
-// once with the outcome, in the order of the proposals. Otherwise it is not called.
+// Proposer queues values for the replicated log. If Propose returns nil, it later calls done
+// exactly once with the outcome. These calls follow the order of the proposals. If Propose returns
+// an error, done is not called.
 type Proposer interface {
 	Propose(data []byte, done func(paxos.Instance, error)) error
 }
@@ -187,9 +188,9 @@ func (f *feed) empty() bool {
 	return !f.buffered && len(f.inFlight) == 0
 }
 
-// progress describes the transactions that the cluster's log has committed from this feed so far.
-// It returns the end of the newest transaction in the source's binary log, the number of
-// transactions, and the position of the newest transaction in the cluster's log.
+// progress describes the transactions that this feed has proposed and that are committed in the
+// cluster's log. It returns the end position of the newest one in the source's binary log, their
+// number, and the Paxos instance of the feed's newest committed value.
 func (f *feed) progress() (end binlogPos, txns int, at paxos.Instance) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -69,8 +69,9 @@ type cutover struct {
 
 // takeOver performs the cut-over: it stops writes on the source, waits until this node's server has
 // applied the last transaction, and records the end of the import in the log. The leader's server
-// is then promoted to master as usual. If the cut-over fails, the log first records that
-// replication continues. Only after that is the source made writable again; see the release method.
+// is then promoted to master as usual. If the cut-over fails, takeOver only records the failure in
+// the replicated log. The leader's next step then makes the source writable again; see
+// cutover.release.
 func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source, done <-chan error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -263,8 +264,8 @@ func (c *cutover) conclude(ctx context.Context, st State, complete bool, h hando
 }
 
 // lost describes the transactions that were committed on the source, but are missing in the
-// cluster. The description can be incomplete, because it covers only the transactions that at least
-// one member knows about.
+// cluster. The description can be incomplete, because no member may have heard of the source's last
+// transactions.
 func (c *cutover) lost(st State, have *gtid.Set) string {
 	s, _ := c.o.Journal.Settings()
 	if st.byPosition() {

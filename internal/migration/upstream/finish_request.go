@@ -27,8 +27,9 @@ const (
 	readyTimeout = 10 * time.Second
 	// fewRows is the number of rows that can be compared in about a second.
 	fewRows = 100_000
-	// repeatedWithin is how soon a cut-over request must follow a refused one to count as a
-	// repetition. A repetition keeps waiting for the same comparison of rows.
+	// repeatedWithin is how soon the operator must repeat a cut-over request that was refused
+	// because the comparison of rows was incomplete. Within this time, the new request keeps
+	// waiting for the same comparison instead of requiring a later one.
 	repeatedWithin = 15 * time.Second
 	// attemptsWithin is the maximum interval between two cut-over requests that can share a
 	// comparison of all rows. An operator who corrects the cause of a refusal within this time need
@@ -106,10 +107,10 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 	})
 }
 
-// checkFencing determines whether the cut-over has to stop the writes on the source, and checks that it
-// can. The first result is true if the operator has already stopped them. This means that
-// super_read_only is on, or that read_only is on and no account has the privilege to bypass it, as
-// on a hosted service. The second result is the source's current value of read_only.
+// checkFencing checks that writes on the source have stopped, or that the cut-over can stop them.
+// The result readOnly is true if they have already stopped: either super_read_only is on, or
+// read_only is on and even the import's account lacks the privilege to change it, as on a hosted
+// service. The result hadReadOnly is the source's current value of read_only.
 func (c *cutover) checkFencing(ctx context.Context, st State, force bool) (readOnly, hadReadOnly bool, err error) {
 	err = c.account.withSource(st, func(src *source) error {
 		if replica, err := src.replicates(ctx); err != nil && !force {

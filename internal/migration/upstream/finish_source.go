@@ -24,15 +24,15 @@ type sourceAtCutover struct {
 	// File and Position are the end of the source's binary log. File is empty if that is unknown.
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
-	// Migrated selects the objects that belong to the migration. It excludes, by exact name, the
-	// objects that exist only on the source. If those objects could not be listed, or the list is
-	// too long, it is the import's own filter instead. That filter is less exact, because its
-	// patterns can also match objects that are created later.
+	// Migrated is a filter that selects the migrated objects. Normally, it lists by exact name the
+	// objects that the import has excluded. If they could not be listed, or the list is too long,
+	// Migrated is the filter that the operator gave. That filter is less exact, because a pattern
+	// such as shop.tmp* also matches objects that are created later.
 	Migrated filter.Filter `json:"migrated,omitzero"`
 }
 
-// sourceAtCutover reads from the source what a later failback needs to know. It ignores errors: if a
-// query fails, the position stays empty, or the filter stays the given one.
+// sourceAtCutover reads from the source what a later failback needs to know. It ignores errors:
+// after a failed query, the result has no binary log position, or has f as its filter.
 func (s *source) sourceAtCutover(ctx context.Context, f filter.Filter) sourceAtCutover {
 	r := sourceAtCutover{Migrated: f}
 	if end, err := s.end(ctx); err == nil {
@@ -55,9 +55,9 @@ func (s *source) sourceAtCutover(ctx context.Context, f filter.Filter) sourceAtC
 	return r
 }
 
-// supersede is used if the source is a cluster. It tells that cluster that it has been replaced,
-// and must stay in read-only mode. It returns a notice if the request fails, for example because
-// the source cluster runs an earlier release.
+// supersede tells a source that is a PhxSQL cluster that this cluster has replaced it as the
+// primary, so that it must stay in read-only mode. It returns a notice if the request fails, for
+// example because the source cluster runs an earlier release.
 func (s *source) supersede(ctx context.Context) []api.Problem {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -78,8 +78,8 @@ func (c *cutover) forcedNotices(st State) []api.Problem {
 		Hint:   "keep applications away from it; then run 'phxsql read-only on' there if it is a cluster, or else SET GLOBAL super_read_only = ON",
 	}}
 	if st.byPosition() {
-		// A source without GTIDs needs no warning that further transactions may be missing. Its
-		// loss is already reported as everything after a position in its binary log.
+		// If the source has no GTIDs, the result of the cut-over already says that everything after
+		// a given binary log position may be missing. No further warning is needed.
 		return notices
 	}
 	c.progress.mu.Lock()

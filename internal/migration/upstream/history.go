@@ -31,9 +31,9 @@ func historyOf(j *journal.Journal) history {
 	return history{executed: j.Executed(), voided: journal.Voided(j)}
 }
 
-// inEffect returns the GTIDs of the transactions in the log that have taken effect. It leaves out a
-// transaction that was voided (canceled in the log), unless that transaction has since entered the
-// log again under a substitute GTID, called an alias.
+// inEffect returns the GTIDs of the transactions in the cluster's log that have taken effect. A
+// voided (canceled) transaction is included only if it has since entered the log again under a
+// substitute GTID; see aliasOf.
 func (h history) inEffect() *gtid.Set {
 	set := h.executed.Clone()
 	for s := range h.voided.Sources() {
@@ -72,9 +72,9 @@ func renamed(set *gtid.Set, from, to gtid.Source) *gtid.Set {
 	return out
 }
 
-// next returns the GTID with which a transaction of the source must be added to the cluster's log:
-// its own GTID, or an alias if it was voided before. It returns false if the log already has the
-// transaction and has not voided it.
+// next returns the GTID under which a transaction of the source must enter the cluster's log. This
+// is the transaction's own GTID, or a substitute (see aliasOf) if an earlier attempt was voided.
+// The second result is false if the transaction is already in the log and in effect.
 func (h history) next(g gtid.GTID) (gtid.GTID, bool) {
 	for h.voided.Contains(g) {
 		g = alias(g)

@@ -18,9 +18,10 @@ func set(t testing.TB, text string) *gtid.Set {
 	return s
 }
 
-// The test voids random suffixes of the log, and reads the source again from its beginning. Each
-// source transaction must take effect exactly once and in order. The result is checked against a
-// simple list of the transactions in effect.
+// The test repeatedly voids (cancels) a random number of the newest transactions in the cluster's
+// log, and then reads the source again from its beginning. Each source transaction must take effect
+// exactly once and in order. The result is checked against a simple list of the transactions in
+// effect.
 func TestVoidedTransactionsAreReimportedExactlyOnce(t *testing.T) {
 	random := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	origins := []gtid.Source{{UUID: gtid.UUID{1}}, {UUID: gtid.UUID{1}, Tag: "a"}, {UUID: gtid.UUID{2}}}

@@ -58,8 +58,8 @@ func (a *applier) execute(ctx context.Context, statements ...Statement) error {
 	return nil
 }
 
-// inject proposes a statement to the log, waits until this node's journal has it, and returns its
-// GTID.
+// inject proposes a statement to the replicated log as a new transaction, and returns the
+// transaction's GTID. It waits until the transaction is in this node's copy of the log.
 func (a *applier) inject(ctx context.Context, s Statement) (gtid.GTID, error) {
 	st, _ := a.state()
 	own, err := gtid.ParseUUID(st.Own)

@@ -107,8 +107,8 @@ func (n *node) voidedAt() paxos.Instance {
 }
 
 // awaitApplied waits until this node's server has applied the whole log. It returns errStateChanged
-// if transactions are voided (canceled in the log) in the meantime. To detect this, it compares the
-// result of n.voidedAt with the last argument, which the caller has read earlier.
+// if any transaction has been voided (canceled in the log) since the caller obtained the last
+// argument from n.voidedAt.
 func (n *node) awaitApplied(ctx context.Context, limit time.Duration, voidedAt paxos.Instance) error {
 	all := n.o.Journal.Executed()
 	var queryErr error
@@ -139,9 +139,9 @@ func (n *node) confirm(ctx context.Context, to *feed) error {
 	return n.o.Journal.Confirm(ctx, to.epoch, at)
 }
 
-// applyNow waits until this node's server has applied the whole log, like awaitApplied. It is for
-// use while clients are waiting for a master, so it also closes any session on the read-only port
-// that blocks the applier, as a promotion does.
+// applyNow waits until this node's server has applied the whole log. To shorten the wait, it closes
+// any session on the read-only port that blocks the replication applier. It is used while clients
+// are waiting for a master.
 func (n *node) applyNow(ctx context.Context, limit time.Duration, voidedAt paxos.Instance) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var expediting sync.WaitGroup

@@ -14,10 +14,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// MySQL 5.7 executes DROP TABLE one table at a time, and keeps the tables that a foreign key still
-// references. It logs the whole statement with an error code, and a 5.7 replica fails in the same
-// way. Later releases drop either all of the tables or none of them. This package therefore
-// rewrites the statement, so that it names only the tables that the source actually dropped.
+// In MySQL 5.7, DROP TABLE a, b can fail in part: it drops a even if a foreign key prevents it from
+// dropping b. The server logs the whole statement with an error code, and a 5.7 replica fails in
+// the same way. Later releases drop either all of the tables or none of them. This package
+// therefore rewrites the statement, so that it names only the tables that the source actually
+// dropped.
 
 // These error codes occur in statements that failed on the source, but were still written to its
 // binary log.

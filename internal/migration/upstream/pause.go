@@ -60,8 +60,8 @@ func pausedProblem(p *api.FollowPause) *api.Problem {
 	return &api.Problem{Name: problemPaused, Reason: string("a transaction of the source cannot be applied: " + p.Reason), Hint: pausedHint}
 }
 
-// pauseAt returns the description of a pause at a statement that cannot be applied. The query may
-// be the zero value.
+// pauseAt returns the description of an import that pauses because the statement q cannot be
+// applied. If the cause is not a statement, q is the zero value.
 func pauseAt(q query, reason string) *api.FollowPause {
 	p := &api.FollowPause{Reason: rowdata.Message(reason)}
 	if q.event != nil {
@@ -207,8 +207,8 @@ func (f *Replicator) checkResume(p *api.FollowPause, req api.FollowResume) error
 	return nil
 }
 
-// skipped reports an omitted statement of the source to the operator, as a warning, as an event and
-// in the status.
+// skipped tells the operator that a statement of the source was not applied. It logs a warning,
+// records a cluster event (events.StatementSkipped), and adds the statement to the import's status.
 func (f *Replicator) skipped(statement, why string) {
 	if len(statement) > maxSkippedText {
 		statement = strings.ToValidUTF8(statement[:maxSkippedText], "") + " [truncated]"

@@ -54,9 +54,9 @@ func (p protected) shortened() protected {
 	}
 }
 
-// protect keeps replication from changing objects that the cluster had before the import. It
-// rejects the current transaction if the named object is such an object, or is a database that
-// contains one.
+// protect keeps replication from changing objects that the cluster had before the import. If
+// schema.name is one of these objects, it refuses the current transaction, which pauses the import.
+// An empty name stands for the whole database.
 func (r *eventReader) protect(q query, schema, name string) {
 	if r.filter.IgnoreCase {
 		schema, name = strings.ToLower(schema), strings.ToLower(name)

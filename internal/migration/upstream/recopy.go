@@ -98,8 +98,9 @@ func sameName(a table.Name) func(table.Name) bool {
 	}
 }
 
-// track installs the callbacks through which a new stream records which tables are altered or
-// written. It also tells the stream which tables are stale, so that their row events are omitted.
+// track sets up a new binary log stream to record which tables its transactions alter or write. It
+// also makes the stream omit the row events of the tables that are waiting to be copied again
+// (State.Stale).
 func (c *cutover) track(ctx context.Context, st State, r *stream) {
 	r.events.stale, r.wrote = st.Stale, c.altered.recordRows
 	r.altered = func(d ddl.Statement, tables []ddl.Name) error {
@@ -113,9 +114,9 @@ func (c *cutover) track(ctx context.Context, st State, r *stream) {
 	}
 }
 
-// recordComputed notes in State.Computed the table for which an ALTER TABLE makes the cluster
-// compute column values. If the statement renames a listed table, the new name is noted too. It is
-// called before the statement enters the log.
+// recordComputed adds a table to State.Computed if d is an ALTER TABLE for which each member
+// computes column values itself. If d renames a table that is already in State.Computed, the new
+// name is added too. It is called before the statement enters the cluster's log.
 func (n *node) recordComputed(ctx context.Context, d ddl.Statement) error {
 	nameOf := func(n ddl.Name) table.Name { return table.Name{Schema: n.Schema, Name: n.Name} }
 	edit := func(st *State) bool {
@@ -188,8 +189,9 @@ func (c *cutover) markDiffering(ctx context.Context, differences []importer.Diff
 	return c.markStale(ctx, tables)
 }
 
-// tablesInError returns the table that an applier's error message about a row event names. The
-// result has several candidates if the schema or table name contains a period.
+// tablesInError extracts the table name from an applier error such as "Could not execute
+// Update_rows event on table shop.t; ...". The result has several candidates if the schema or table
+// name contains a period.
 func tablesInError(message string) []table.Name {
 	_, rest, _ := strings.Cut(message, " event on table ")
 	name, _, _ := strings.Cut(rest, "; ")
@@ -261,8 +263,8 @@ func (c *comparer) applyChange(ctx context.Context, change importer.Change) erro
 }
 
 // recopyTable copies one table from the source again. It reports whether replication of the table's
-// row events can resume. That is the case if the copy equals the source's table, or if the table
-// has a primary key by which row events can find their rows.
+// row events can resume. That is the case if the table now has the same rows as on the source, or
+// if the table has a primary key by which row events can find their rows.
 func (c *comparer) recopyTable(ctx context.Context, r importer.Recopier, name table.Name) (current bool, err error) {
 	res, err := r.Copy(ctx, name)
 	switch {

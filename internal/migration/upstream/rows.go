@@ -54,10 +54,10 @@ func (r *eventReader) tableMap(h binlog.Header, head []byte) error {
 
 // rows processes a row event, and omits it if its table is not replicated.
 //
-// The last row event of a statement must carry the end-of-statement flag, but the source's last
-// event may be an omitted one. It is not known in advance which event will be the last one kept. If
-// a statement involves any table that is not replicated, each kept event therefore gets the flag,
-// and is preceded by its own copy of the table map events.
+// The last row event of a statement must carry the flag STMT_END_F, but the event that carries it
+// may be one of those omitted. Events are copied as they arrive, so it is unknown which will be the
+// last one kept. If a statement involves any table that is not replicated, every kept event
+// therefore gets STMT_END_F, and is preceded by its own copy of the table map events.
 func (r *eventReader) rows(h binlog.Header, head []byte) error {
 	prefix := make([]byte, rowsPrefix)
 	if n, err := r.size(h); err != nil || n < rowsPrefix {

@@ -86,9 +86,9 @@ func (c selection) definition(e *sqltext.Editor) (keep bool, err error) {
 	}
 }
 
-// list removes the objects that are not replicated from the statement's list of objects, and
-// reports whether any objects remain. It calls the given function with the index of each object, to
-// ask whether that object is replicated.
+// list removes the objects that are not replicated from a statement that names several, and reports
+// whether any remain. For example, DROP TABLE a, b becomes DROP TABLE a if b is excluded. It calls
+// the given function with the index of each object, to ask whether that object is replicated.
 func (c selection) list(e *sqltext.Editor, selects func(int) (bool, error)) (keep bool, err error) {
 	objects := c.ddl.Objects
 	for i, n := range objects {

@@ -49,16 +49,17 @@ type State struct {
 	// Filter selects what is replicated.
 	Filter    filter.Filter `json:"filter,omitzero"`
 	Protected protected     `json:"protected,omitempty"`
-	// From is the log position at which the transactions of this import begin. The import also
-	// issues statements of its own, and the field Own holds the UUID of their GTIDs. The first
-	// leader of the import sets both fields.
+	// From is the position in the cluster's log at which the transactions of this import begin. Own
+	// is the UUID part of the GTIDs for statements that the import itself issues, such as CREATE
+	// USER. The first leader of the import sets both fields.
 	From paxos.Instance `json:"from,omitempty"`
 	Own  string         `json:"own,omitempty"`
 	// Overridden counts the transactions that the operator has skipped or replaced.
 	Overridden int `json:"overridden,omitempty"`
-	// Computed lists the tables in which a replicated ALTER TABLE has computed values, oldest
-	// first. The field Stale lists the tables that must be copied again; until then, their row
-	// events are omitted. The field Recopies counts the changes to Stale.
+	// Computed lists the tables for which a replicated ALTER TABLE made each member compute column
+	// values, oldest first. Stale lists the tables whose rows differ and must be copied from the
+	// source again; until then, their row events are omitted. Recopies is incremented whenever
+	// Stale changes.
 	Computed []table.Name `json:"computed,omitempty"`
 	Stale    []table.Name `json:"stale,omitempty"`
 	Recopies int          `json:"recopies,omitempty"`
@@ -132,10 +133,9 @@ func (st State) Addrs() []string { return append([]string{st.Addr()}, st.Others.
 // the GTIDs.
 func (st State) byPosition() bool { return st.GTIDs == "" }
 
-// sameSource reports whether a binary log stream or a comparison of rows that began under one state
-// can continue under the other. Both states must belong to the same import. The work must also
-// restart whenever the list of tables to copy again (Stale) changes, and whenever the operator
-// skips or replaces a transaction.
+// sameSource reports whether a binary log stream or a comparison of rows that began with the State
+// st can continue with the State o. It cannot if o belongs to another import, if the list of tables
+// to copy again (Stale) has changed, or if the operator has skipped or replaced a transaction.
 func (st State) sameSource(o State) bool {
 	return st.Addr() == o.Addr() && st.Numbers == o.Numbers && st.GTIDs == o.GTIDs && st.File == o.File && st.Position == o.Position &&
 		st.Overridden == o.Overridden && st.Recopies == o.Recopies
@@ -151,8 +151,9 @@ func (st State) mark(s *journal.Settings) Mark {
 }
 
 // unread describes, for the operator, the part of the source's binary log that the cluster may
-// lack. It is the part after the checkpoint m, except for the transactions that the given GTID set
-// shows the cluster to have.
+// lack. An example is "the source's binary log after old.000002:8, except its first 7
+// transactions". The position is that of the checkpoint m, and the count comes from the cluster's
+// executed GTIDs.
 func (m Mark) unread(executed *gtid.Set) string {
 	text := fmt.Sprintf("the source's binary log after %s:%d", m.File, m.Position)
 	if u, err := gtid.ParseUUID(m.Numbers); err == nil {

@@ -66,10 +66,10 @@ func (f *Replicator) Status() *api.FollowStatus {
 	return &s
 }
 
-// withPause updates a status with the pause of the import that the cluster's log records; p is nil
-// if the import is not paused. This is needed for a status that another member has announced. Such
-// a status can be older than the log, and it never includes the details of a pause, which are too
-// large for an announcement.
+// withPause returns s with the current pause of the import, which the caller has read from the
+// cluster's log; p is nil if the import is not paused. It is needed when s comes from another
+// member's announcement. An announcement can be outdated, and it omits the details of a pause to
+// stay small.
 func withPause(s api.FollowStatus, p *api.FollowPause) api.FollowStatus {
 	if s.Paused = p; p != nil {
 		s.Connected, s.Lag, s.Problem = false, pausedLag(p), pausedProblem(p)

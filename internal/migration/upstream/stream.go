@@ -251,9 +251,9 @@ func (r *stream) reached() (file string, position uint64) {
 	return r.done.file, r.done.position
 }
 
-// checkpoint returns the position in the source's binary log up to which the cluster's log has all
-// transactions, or the zero value if that is not known yet. It also returns the position in the
-// cluster's log of the newest committed entry that this stream has proposed.
+// checkpoint returns the position in the source's binary log up to which all transactions are
+// committed in the cluster's log, or the zero value if that is not known yet. It also returns the
+// Paxos instance of the stream's newest committed proposal.
 func (r *stream) checkpoint() (binlogPos, paxos.Instance) {
 	r.mu.Lock()
 	done, added := r.done, r.doneAdded
@@ -265,8 +265,9 @@ func (r *stream) checkpoint() (binlogPos, paxos.Instance) {
 	return end, at
 }
 
-// reachedAnchor returns the point in the source's binary log up to which all transactions have been
-// queued for the cluster's log. It is the result of r.reached in the form of an anchor.
+// reachedAnchor returns the position in the source's binary log up to which all transactions have
+// been queued for the cluster's log. The result also identifies the server and the file's creation
+// time, so that a reset of the binary log can be detected later.
 func (r *stream) reachedAnchor() anchor {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -294,8 +294,9 @@ func TestImportPausesOnDMLInStatementFormat(t *testing.T) {
 	}
 }
 
-// A statement that empties a MEMORY table replaces its whole transaction. The import must pause if
-// that would discard another change.
+// When the source empties a MEMORY table, the members apply a single TRUNCATE TABLE in place of the
+// whole transaction. If the transaction has another change, which would be lost, the import must
+// pause.
 func TestImportPausesIfEmptyingTableIsNotTheOnlyChange(t *testing.T) {
 	const deleteAll, truncate, rows = "DELETE FROM `shop`.`m`", "TRUNCATE TABLE `shop`.`m`", "rows"
 	for _, changes := range [][]string{

@@ -61,10 +61,10 @@ type transaction struct {
 	soleEvent []byte
 	ifNotSole *api.FollowPause // the refusal that applies if the transaction has any other change
 
-	// The field lastInsertID is true if the source has logged a value of LAST_INSERT_ID() for the
-	// next statement. That event is not replicated. It is tracked apart from other session state,
-	// because it does not prove that the statement uses the value. The source also logs it if
-	// another session reads performance_schema.variables_by_thread while the statement runs.
+	// The field lastInsertID is true if an Intvar event gave a value of LAST_INSERT_ID() for the
+	// next statement. Intvar events are not replicated. Unlike other session state, this value does
+	// not prove that the statement depends on it: the source also logs it if another session reads
+	// performance_schema.variables_by_thread while the statement runs.
 	lastInsertID bool
 
 	body spool
@@ -79,9 +79,9 @@ func (t *transaction) refuse(q query, reason string) {
 	}
 }
 
-// replaceBody makes members apply only the given event, which stands for the statement q. This is
-// correct only if q is the transaction's only change. Otherwise, addChange refuses the transaction
-// with the given reason.
+// replaceBody makes members apply one query event, derived from the statement q, in place of the
+// whole transaction. For example, BEGIN; TRUNCATE TABLE t; COMMIT becomes TRUNCATE TABLE t. If the
+// transaction has any other change, addChange refuses it with the given reason.
 func (t *transaction) replaceBody(q query, event []byte, reason string) {
 	t.soleEvent, t.ifNotSole = event, cmp.Or(t.ifNotSole, pauseAt(q, reason))
 }
@@ -165,8 +165,8 @@ func (r *eventReader) examine(h binlog.Header, head []byte) error {
 
 // finish completes a transaction that has been read from the source, and returns the events that
 // must precede its body in the log. If nothing is left for the members to apply, the transaction
-// becomes an empty transaction with the same GTID. If the argument is true, members must not apply
-// it in parallel with earlier transactions.
+// becomes an empty transaction with the same GTID. If isolated is true, the GTID event tells the
+// members not to apply the transaction in parallel with earlier ones.
 func (t *transaction) finish(isolated bool) ([]byte, error) {
 	empty := t.skip || t.changes == 0
 	if empty || t.soleEvent != nil {

@@ -15,9 +15,9 @@ import (
 
 // A session with sql_log_bin = 0 can change rows on the source after they have been compared, and
 // replication does not see such a change. The leader therefore reads the source's write statistics
-// (importer.Activity) before each comparison, and again when the cut-over has stopped writes. It
-// then compares the tables that may have such changes once more. If these tables are too large, it
-// refuses the cut-over.
+// (importer.Activity) before each comparison, and again when the cut-over has stopped writes. If
+// the two readings suggest that a table has unlogged changes, the leader compares its rows again.
+// If these tables are too large, it refuses the cut-over.
 
 const (
 	// unloggedWrites names the error with which a cut-over is refused if the source may have
@@ -47,9 +47,9 @@ type suspectTables struct {
 	unchecked     []table.Name // tables that are not compared again, although their logged changes could hide unlogged changes
 }
 
-// suspect finds the tables that may have unlogged changes, by comparing the source's activity at
-// two points in time. The callback reports whether the binary log contains changes to a table
-// between those points.
+// suspect finds the tables that may have changed without binary logging, by comparing two readings
+// of the source's write statistics. The function logged reports whether the binary log has changes
+// to a table between the two readings.
 func suspect(before, now importer.Activity, logged func(table.Name) bool) (s suspectTables) {
 	tables := now.Tables
 	if tables == nil {

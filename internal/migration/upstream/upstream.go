@@ -380,9 +380,9 @@ func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source
 }
 
 // pendingMark is a checkpoint (Mark) that is not recorded in the log yet. It can be recorded only
-// after this node's server has applied all transactions before it. Until then, one of them could
-// still fail and have to be read from the source again, but reading never resumes before a recorded
-// checkpoint.
+// after this node's server has applied all transactions before it. Reading never resumes before a
+// recorded checkpoint, so an earlier transaction that failed to apply could not be read from the
+// source again.
 type pendingMark struct {
 	Mark
 	log *gtid.Set // the GTIDs that the server must apply first; nil if no checkpoint is pending

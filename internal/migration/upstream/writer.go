@@ -27,10 +27,9 @@ func (w *writer) newFeed(epoch uint64, node paxos.NodeID, fail context.CancelCau
 	return &feed{to: w, generation: w.generation, epoch: epoch, node: uint64(node), fail: fail}
 }
 
-// exclusively calls f while no other goroutine can propose to the log; f may call the propose
-// method. The first argument is the value of w.generation when the caller's feed was created. If
-// interrupt has invalidated the feed since then, exclusively returns errStateChanged and does not
-// call f.
+// exclusively calls f while no other goroutine can propose to the log; f may call w.propose. The
+// caller passes the generation of its feed. If w.interrupt has been called since the feed was
+// created, exclusively returns errStateChanged and does not call f.
 func (w *writer) exclusively(generation uint64, f func() error) error {
 	w.order.Lock()
 	defer w.order.Unlock()
