@@ -61,8 +61,8 @@ func accountID(n acl.Name) catalog.ID {
 	return catalog.ID{Kind: kindAccount, Schema: n.Host, Name: n.User}
 }
 
-// Imported lists the accounts and events that the initial copy created in the cluster. The
-// replication that follows the copy needs these lists.
+// Imported lists the accounts and scheduled events that the initial copy created in the cluster.
+// The replication that follows the copy needs these lists.
 type Imported struct {
 	// ID identifies the import, and is used as acl.Job.ID. It is empty if the cluster has no Record
 	// of an initial copy.

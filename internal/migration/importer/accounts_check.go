@@ -45,10 +45,9 @@ func (c *checker) accounts(ctx context.Context) error {
 	return errors.Join(c.lostPrivileges(ctx, source), c.events(ctx))
 }
 
-// primaryGrants checks partial_revokes if the source is another PhxSQL cluster (the primary
-// cluster). It blocks the import if the variable is on there but off in the target cluster. The
-// primary cluster's account statements are replicated, and would have a different effect without
-// partial_revokes.
+// primaryGrants blocks an import from another PhxSQL cluster (the primary cluster) if
+// partial_revokes is ON there but OFF in the target cluster. GRANT and REVOKE statements are
+// replicated between clusters, and their effect depends on that variable.
 func (c *checker) primaryGrants(source []acl.Account) {
 	if c.member && !c.facts.CopyOnly && len(source) > 0 && !source[0].Patterns && c.variables["partial_revokes"] != "ON" {
 		c.report.add(Finding{

@@ -11,9 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// Activity holds the evidence of writes that the source server provides outside its binary log.
-// Comparing two Activity values shows whether rows may have changed in between without being
-// logged.
+// Activity holds a reading of the source server's write statistics, taken from the Performance
+// Schema and information_schema. Comparing two readings shows whether rows may have changed in
+// between with sql_log_bin = 0.
 type Activity struct {
 	Server string // server_uuid
 	// Started and Now are Unix times on the server's clock. Started is accurate to a second.
@@ -62,8 +62,9 @@ const (
 		COALESCE(table_rows, 0), COALESCE(data_length, 0) FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND table_schema NOT IN (`
 )
 
-// Activity reads the source server's activity. If an earlier result is given, Activity skips the
-// slow queries that are not needed for a comparison with that result.
+// Activity reads the source server's write statistics. To make a second reading faster, the caller
+// passes the first one as earlier; Activity then skips the queries that are not needed to compare
+// the two.
 func (o *Source) Activity(ctx context.Context, earlier *Activity) (a Activity, err error) {
 	conn, err := o.session(ctx)
 	if err != nil {
@@ -84,9 +85,9 @@ func (o *Source) Activity(ctx context.Context, earlier *Activity) (a Activity, e
 	return a, nil
 }
 
-// Observes reports whether the source has counted every statement that set sql_log_bin between the
-// two readings of its activity. Only then does an unchanged a.Switches prove that no session has
-// turned binary logging off.
+// Observes reports whether the Performance Schema has counted every SET sql_log_bin statement
+// between the readings earlier and a. Only then does an unchanged a.Switches prove that no session
+// has turned binary logging off.
 func (a Activity) Observes(earlier Activity) bool {
 	return a.Observed && earlier.Observed && a.Undigested == earlier.Undigested
 }
@@ -105,9 +106,9 @@ func (a *Activity) readClock(ctx context.Context, conn *sql.Conn) error {
 }
 
 // readSessions looks for signs that a session has turned off binary logging. It reads the counters
-// of statements that set sql_log_bin, and then counts the sessions that have sql_log_bin off. This
-// order ensures that no session is missed: a session is either counted now, or increments a
-// statement counter that the next call reads.
+// of statements that set sql_log_bin, and then counts the sessions that have sql_log_bin off. In
+// this order, no session is missed. One that turned off sql_log_bin before the counters were read
+// is counted now, and one that does so later increments a counter that the next call reads.
 func (a *Activity) readSessions(ctx context.Context, conn *sql.Conn, first bool) error {
 	err := conn.QueryRowContext(ctx, observedQuery).Scan(&a.Observed)
 	if err == nil && a.Observed && first {

@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
-// Facts holds the inputs that the function Check cannot obtain by querying the source server or the
-// cluster's mysqld.
+// Facts holds what the function Check cannot find out with SQL queries: the options of the import,
+// and information from the cluster's admin API.
 type Facts struct {
 	// Free is the smallest free disk space of any member, in bytes; 0 if unknown.
 	Free int64

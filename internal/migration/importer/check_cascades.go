@@ -8,10 +8,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// cascades warns about a defect in the foreign key implementation that is the default since MySQL
-// 9.6. That implementation limits the number of tables in a cascade. A cascade that leads back to
-// its starting table can exceed the limit, although InnoDB's own implementation accepts the same
-// statement.
+// cascades warns about tables that are on a cycle of ON DELETE CASCADE foreign keys. Since MySQL
+// 9.6, the SQL layer handles foreign keys by default (innodb_native_foreign_keys = OFF), and limits
+// the number of tables in a cascade. On a cycle, a DELETE can exceed the limit and fail with error
+// 6575, although InnoDB's own implementation accepts it.
 func (c *checker) cascades(ctx context.Context) error {
 	if c.variables["innodb_native_foreign_keys"] != "OFF" || c.source.variables["innodb_native_foreign_keys"] == "OFF" {
 		return nil

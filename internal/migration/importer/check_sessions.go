@@ -24,8 +24,9 @@ var sessionOptions = strings.Fields(`
 // SET PERSIST.
 var sessionDefaults = strings.Fields("foreign_key_checks sql_auto_is_null sql_safe_updates sql_select_limit unique_checks")
 
-// sessions compares the initial state of a new session on both servers. It covers only the state that
-// no server option controls.
+// sessions compares the defaults that a new session gets on the source and in the cluster. It
+// covers the variables in sessionDefaults, and a character set that the source forces on its
+// clients.
 func (c *checker) sessions(ctx context.Context) error {
 	var differ []string
 	for _, name := range sessionDefaults {
@@ -45,9 +46,9 @@ func (c *checker) sessions(ctx context.Context) error {
 	return err
 }
 
-// zoneOffsets identifies two time zones of a server by their UTC offsets: the time zone of new
-// sessions, and the system time zone. Each result holds the local times of one fixed instant in
-// January and one in July. Zone names are unsuitable for a comparison: CST is the abbreviation of
+// zoneOffsets returns values by which the time zones of two servers can be compared, one for
+// time_zone and one for the system time zone. Each value holds the local times of two fixed
+// instants, in January and in July. Zone names cannot be compared: CST is the abbreviation of
 // several zones, and +00:00 equals UTC.
 func zoneOffsets(ctx context.Context, server table.Queryer) (sessions, system string, err error) {
 	const times = "CONCAT(CONVERT_TZ('2025-01-15 12:00', '+00:00', %[1]s), CONVERT_TZ('2025-07-15 12:00', '+00:00', %[1]s))"

@@ -61,8 +61,8 @@ func nonASCII(column string) string {
 
 // recomputed returns the tables whose stored generated columns would get different values in the
 // cluster than on the source. This can happen because the cluster's replication applier computes
-// those columns again. Only a sample of each table's rows is tested. The tables must already exist
-// in the cluster's scratch schemas; see the type trial.
+// those columns again. Only a sample of each table's rows is tested. The trial run t must already
+// have created the tables in scratch schemas of the cluster.
 func (c *checker) recomputed(ctx context.Context, t *trial) (tables []string, err error) {
 	for _, o := range byKind(c.objects, catalog.Table) {
 		if !slices.ContainsFunc(o.Tokens(), func(t sqltext.Token) bool { return t.Is("stored") }) {

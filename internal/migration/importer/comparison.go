@@ -18,8 +18,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 )
 
-// View is a pair of snapshots, on two servers, that contain the same transactions. View.There is
-// the snapshot of the source server, and View.Here is the snapshot of its replica.
+// View is a pair of consistent snapshots that contain the same transactions; it is not an SQL view.
+// View.There is the snapshot on the source server, and View.Here is the snapshot on its replica.
 type View struct {
 	There *Reader
 	Here  *sql.Conn
@@ -31,16 +31,16 @@ type View struct {
 }
 
 // Comparison compares all selected rows of the source server with a replica, chunk by chunk. Each
-// chunk may be read in a different View (pair of snapshots). A difference is confirmed once it has
-// been seen in two views. The zero value starts with the first table.
+// chunk may be read from a different pair of snapshots (View). A difference counts as confirmed
+// once two pairs have shown it. The zero value starts with the first table.
 type Comparison struct {
 	// Only, if set, limits the comparison to some of the tables.
 	Only func(table.Name) bool
 	// Rows and Tables count the rows and tables compared so far. The field About is the estimated
 	// total number of rows.
 	Rows, About, Tables int64
-	// Differ holds the chunks of rows that differ, at most maxDiffer. If further chunks differ,
-	// their table is listed in Skipped instead.
+	// Differ holds the chunks of rows that differ, at most maxDiffer. Once the limit is reached, a
+	// table with another differing chunk is listed in Skipped instead.
 	Differ []Difference
 	// Skipped are the tables that were not compared in full.
 	Skipped []Skip
@@ -325,9 +325,9 @@ func (t task) diffRows(ctx context.Context, v View) (Difference, error) {
 	return d, nil
 }
 
-// count stores in d the number of differing rows and some of their keys. The arguments describe, by
-// row digest, the rows that exist on only one of the two servers. A changed row appears in them
-// twice, once for each server, but is counted only once.
+// count sets d.Rows and d.Keys. The arguments describe the rows that exist on only one of the two
+// servers, by row digest: left holds the number of such rows on the source minus that on the
+// replica, and keys holds their primary keys. An updated row has two digests, but is counted once.
 func (d *Difference) count(left map[table.Digest]int, keys map[table.Digest]string) {
 	there, here := 0, 0
 	for _, n := range left {

@@ -41,8 +41,8 @@ type Result struct {
 	Position Position `json:"position"`
 	Tables   int      `json:"tables"`
 	Rows     int64    `json:"rows"`
-	// Same is the number of rows that were skipped because the cluster already had them. Those rows
-	// came from an earlier import, or from an earlier attempt of this copy.
+	// Same is the number of rows that were not written because the cluster already had them. Those
+	// rows came from an earlier import, or from an earlier attempt of this copy.
 	Same int64 `json:"same_rows"`
 	// WritePause is the longest time for which writes on the source server were paused to start a
 	// snapshot. Failed attempts at a snapshot are not counted.
@@ -109,8 +109,9 @@ func Copy(ctx context.Context, source *Source, to *Cluster, o Options) (Result, 
 	}
 }
 
-// begin returns the import record with which the copy starts or resumes. It fails if the cluster
-// has a record of an import from another source server.
+// begin stores the Record, which tracks the progress of the import, in the cluster and returns it.
+// If an interrupted copy has left a Record, begin reuses it. It fails if that Record is of an
+// import from another source server.
 func (c *copier) begin(ctx context.Context) (*Record, error) {
 	check := c.to.session("check")
 	defer check.Close()
@@ -179,8 +180,9 @@ func (c *copier) runRound(ctx context.Context) error {
 	return c.confirm(ctx, all)
 }
 
-// lostIfTransient makes the copy try again with a new snapshot after a transient error of the
-// source server, such as a restart. It does so by wrapping the error in a snapshotLostError.
+// lostIfTransient wraps a transient error of the source server, such as a lost connection, in a
+// snapshotLostError. This makes the copy try again with a new snapshot. Other errors are returned
+// unchanged.
 func lostIfTransient(err error) error {
 	if isTransient(err) && !errors.Is(err, errUnreadable) && !errors.Is(err, errBusy) {
 		return &snapshotLostError{err}
@@ -190,8 +192,8 @@ func lostIfTransient(err error) error {
 
 // lostIfAltered checks whether an error of the copy may be due to DDL on the source. If a table
 // definition has changed since the snapshot started, it returns a snapshotLostError, which makes
-// the copy try again with a new snapshot. The server itself does not report a snapshot as invalid
-// after DDL that does not rebuild the table, such as renaming a column.
+// the copy try again with a new snapshot. The check is needed because MySQL reports
+// ER_TABLE_DEF_CHANGED only after some DDL, and not, for example, after a column was renamed.
 func (c *copier) lostIfAltered(ctx context.Context, tables []Object, failure error) error {
 	if !isSnapshotLost(failure) {
 		if now, err := c.source.definitions(ctx); err == nil && checksumAll(byKind(now, catalog.Table)) != checksumAll(tables) {
@@ -208,8 +210,8 @@ func collision(names []string) error {
 	return hint.Add(errors.New("the cluster already has objects with these names: "+strings.Join(names, ", ")), "they were not changed; rename or drop them")
 }
 
-// finish creates the objects that can be created only after the rows are copied, and records the
-// binary log position.
+// finish completes the copy after the rows are in the cluster. It sets the AUTO_INCREMENT counters,
+// creates the triggers and accounts, and stores the snapshot's binary log position in the Record.
 func (c *copier) finish(ctx context.Context, all []Object, at Position) error {
 	if err := c.creator.advanceCounters(ctx, byKind(all, catalog.Table)); err != nil {
 		return err

@@ -27,8 +27,8 @@ const (
 	resumeChunkRows = 2000
 )
 
-// copyRows copies the rows of all tables. One of the snapshot's readers splits the tables into
-// chunks, while the other readers copy the chunks. If there is only one reader, it splits all
+// copyRows copies the rows of all tables. One of the snapshot's sessions splits the tables into
+// chunks, while the other sessions copy the chunks. If there is only one session, it splits all
 // tables first, and then copies the chunks.
 func (c *copier) copyRows(ctx context.Context, s *snapshot) error {
 	divide := func(ctx context.Context, emit func(task) error) error { return c.splitTables(ctx, s.readers[0], emit) }

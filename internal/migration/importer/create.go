@@ -30,9 +30,8 @@ type objectCreator struct {
 var creationOrder = []catalog.Kind{catalog.Schema, catalog.Table, catalog.Function, catalog.Procedure, catalog.View, catalog.Event}
 
 // prepare creates all objects that must exist before the rows are copied. Triggers and accounts are
-// created after the rows, unless a view needs the accounts. prepare nevertheless tests the
-// triggers, so that any definition that the cluster rejects is found before the first row is
-// copied.
+// created after the rows, unless a view needs the accounts. However, prepare briefly creates each
+// trigger, so that a definition that the cluster rejects is found before the first row is copied.
 func (m *objectCreator) prepare(ctx context.Context, all []Object) error {
 	if err := m.removeStale(ctx, all); err != nil {
 		return err
@@ -54,9 +53,9 @@ func (m *objectCreator) prepare(ctx context.Context, all []Object) error {
 	return m.tryTriggers(ctx, byKind(all, catalog.Trigger))
 }
 
-// createViews creates the views. The server rejects a view that uses a function or another view whose
-// definer does not exist or lacks a privilege. After a rejection, createViews therefore creates the
-// accounts and tries again.
+// createViews creates the views. CREATE VIEW fails if the view uses a function or another view
+// whose definer does not exist yet or lacks a privilege. After a failure, createViews therefore
+// creates the accounts and tries again.
 func (m *objectCreator) createViews(ctx context.Context, all []Object) error {
 	views, earlier := byKind(all, catalog.View), m.failed
 	failed, err := createAll(ctx, views, m.create)
@@ -68,8 +67,8 @@ func (m *objectCreator) createViews(ctx context.Context, all []Object) error {
 			failed, err = createAll(ctx, views, m.create)
 		}
 	}
-	// Discard the errors for accounts that could not be created here. The end of the copy reports
-	// them.
+	// Discard the errors for accounts that could not be created here. copier.finish creates the
+	// accounts again, and reports the errors that remain.
 	m.failed = slices.Concat(earlier, failed)
 	return err
 }
@@ -176,8 +175,8 @@ func (m *objectCreator) create(ctx context.Context, o Object) error {
 }
 
 // handleRejection returns the error for an object that the cluster rejected. It also removes the
-// object from the import's record. Otherwise, an object that is created later under the same name
-// would appear to belong to the import.
+// object from the list of objects that the import has created (Record.created). Otherwise, an
+// object that is created later under the same name would appear to belong to the import.
 func (m *objectCreator) handleRejection(ctx context.Context, conn *sql.Conn, p catalog.ID, err error) error {
 	if isTransient(err) {
 		return err
@@ -207,8 +206,8 @@ func (m *objectCreator) createSchema(ctx context.Context, conn *sql.Conn, o Obje
 	return m.record.put(ctx, conn, o.ID, sum)
 }
 
-// replace drops an object, and creates it again with the session settings that the object had on
-// the source server.
+// replace drops an object, and creates it again. It uses the session settings with which the object
+// was defined on the source server, such as sql_mode and the character set.
 func replace(ctx context.Context, conn *sql.Conn, o Object) error {
 	if o.Kind == catalog.Table {
 		o.Text = rewrite.WithoutLocations(o.Text, sqltext.Mode{})

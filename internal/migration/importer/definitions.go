@@ -128,8 +128,9 @@ func (o *Source) listSelected(ctx context.Context, db table.Queryer, query strin
 	return slices.DeleteFunc(rows, func(r []string) bool { return !o.selects(r[0], r[1]) }), err
 }
 
-// listObjects lists the objects in the schemas of a server. It includes only the objects for which
-// the given function returns true. That function takes the same arguments as Source.selects.
+// listObjects lists the tables, views and stored programs of a server for which selects returns
+// true. That function gets the schema and the name of the object's table or view. The name is empty
+// for a routine or a scheduled event.
 func listObjects(ctx context.Context, db table.Queryer, selects func(schema, name string) bool) (all []catalog.ID, err error) {
 	entries, err := catalog.List(ctx, db, migrated, catalog.Contents...)
 	for _, e := range entries {

@@ -152,7 +152,8 @@ func checkNontransactional(t *testing.T, old *sourceServer, from *Source, to *Cl
 	}
 }
 
-// checkAdopt tests Adopt: it repeats an import after replication has changed the cluster's objects.
+// checkAdopt verifies that an import can be repeated after replicated DDL has created and dropped
+// objects in the cluster; see Adopt.
 func checkAdopt(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	run(t, to.db, "CREATE TABLE app.own (id INT PRIMARY KEY)")
 	mustCopy(t, from, to)

@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 )
 
-// AcceptEvents is the name of the finding that lists the enabled events. If it is accepted, a
-// copy-only import enables them in the cluster.
+// AcceptEvents is the name of the finding that lists the source's enabled scheduled events. If the
+// operator passes it to --accept, an import with --copy-only enables these events in the cluster.
 const AcceptEvents = "events"
 
 // events reports which scheduled events will run in the cluster.

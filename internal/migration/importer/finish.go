@@ -14,7 +14,8 @@ import (
 )
 
 // Finish completes a copy-only import, which is an import without replication. In the cluster, it
-// enables the scheduled events that are running on the source server. It then calls Forget.
+// enables the scheduled events that are running on the source server. It then removes the import's
+// bookkeeping; see Forget.
 func Finish(ctx context.Context, c *Cluster) error {
 	r, err := c.ReadRecord(ctx)
 	if err != nil || r == nil {
@@ -27,8 +28,8 @@ func Finish(ctx context.Context, c *Cluster) error {
 	return Forget(ctx, c)
 }
 
-// Forget cleans up after the cut-over. It removes the import's record from the cluster, and removes
-// the marks that identify accounts as imported. It is idempotent.
+// Forget cleans up after the cut-over. It drops the schema phxsql_import, which holds the import's
+// Record, and removes the import's metadata from the ATTRIBUTE of each account. It is idempotent.
 func Forget(ctx context.Context, c *Cluster) error {
 	s := c.session("0")
 	defer s.Close()

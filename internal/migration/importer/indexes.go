@@ -18,16 +18,15 @@ const (
 	// deferIndexesRows is the minimum number of rows for which a table's secondary indexes are
 	// created after its rows are copied.
 	deferIndexesRows = 50_000
-	// withoutIndexes marks a table in the import's Record as lacking its secondary indexes, which
-	// are created only after its rows have been copied.
+	// withoutIndexes is put before a table's checksum in Record.created while the table still lacks
+	// its secondary indexes.
 	withoutIndexes = "rows:"
 	// errDuplicateKeyName is the MySQL error for creating an index that already exists.
 	errDuplicateKeyName = 1061
 )
 
-// splitIndexes splits the output of SHOW CREATE TABLE into two parts. The second result holds the
-// indexes that can be created after the rows are copied, and the first result is the remaining
-// definition.
+// splitIndexes removes from the output of SHOW CREATE TABLE the indexes that can be created after
+// the rows are copied. It returns the remaining statement, and the clauses of the removed indexes.
 func splitIndexes(text string) (rest string, indexes []string) {
 	s, e := sqltext.Tokenize(text, sqltext.Mode{}), sqltext.Editor{Text: text}
 	s = s.From(s.Find(0, "(") + 1)

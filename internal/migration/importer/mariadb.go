@@ -48,8 +48,9 @@ func (o *Source) id() string {
 	return o.variables["server_uuid"]
 }
 
-// readOnlyMariaDB reports whether the source is a MariaDB server that was read-only when it was
-// opened. A copy of such a server ends with a comparison; see copier.confirm.
+// readOnlyMariaDB reports whether the source is a MariaDB server that had read_only on when the
+// import connected. After copying from it, the import verifies that its data has not changed; see
+// copier.confirm.
 func (o *Source) readOnlyMariaDB() bool { return o.Version.MariaDB && isReadOnly(o.variables) }
 
 // isReadOnly interprets the variable read_only, which has several levels since MariaDB 12.0.

@@ -68,8 +68,9 @@ func (c *checker) mariaDBPrivileges(ctx context.Context) error {
 	return err
 }
 
-// mariaDBWriters reports everything that can write to the source server after the copy. Such a write
-// would never reach the cluster.
+// mariaDBWriters reports what can still write to the source server after the copy, such as accounts
+// that bypass read_only, scheduled events and replication. These writes would never reach the
+// cluster.
 func (c *checker) mariaDBWriters(ctx context.Context) error {
 	if !c.source.readOnlyMariaDB() {
 		c.report.add(Finding{Name: "source_writable", Severity: Blocker,
@@ -128,8 +129,8 @@ var changeFindings = []Finding{
 		Do: "encrypt the members' file systems; or give every member a keyring, and run ALTER TABLE ... ENCRYPTION = 'Y' after the copy"},
 }
 
-// mariaDBDefinitions reports what the translation changes. It reads the definitions again, because
-// c.objects holds only the translations.
+// mariaDBDefinitions reports what changes when the definitions are translated from MariaDB to
+// MySQL. It reads the definitions again, because c.objects holds only the translations.
 func (c *checker) mariaDBDefinitions(ctx context.Context) error {
 	originals, err := c.source.schemas(ctx, c.conn)
 	if err != nil {

@@ -154,8 +154,8 @@ var structureQueries = []string{
 // and comments.
 var mariaDBOnlyTypeParts = regexp.MustCompile(`(int|year)\(\d+\)| ?/\*.*\*/`)
 
-// structure returns the parts of a table in a form that is the same for a table in MariaDB and for
-// its translation in MySQL.
+// structure describes the columns, indexes and foreign keys of a table. The descriptions are
+// normalized, so that a table in MariaDB and its translation in MySQL give the same result.
 func structure(ctx context.Context, server table.Queryer, name table.Name) (parts []string, err error) {
 	columns := map[string]bool{}
 	for _, query := range structureQueries {

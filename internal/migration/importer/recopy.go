@@ -54,7 +54,7 @@ type Recopied struct {
 	Keyed bool
 }
 
-// weekMode matches the last argument of a call of WEEK(), which is the mode. If a column's
+// weekMode matches the mode argument of WEEK(), such as ",3)" in "week(`d`,3)". If a column's
 // definition omits the mode, the server inserts the session's default_week_format there.
 var weekMode = regexp.MustCompile(`,(\d+)\)`)
 
@@ -191,7 +191,8 @@ func encodingOf(ctx context.Context, s table.Session, d table.Definition) (*rowe
 
 // replace rewrites the differing chunks of rows on the replica, and reports whether they match the
 // source afterward. It deletes the obsolete rows of all chunks before it inserts any row.
-// Otherwise, an insert could fail on a unique key value that has moved from a row in another chunk.
+// Otherwise, an insert could fail with a duplicate key, because an obsolete row in a later chunk
+// still has the same value in a unique index.
 func (c *tableRecopy) replace(ctx context.Context, chunks []differingChunk) (equal bool, err error) {
 	each := func(f func(context.Context, *differingChunk) error) {
 		for i := 0; i < len(chunks) && err == nil; i++ {

@@ -33,9 +33,9 @@ type Record struct {
 	// without replication) ends; see Finish.
 	Events []string `json:"events,omitempty"`
 	// Kept lists the cluster's own objects: those that existed when the copy completed, but that
-	// the import did not create. Adopt uses the list to tell them from objects that replication has
-	// created since. Kept is nil if the copy is not complete, if Adopt has been called, or if an
-	// earlier release wrote the record.
+	// the import did not create. After an abort, Adopt assumes that any other unknown object was
+	// created by replicated DDL. Kept is nil if the copy is not complete, if Adopt has been called,
+	// or if an earlier release wrote the record.
 	Kept []string `json:"kept"`
 	// The field created maps each object that the import has created to the checksum of its
 	// definition. The checksum is "" if the definition is unknown.

@@ -10,10 +10,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Adopt updates the import's record: it adds the objects that replication has created since the
-// copy, and removes the objects that replication has dropped. A later import can then reuse the
-// added objects, and Remove can drop them. Adopt must be called right after replication is aborted,
-// before clients create objects.
+// Adopt updates the Record's list of imported objects after replication has been aborted. It adds
+// the objects that replicated DDL has created since the copy, and removes those that it has
+// dropped. A later import can then reuse the added objects, and Remove can drop them. Adopt must be
+// called before clients create objects of their own.
 func Adopt(ctx context.Context, c *Cluster) error {
 	r, err := c.ReadRecord(ctx)
 	if err != nil || r == nil || r.Kept == nil {

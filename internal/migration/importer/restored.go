@@ -8,9 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// Restored returns the position from which a cluster can start to replicate from the source
-// cluster. The target cluster must have been restored from the source cluster's backups. The
-// function fails if the two clusters have no transaction in common.
+// Restored returns the position at which replication starts if the target cluster was restored from
+// backups of the source cluster, instead of being copied. The position is the target's
+// gtid_executed. Restored fails if the two clusters have no transaction in common.
 func Restored(ctx context.Context, source *Source, to *Cluster) (Position, error) {
 	var text string
 	if err := to.db.QueryRowContext(ctx, "SELECT @@GLOBAL.gtid_executed").Scan(&text); err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// errNotSupported is the error code with which the cluster refuses to set a session variable whose
-// effect followers could not reproduce; see table.PinnedVariable.
+// errNotSupported is ER_NOT_SUPPORTED_YET. The cluster returns it if a client sets a session
+// variable whose effect the followers could not reproduce; see table.PinnedVariable.
 const errNotSupported = 1235
 
 // batch collects rows to write to the cluster. Most rows go into the chunk copier's buffer for LOAD

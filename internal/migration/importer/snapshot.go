@@ -18,9 +18,10 @@ import (
 )
 
 // snapshot is a set of sessions that all see the source server at one binary log position. It is
-// started without a lock: the sessions begin their transactions, and the import checks the server's
-// state before and after, to prove that nothing was committed in between. If the proof fails, the
-// import tries again. Pausing the writers only makes an attempt more likely to succeed.
+// started without a lock. The sessions begin their transactions, and the import reads the binary
+// log position and gtid_owned before and after, to prove that nothing was committed in between. If
+// the proof fails, the import tries again. Pausing the writers only makes an attempt more likely to
+// succeed.
 type snapshot struct {
 	readers    []*Reader
 	at         Position
@@ -130,16 +131,16 @@ func (o *Source) begin(ctx context.Context, s *snapshot) error {
 
 // attempt starts the readers' transactions. It returns errBusy unless it can prove that the readers
 // see exactly the transactions before the position s.at. The proof relies on two facts. A
-// transaction is written to the binary log before InnoDB commits it. It also owns its GTID, even an
-// anonymous GTID, from before that write until after the commit. Therefore:
+// transaction is written to the binary log before InnoDB commits it. Its session owns its GTID (see
+// gtid_owned), even an anonymous one, from before that write until after the commit. Therefore:
 //
 //   - If no GTID is owned after the position was read, all transactions before the position are
 //     visible.
 //   - If the position has not moved since then, no later transaction is visible.
 //
 // A PhxSQL cluster reports the position of its last committed transaction, not the end of its
-// binary log. A transaction can thus be visible before it is reported. The second check for GTID
-// owners detects this case.
+// binary log. A transaction can thus be visible before the reported position includes it. To detect
+// this, attempt checks for owned GTIDs again after the readers have started.
 func (o *Source) attempt(ctx context.Context, s *snapshot) error {
 	start := func(r *Reader) error {
 		if _, err := r.ExecContext(ctx, startSnapshot); err != nil {

@@ -15,10 +15,10 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// A snapshot does not cover definitions, so they are read twice: before and after the snapshot
-// starts. It is not enough that both results are equal, because a table can be created before the
-// snapshot and dropped right after it. The server's statement counters must therefore also show
-// that no other session has run DDL in between.
+// A consistent snapshot does not cover object definitions, so the import reads them twice: before
+// and after the snapshot starts. Equal results are not enough, because a table can be created
+// before the snapshot and dropped right after it. Status variables such as Com_create_table must
+// therefore also show that no other session has run DDL in between.
 
 const (
 	// The import reads the definitions again if the source's statement counters show concurrent
@@ -43,8 +43,8 @@ type definitionsReading struct {
 	first, last, own int64
 }
 
-// overlapsDDL reports whether another session has run DDL between the start of r and the end of a
-// later reading.
+// overlapsDDL reports whether another session has run DDL between the start of the reading r and
+// the end of the reading later.
 func (r definitionsReading) overlapsDDL(later definitionsReading) bool {
 	return later.last-r.first != r.own+later.own
 }

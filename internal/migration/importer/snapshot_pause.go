@@ -25,11 +25,11 @@ const (
 // pause briefly delays the source server's writers, so that a snapshot is likely to start while no
 // transaction commits. It does not guarantee that commits stop.
 //
-// The pause requests FLUSH TABLES WITH READ LOCK, but never lets the server grant it. While the
-// request is pending, new write statements queue behind it. To keep the request pending, another
-// session runs blockerStatement, which the server treats as a running write. A granted lock would
-// be harmful: it marks all open tables for reopening, so that their users wait for the longest
-// running SELECT, even if the FLUSH is killed.
+// One session runs FLUSH TABLES WITH READ LOCK, and new write statements queue behind its pending
+// lock request. The lock is never granted, because a second session runs blockerStatement, which
+// the server treats as a running write. A granted lock would be harmful: it marks all open tables
+// for reopening, so that their users wait for the longest running SELECT, even if the FLUSH is
+// killed.
 //
 // If the account lacks the privilege for FLUSH, the pause instead locks the most recently written
 // tables for reading, each in a separate session. None of these sessions waits for a lock while it
@@ -141,7 +141,8 @@ func (p *pause) requestGlobalLock(ctx context.Context, control *session) (bool, 
 // is therefore unsafe if that statement could end while the request is pending.
 //
 // The request is also unsafe if some statement is waiting for a metadata lock that a transaction
-// holds. The request would delay that transaction, and so cause a deadlock.
+// holds. That transaction's next write would queue behind the request, which would cause a
+// deadlock.
 func (p *pause) safeToRequest(ctx context.Context, control *session, blockerStarted time.Time) error {
 	waiting, err := table.Strings(ctx, control, "SELECT id FROM information_schema.processlist WHERE state = 'Waiting for table metadata lock' LIMIT 1")
 	switch {
@@ -216,9 +217,10 @@ func (p *pause) withdrawAll() {
 	p.blocker, p.requests = nil, nil
 }
 
-// withdraw interrupts requests and closes their sessions. It reports whether the server has
-// answered all of them. It repeats KILL QUERY, because the KILL can reach the server before the
-// statement that it targets.
+// withdraw cancels the given background statements with KILL QUERY, and closes their sessions. It
+// returns false if any statement ended without a response from the server, and so may still be
+// running. It repeats the KILL, because a KILL can reach the server before the statement that it
+// targets.
 func (p *pause) withdraw(requests []*request) (answered bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()

@@ -87,9 +87,10 @@ func awaitState(t *testing.T, db *sql.DB, state string) (id string) {
 	return id
 }
 
-// The source server runs with binlog_group_commit_sync_delay, which delays each commit after its
-// write to the binary log. With several writers, some commit is then always in progress, so a
-// consistent snapshot is hard to take.
+// Each snapshot must see exactly the transactions before its binary log position, and no writer may
+// wait for long. The source server runs with binlog_group_commit_sync_delay, which delays each
+// commit after its write to the binary log. With several writers, some commit is then always in
+// progress, so a consistent snapshot is hard to take.
 func TestSnapshotsAreConsistentWithoutStallingWriters(t *testing.T) {
 	t.Parallel()
 	for series, options := range map[string][]string{

@@ -125,8 +125,8 @@ func (t *trial) withRealNames(messages []string) []string {
 }
 
 // dropScratch drops all scratch schemas that trial runs have created. The session must come from
-// Cluster.session("check"). That session's lock ensures that no other trial run is still using the
-// schemas.
+// Cluster.session("check"), whose user-level lock (GET_LOCK) ensures that no other trial run is
+// still using the schemas.
 func dropScratch(ctx context.Context, to *reconnect.Session) error {
 	return to.Retry(ctx, "drop the schemas "+scratchPrefix+"*", func(conn *sql.Conn) error {
 		schemas, err := catalog.Schemas(ctx, conn, catalog.Scope{})
@@ -140,13 +140,14 @@ func dropScratch(ctx context.Context, to *reconnect.Session) error {
 }
 
 // tryDefinitions creates the source's definitions in scratch schemas of the cluster, and reports
-// the definitions that the cluster rejects. Only a standalone check needs this trial run. A real
-// import finds the same errors early, because it creates all definitions before it copies any row.
+// the definitions that the cluster rejects. This trial run is needed only if no copy follows the
+// check. A real import finds the same errors early, because it creates all definitions before it
+// copies any row.
 func (c *checker) tryDefinitions(ctx context.Context) error {
 	if !c.facts.Try || c.target == nil || c.variables["server_uuid"] == c.source.variables["server_uuid"] {
-		// The comparison of server UUIDs detects a cluster that is already replicating from the
-		// source. Its read-write port then forwards connections to the source, so the trial would
-		// create its schemas there.
+		// Equal server UUIDs mean that the cluster is already replicating from the source. Its
+		// read-write port then forwards connections to the source, so the trial run would create
+		// its schemas on the source.
 		return nil
 	}
 	var recomputed []string
