@@ -52,15 +52,16 @@ type Account struct {
 	Name
 	Credentials
 	Locked, Expired bool
-	// Options are the account's ALTER USER clauses. Every account has the same kinds of clauses, in
-	// the same order.
+	// Options are clauses of ALTER USER, such as REQUIRE SSL and PASSWORD HISTORY 3. Every account
+	// has the same kinds of clauses in the same order, so two accounts can be compared element by
+	// element.
 	Options []string
 	// Attribute is the JSON object of the ATTRIBUTE clause, or empty.
 	Attribute string
 	// Grants are sorted and unique.
 	Grants []Grant
-	// Patterns is true if the server that has this account treats % and _ in the schema name of a
-	// grant as wildcards.
+	// Patterns is true if the account's server treats % and _ in the schema name of a grant as
+	// wildcards, which it does unless partial_revokes is on.
 	Patterns bool
 	// Lost lists the properties of a MariaDB account that MySQL cannot express.
 	Lost []string `json:",omitempty"`
@@ -104,8 +105,8 @@ func (g Grant) scope() Grant {
 }
 
 // onPattern reports whether the grant is a schema-level grant whose schema name contains the
-// wildcard % or a backslash escape. Earlier PhxSQL releases expand such a grant into grants on the
-// matching schemas.
+// wildcard % or a backslash escape. Earlier PhxSQL releases expand a grant on `shop%`.* into one
+// grant for each matching schema.
 func (g Grant) onPattern() bool { return g.Level == Schema && strings.ContainsAny(g.Schema, `%\`) }
 
 func (g Grant) compare(o Grant) int {

@@ -83,8 +83,8 @@ var findingKinds = []Finding{
 	},
 }
 
-// findings returns the findings for the current state of the cluster. The parameter failed lists
-// the steps that could not be applied.
+// findings lists the accounts that do not work in the cluster as they do on the source, grouped by
+// cause. The parameter failed holds the statements that could not be applied.
 func (r *Reconciler) findings(j *Job, t *target, failed []step) []Finding {
 	accounts := map[string][]string{"dormant_grants": t.dormant}
 	reachable := map[string]bool{}

@@ -50,7 +50,7 @@ type authMethod struct {
 type globalPriv struct {
 	authMethod
 	// Alternatives lists all authentication methods if the account has several. An empty element
-	// stands for the authMethod that is embedded in this struct.
+	// stands for the account's main plugin and authentication_string.
 	Alternatives []authMethod `json:"auth_or"`
 
 	Access      uint64 `json:"access"`

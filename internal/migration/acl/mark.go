@@ -19,11 +19,12 @@ const (
 	patternsKey = "phxsql_patterns"
 )
 
-// mark is the metadata that an import stores in an account's ATTRIBUTE. A single statement changes
-// both the account and its mark, so the two always agree.
+// mark is the metadata that an import stores in an account's ATTRIBUTE, as in {"phxsql_import":
+// {"source": "..."}}. One CREATE USER or ALTER USER statement changes both the account and this
+// metadata, so the two always agree.
 type mark struct {
-	// Source holds the Job.ID of the import, if the import created the account after the initial
-	// copy.
+	// Source identifies the import (Job.ID) if the account was created while that import was
+	// replicating. It is empty for an account that the initial copy created.
 	Source string `json:"source,omitempty"`
 	// Password holds the fingerprint of the account's credentials, if they were converted to
 	// another authentication plugin. Otherwise it is empty.
@@ -47,9 +48,10 @@ func withMark(attribute string, m mark) string {
 	return encode(object)
 }
 
-// secret returns the key under which the converted credentials of a source account are cached. The
-// key is derived from the password hash. Accounts that use mysql_native_password share a key if
-// their hashes are equal, because that hash is unsalted, so they have the same password.
+// secret returns the key under which Reconciler caches an account's password, once it has been
+// hashed for an authentication plugin of the cluster. For mysql_native_password, the key is just
+// the source's hash. That hash is unsalted, so accounts with the same password share the cache
+// entry.
 func (a *Account) secret() string {
 	if a.Plugin == nativePassword {
 		return a.Hash
@@ -59,8 +61,8 @@ func (a *Account) secret() string {
 
 // fingerprint returns a hash of an account's original credentials on the source server and of its
 // converted credentials in the cluster. It is stored in the account's ATTRIBUTE, so that a later
-// run can tell whether the password has changed on either side since the conversion. The converted
-// password hash serves as the salt.
+// reconciliation can tell whether the password has changed on either side since the conversion. The
+// converted password hash serves as the salt.
 func fingerprint(source *Account, converted Credentials) string {
 	sum := sha256.Sum256([]byte(converted.Hash + "\x00" + source.secret()))
 	return fmt.Sprintf("%x", sum[:16])
@@ -108,8 +110,8 @@ func removeAttribute(account Name, key string) string {
 	return "ALTER USER IF EXISTS " + account.quoted() + " ATTRIBUTE " + sqltext.Text(encode(map[string]any{key: nil}))
 }
 
-// Unmark returns the statements that remove a completed import's marks from the account attributes.
-// A leftover mark is harmless.
+// Unmark returns the ALTER USER statements that remove a completed import's metadata from the
+// ATTRIBUTE of each account. Metadata that is left behind is harmless.
 func Unmark(ctx context.Context, cluster Queryer) ([]string, error) {
 	accounts, err := Read(ctx, cluster)
 	var statements []string

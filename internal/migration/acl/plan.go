@@ -35,8 +35,9 @@ var restricted = Name{"root", "localhost"}
 var routineTypes = map[Level]string{Function: "FUNCTION", Procedure: "PROCEDURE"}
 
 // plan returns statements that move an account from its current state (have) toward its desired
-// state (want). The current state is nil if the account does not exist. Some statements have side
-// effects on other grants. The next call of plan corrects those side effects.
+// state (want). The current state is nil if the account does not exist. Some statements also change
+// other grants, so the caller must read the account again and repeat the call until no statements
+// remain.
 func (t *target) plan(have, want *Account) []step {
 	var steps []step
 	add := func(p phase, texts ...string) {
@@ -118,8 +119,7 @@ func subject(group []Grant) string {
 	return strings.Join(list, ", ") + " ON " + on
 }
 
-// removal returns the statement, if any, that revokes a group of grants with the same scope (see
-// Grant.scope).
+// removal returns the statement, if any, that removes a group of grants on the same object.
 func removal(group []Grant, want *Account) []string {
 	switch group[0].Level {
 	case DefaultRole:
@@ -133,8 +133,7 @@ func removal(group []Grant, want *Account) []string {
 	return []string{"REVOKE IF EXISTS " + subject(group) + " FROM " + want.quoted()}
 }
 
-// addition returns the statement, if any, that makes a group of grants with the same scope (see
-// Grant.scope).
+// addition returns the statement, if any, that adds a group of grants on the same object.
 func (t *target) addition(group []Grant, have *Account) []string {
 	g, tail := group[0], ""
 	inherits := func(g Grant) bool {
@@ -174,10 +173,10 @@ func defaultRoles(account Name, roles []Grant) string {
 
 // identified returns the IDENTIFIED clause that sets the given credentials.
 //
-// An empty password needs care, so that it has the same effect on all members. MySQL omits an empty
-// AS part from the binary log, and a clause without AS expires the password, so the password would
-// expire only on the followers. identified therefore omits AS too, which expires the password on
-// all members. The function alter then clears the expiry if necessary.
+// For an empty password, identified omits the AS part. Otherwise the members would diverge: MySQL
+// drops an empty AS from the binary log, and IDENTIFIED WITH without AS expires the password, so it
+// would expire only on the followers. Without AS, it expires on all members, and the function alter
+// then clears the expiry if necessary.
 func identified(c Credentials) string {
 	clause := " IDENTIFIED WITH " + sqltext.Text(c.Plugin)
 	if c.Hash != "" {

@@ -6,7 +6,7 @@ import (
 )
 
 // MySQL 8.4 logs ALTER USER ... AS with an empty hash as a statement that expires the password. The
-// plan must avoid that form, or the password would expire on the followers but not on the master.
+// import must avoid that form, or the password would expire on the followers but not on the master.
 func TestEmptyPasswordHasSameEffectOnAllMembers(t *testing.T) {
 	const head = "ALTER USER `u`@`%`"
 	have := &Account{Name: Name{"u", "%"}, Credentials: noPassword}

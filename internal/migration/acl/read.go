@@ -89,8 +89,9 @@ func (r row) privileges() []string {
 	return all
 }
 
-// allPrivileges reports whether a row of mysql.user in MySQL 5.7 amounts to ALL PRIVILEGES. This
-// matters because ALL PRIVILEGES includes more privileges in later versions.
+// allPrivileges reports whether a row of mysql.user in MySQL 5.7 grants every global privilege. The
+// import then grants ALL, so that the account also gets the privileges that later versions have
+// added to ALL.
 func (r row) allPrivileges() bool {
 	for column, value := range r {
 		if column == "create_role_priv" || strings.HasSuffix(column, "_priv") && column != "grant_priv" && value != "Y" {
@@ -123,8 +124,8 @@ func (r row) account() (Account, error) {
 	}
 	a.Credentials = Credentials{r["plugin"], r["authentication_string"], attr.Secondary}
 	if len(attr.Factors) > 0 {
-		// This account has several authentication factors: give it an unknown plugin name, so that the first
-		// factor alone cannot allow a login.
+		// This account uses multifactor authentication. Give it a plugin name that no server has,
+		// so that the cluster does not let it log in with the first factor alone.
 		a.Plugin += " with further factors"
 	}
 	a.Options, a.Attribute = r.options(attr), string(attr.Metadata)

@@ -28,9 +28,9 @@ type Job struct {
 	// is known, the credentials of the import's own account can be converted to another
 	// authentication plugin automatically.
 	Password string
-	// Self names the account with which the import logs in to the source. It is needed to recognize
-	// that account if the field Password is empty. The findings never ask the user to supply this
-	// account's password.
+	// Self names the account with which the import logs in to the source. The findings never ask
+	// the user to supply its password, because the import already knows it. Self identifies the
+	// account when the field Password is empty, as it is before replication starts.
 	Self Name
 	// Replicated is true if the source's account statements are replicated to the cluster, as they
 	// are between two PhxSQL clusters. Run then only reports findings, and changes no account.
@@ -62,9 +62,9 @@ type Reconciler struct {
 // Retry makes the next run try again the statements that failed in earlier runs.
 func (r *Reconciler) Retry() { r.refused = nil }
 
-// maxPasses limits how many times one run plans and executes statements. Several passes can be
-// needed, because a statement can have side effects on other grants. A statement that is still
-// planned after this many passes is reported as having no effect.
+// maxPasses limits how many times Run compares the accounts and executes statements to remove the
+// differences. Once may not be enough, because a statement can have side effects on other grants. A
+// statement that is still planned after this many passes is reported as having no effect.
 const maxPasses = 8
 
 var errNoEffect = errors.New("the statement does not have the intended effect")

@@ -22,8 +22,9 @@ func (g Grant) writesSystemSchema() bool {
 	return g.Schema == "mysql" && slices.Contains(rewrite.SystemWrites, g.Privilege)
 }
 
-// withoutRestricted removes the global privileges that are partially revoked on the source, so that
-// the account gets no access that it lacks there.
+// withoutRestricted removes the global privileges that have a partial revoke on the source which
+// the cluster cannot represent. For example, an account with SELECT on everything except shop loses
+// the global SELECT, so that it does not gain access to shop.
 func (t *target) withoutRestricted(global []Grant, a *Account) []Grant {
 	restrictions := t.restrictions(a)
 	return slices.DeleteFunc(global, func(g Grant) bool {
@@ -31,9 +32,9 @@ func (t *target) withoutRestricted(global []Grant, a *Account) []Grant {
 	})
 }
 
-// patternGrants returns the schema-level grants of a source account, for a server that treats
-// schema names in grants as patterns. If the source server treats the names as literals, the
-// wildcard characters in the names are escaped.
+// patternGrants returns the schema-level grants of a source account, for a cluster that treats %
+// and _ in schema names as wildcards. If the source treats them literally (partial_revokes is on),
+// they are escaped, so that my_db becomes my\_db.
 func patternGrants(a *Account) []Grant {
 	grants := a.grantsAt(Schema)
 	for i := range grants {
