@@ -26,8 +26,8 @@ func (s *Server) CommittedBeyond(ctx context.Context, set string) (others string
 }
 
 // CommittedAfter searches the server's own binary log for the first transaction after the given
-// position. It returns that transaction's position, or "" if there is no such transaction. It fails
-// if the log no longer contains the given position.
+// position. It returns that transaction's position as file:offset, or "" if there is none. It fails
+// if the binary log no longer contains the given position.
 func (s *Server) CommittedAfter(ctx context.Context, from Position) (first string, err error) {
 	logs, err := table.Records[map[string]string](ctx, s.db, "SHOW BINARY LOGS")
 	if err != nil {
@@ -48,8 +48,8 @@ func (s *Server) CommittedAfter(ctx context.Context, from Position) (first strin
 		if size(log) == from.Offset {
 			continue
 		}
-		// Three events are enough: only two events precede the first transaction of a file, and the
-		// third is that transaction's GTID event.
+		// Three events are enough: a binary log file begins with a Format_desc and a Previous_gtids
+		// event, and the third event is the GTID event of its first transaction.
 		events, err := table.Records[map[string]string](ctx, s.db, "SHOW BINLOG EVENTS IN ? FROM ? LIMIT 3", from.File, from.Offset)
 		if err != nil {
 			return "", fmt.Errorf("read the source server's binary log at %v: %w", from, err)

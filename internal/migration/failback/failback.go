@@ -36,8 +36,8 @@ const pollInterval = 50 * time.Millisecond
 type Server struct {
 	db      *sql.DB
 	version importer.Version
-	// About holds the properties of this server that the cluster must know to serve as its
-	// replication source.
+	// About holds the UUID, version and GTID mode of this server. The cluster needs them to send
+	// the server a binary log that it can apply.
 	About api.FormerSource
 	// ReadOnly is the server's super_read_only.
 	ReadOnly bool
@@ -176,9 +176,10 @@ type Link struct {
 	Password string // password of the failback account; see the constant User
 }
 
-// Start makes the server replicate from the cluster, beginning at the first position. It returns
-// when the server has applied the binary log up to the second position. Start tries TLS first, and
-// falls back to an unencrypted connection after a TLS error. It reports whether TLS is used.
+// Start makes the former source server replicate from the cluster. The parameters from and through
+// are positions in the cluster's binary log: replication begins at the first, and Start returns
+// when the server has reached the second. Start tries TLS first, and falls back to an unencrypted
+// connection after a TLS error. It reports whether TLS is used.
 func (s *Server) Start(ctx context.Context, l Link, from, through Position) (tls bool, err error) {
 	const errnoTLS = "2026"
 	change := "CHANGE REPLICATION SOURCE TO SOURCE_HOST = ?, SOURCE_PORT = ?, SOURCE_USER = ?, SOURCE_PASSWORD = ?, SOURCE_SSL = ?," +
@@ -234,8 +235,8 @@ func (r Replica) stopped() error {
 		"see SHOW REPLICA STATUS and the error log there")
 }
 
-// Await returns when the server has applied the log through a position. It fails as soon as the
-// server reports an error.
+// Await returns when the server has applied the cluster's binary log up to the given position. It
+// fails as soon as the server reports an error.
 func (s *Server) Await(ctx context.Context, through Position) error {
 	_, err := s.await(ctx, through, false)
 	return err
