@@ -54,8 +54,8 @@ func (s Source) startReplication(ctx context.Context, c *api.Client, at importer
 	return api.StartFollow.Call(ctx, c, req)
 }
 
-// checkFromLeader lets the cluster's leader connect to the source, and returns the resulting
-// findings.
+// checkFromLeader asks the cluster's leader to test its connection to the source. It returns a
+// finding if the test fails or cannot be run.
 func (s Source) checkFromLeader(ctx context.Context, c *api.Client) []importer.Finding {
 	e := s.endpoint
 	st, err := api.CheckFollow.Call(ctx, c, api.FollowCheck{Addrs: e.Addrs, User: e.User, Password: e.Password, CA: e.CA, TLS: string(e.TLS), By: c.By})
@@ -70,8 +70,8 @@ func (s Source) checkFromLeader(ctx context.Context, c *api.Client) []importer.F
 	return nil
 }
 
-// importAccount is a temporary administrator account in the cluster. The account exists only while
-// a command needs it.
+// importAccount is a temporary administrator account in the cluster. It exists only while a phxsql
+// command, such as 'phxsql import', is using it.
 const importAccount = acl.ImportUser
 
 // withTarget connects to the cluster's read-write port with a temporary account, and calls f with

@@ -14,10 +14,10 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
 )
 
-// Finish cuts over to the cluster, and then removes the import's bookkeeping from the cluster. If
-// the cluster is not replicating, Finish only removes the bookkeeping. In that case, it fails
-// unless a cut-over has already taken place or req.Force is set. The callback onWait is called
-// while the cut-over waits for the rows to be compared.
+// Finish cuts over to the cluster, and then removes the import's bookkeeping, such as the schema
+// phxsql_import. If the cluster is not replicating, Finish only removes the bookkeeping. In that
+// case, it fails unless a cut-over has already taken place or req.Force is set. The callback onWait
+// is called while the cut-over waits for the rows to be compared.
 func Finish(ctx context.Context, c *api.Client, req api.FollowFinish, onWait func(*api.FollowCompared)) (res api.FollowResult, err error) {
 	st, err := api.GetFollowStatus.Call(ctx, c)
 	if err != nil {

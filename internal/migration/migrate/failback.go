@@ -217,7 +217,7 @@ func StopFailback(ctx context.Context, c *api.Client) (dropped bool, err error) 
 }
 
 // forgetFailback unregisters the former source server as a reader of the binary log. The cluster
-// can then trim log entries that this server has not read.
+// then stops retaining the part of the replicated log that this server has not read.
 func forgetFailback(ctx context.Context, c *api.Client) error {
 	_, err := api.ForgetReader.Call(ctx, c, api.ReaderRequest{Name: failback.User, By: c.By})
 	if refused := new(api.Error); errors.As(err, &refused) && refused.Status == http.StatusNotFound {

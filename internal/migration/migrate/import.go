@@ -193,8 +193,8 @@ func (i *Import) copy(ctx context.Context, to *importer.Cluster, res *Result) (e
 
 // checkMembers runs a consistency check after a copy, in order to repair followers whose rows
 // differ from the master's. Stored generated columns can cause such differences, because each
-// server computes them itself. The master does so with special session settings that reproduce the
-// source's values, but the followers lack those settings.
+// server computes them itself. On the master, the import sets session variables so that the
+// source's values are reproduced. The followers apply the rows without these settings.
 func (i *Import) checkMembers(ctx context.Context, c *api.Client) error {
 	st, err := c.Status(ctx)
 	if err != nil || len(st.Members) < 2 {
