@@ -57,9 +57,10 @@ func (f Filter) WholeSchema(name string) bool {
 	return (len(f.Include) == 0 || f.any(f.Include, matchesWholeSchema(name))) && !f.any(f.Exclude, partly)
 }
 
-// Narrow returns a filter that excludes, by exact name, those of the given objects that f excludes.
-// Unlike the wildcards in f, the result cannot match an object that is created later. Each object
-// is a pair of a database name and a table name. An empty table name means the database itself.
+// Narrow replaces the patterns of f with a list of the existing objects that f excludes. For
+// example, the exclusion shop.tmp* becomes shop.tmp1 and shop.tmp2, so that it cannot match a table
+// that is created later. The argument lists the existing objects. Each object is a pair of a
+// database name and a table name. An empty table name means the database itself.
 func (f Filter) Narrow(objects [][]string) Filter {
 	quote := func(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
 	exact := Filter{IgnoreCase: f.IgnoreCase}
