@@ -1,7 +1,7 @@
 package accountdiff
 
-// credentials holds the passwords of a sequence's user accounts. It only chooses the password for a
-// login; the stock server decides whether that login must succeed.
+// credentials holds the passwords of a test sequence's accounts. The test uses it only to choose
+// the password for a login. The stock server's response decides whether the login must succeed.
 type credentials map[account]passwords
 
 type passwords struct{ current, previous string }

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// exception is a documented case in which the cluster does not do what a stock server does. The
-// constants are the complete list; each says what the test requires instead.
+// exception is a documented case in which the cluster behaves differently from a stock MySQL
+// server. The constants list all cases, each with the behavior that the test requires instead.
 type exception string
 
 const (
@@ -22,9 +22,9 @@ const (
 	// of master. The KILL may fail with error 1094, or with 1095 if one of the node's own threads
 	// now has that ID. A KILL that fails must not end any session.
 	outdatedID exception = "KILL of an ID from an earlier master in a routine"
-	// ambiguousID is a KILL of a connection ID that two different sessions have had. While such an
-	// ID exists, the exception also covers every KILL inside a routine. The cluster may refuse the
-	// KILL as ambiguous, but must not end any session in that case.
+	// ambiguousID is a KILL of a connection ID that two different sessions have had. The cluster
+	// may refuse the KILL as ambiguous, and must then not end any session. As long as any
+	// connection ID is ambiguous, the same applies to every KILL inside a stored routine.
 	ambiguousID exception = "KILL of an ID that can mean several sessions"
 	// changedAccount is a session whose account or roles have changed so that it could not log in
 	// again. A change of master may close it.
@@ -37,13 +37,14 @@ const (
 	// may therefore close the session instead of running the routine.
 	lostValue exception = "dynamic SQL in a routine after a failover"
 	// possibleTransaction is a session in which a CALL or EXECUTE has failed, and no statement has
-	// succeeded since. The error does not tell the proxy whether a transaction has begun. After a
-	// failover, the session may therefore receive error 1213 (transaction rolled back).
+	// succeeded since. An ERR packet has no status flags, so the proxy cannot tell whether the
+	// failed statement began a transaction. After a failover, the session may therefore receive
+	// error 1213 (transaction rolled back).
 	possibleTransaction exception = "error 1213 after a failed CALL and a failover"
-	// undefinedOrder is a user who has grants on two schema patterns that MySQL ranks equally.
-	// MySQL uses the first pattern that matches, and their order changes when it reloads the grant
-	// tables. If only one of the two systems denies such a user access, the test sequence ends
-	// without reporting a difference.
+	// undefinedOrder is a user who has grants on two schema patterns that MySQL ranks equally, such
+	// as ad_a and ad__. MySQL uses the first pattern that matches, and the order changes when it
+	// reloads the grant tables. The cluster may therefore deny access where the stock server allows
+	// it, or vice versa. The test sequence then ends without reporting a difference.
 	undefinedOrder exception = "overlapping patterns whose order MySQL does not define"
 )
 
@@ -76,8 +77,8 @@ func (r *runner) hasEqualPatterns(user string) bool {
 
 var forbiddenPrivileges = []string{"SUPER", "FILE", "SHUTDOWN", "SYSTEM_VARIABLES_ADMIN", "SYSTEM_USER", "BINLOG_ADMIN"}
 
-// equivalents maps the global privileges that the cluster translates to the privileges that the
-// stock server is given instead.
+// equivalents maps each global privilege that the cluster replaces, such as RELOAD, to its
+// replacements. The test grants the replacements directly on the stock server.
 var equivalents = map[string]string{
 	"RELOAD":            "FLUSH_OPTIMIZER_COSTS, FLUSH_STATUS, FLUSH_TABLES, FLUSH_USER_RESOURCES",
 	"REPLICATION SLAVE": "GROUP_REPLICATION_STREAM",

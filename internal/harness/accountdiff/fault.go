@@ -37,10 +37,10 @@ func (r *runner) crossFault() error {
 	return r.compareGrants(admin)
 }
 
-// replayInterrupted keeps the stock server in step with the cluster, after a change of master may
-// have interrupted a statement. If the cluster's response shows that the statement ran, the stock
-// server executes it too, and the outcomes are compared. Otherwise the stock server skips it. The
-// result uncertain is true if the response leaves open whether the statement ran.
+// replayInterrupted repeats on the stock server the statement that was sent during a change of
+// master, but only if the cluster's response (got) shows that the statement ran. It then compares
+// the two outcomes. It returns uncertain = true if the cluster closed the connection without saying
+// whether the statement ran.
 func (r *runner) replayInterrupted(admin *session, got outcome) (uncertain bool, err error) {
 	switch {
 	case got.says(errDeadlock, "phxsql") && !r.fault.Planned, got.says(errShutdown, "nothing was done"):
@@ -56,8 +56,8 @@ func (r *runner) replayInterrupted(admin *session, got outcome) (uncertain bool,
 	return uncertain, nil
 }
 
-// resume checks that a session has survived the change of master. A closed session is accepted only
-// if one of the documented exceptions applies.
+// resume checks that a user's session has survived the change of master. The cluster may close the
+// session only in the documented cases that exceptions.go lists.
 func (r *runner) resume(user string) error {
 	s := r.sessions[user]
 	got := s.cluster.query(r.ctx, "DO 0")

@@ -31,8 +31,8 @@ type generator struct {
 	// The field passwords is true if this sequence's accounts have passwords. Only some sequences
 	// use them, because hashing passwords takes most of a sequence's run time.
 	passwords bool
-	// The field tracked is true if the accounts are created with FAILED_LOGIN_ATTEMPTS 1. One
-	// failed login would lock such an account, so the sequence never uses a wrong password.
+	// The field tracked is true if the accounts track failed logins (FAILED_LOGIN_ATTEMPTS 1). One
+	// failed login would lock an account, so the sequence then never uses a wrong password.
 	tracked bool
 }
 
@@ -108,8 +108,9 @@ func (g *generator) steps(n int) (steps []step) {
 	return steps
 }
 
-// user returns a user account. The first one is the most likely, so that its grants overlap. The
-// last one does not exist at first.
+// user picks one of the sequence's three user accounts. It usually picks the first, so that this
+// account accumulates overlapping grants. The third account does not exist when the sequence
+// starts.
 func (g *generator) user() account { return g.users[pick(g, 0, 0, 0, 0, 0, 0, 1, 1, 1, 2)] }
 
 func (g *generator) grantee() account {

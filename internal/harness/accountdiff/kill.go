@@ -19,8 +19,8 @@ const (
 	fromLostSession     idSource = "the handshake of a closed session"
 )
 
-// kill is a step that kills a user's session or its statement. If the KILL hits another session,
-// that session's next step reports the difference.
+// kill is a step that sends KILL for a user's connection or running statement. If the KILL hits the
+// wrong session, the next step that uses that session reports a difference.
 type kill struct {
 	statement // the KILL statement, without the connection ID
 	victim    string
@@ -53,10 +53,10 @@ func (k kill) run(r *runner) error {
 		return err
 	}
 	killer := admin
-	// Send the KILL through a new connection in two cases. An ordinary user does so to imitate
-	// drivers, which open a second connection to cancel a statement. A KILL in a routine's dynamic
-	// SQL needs a new connection because the proxy may refuse that call in a session that has
-	// survived a failover; see lostValue.
+	// Send the KILL through a new connection in two cases. First, if an ordinary user sends it:
+	// this imitates drivers, which open a second connection to cancel a statement. Second, if it
+	// runs as dynamic SQL in a routine: the proxy may refuse to call that routine in a session that
+	// has survived a failover (see lostValue).
 	if k.user != "" || k.form == inDynamicRoutine {
 		if killer, err = r.openAs(k.user); killer == nil {
 			return err
@@ -99,8 +99,9 @@ func (k kill) compare(r *runner, admin, killer, victim *session) error {
 		r.compare("state of the victim", outcome{rows: []string{got.victim}}, outcome{rows: []string{want.victim}}))
 }
 
-// untranslated reports whether the KILL ran in a routine, where the proxy cannot translate
-// connection IDs, and failed with an error that the exception outdatedID allows.
+// untranslated reports whether the KILL ran in a stored routine and failed with error 1094 or 1095.
+// These errors are expected there, because the proxy cannot translate a connection ID from an
+// earlier master inside a routine (see outdatedID).
 func (k kill) untranslated(got outcome) bool {
 	return k.form >= inDynamicRoutine && (got.code() == errUnknownThread || got.code() == errKillDenied)
 }

@@ -62,9 +62,10 @@ type batch struct {
 	spread          time.Duration
 }
 
-// Run runs the sequences concurrently. When all of them have finished their first half, it injects
-// the fault. At the end, it compares the grants on every member and drops what the sequences have
-// created. The seeds of the sequences must differ.
+// Run runs the sequences concurrently. When all of them have finished their first half, it changes
+// the master by injecting the fault, and then runs their second half. At the end, it compares each
+// member's grants with the stock server's, and drops the accounts and databases that the sequences
+// have created. The seeds of the sequences must differ.
 func (t *Tester) Run(ctx context.Context, sequences []Sequence, fault sessiondiff.Fault) ([]Result, error) {
 	endpoints, err := t.Target.Endpoints(ctx)
 	if err != nil {

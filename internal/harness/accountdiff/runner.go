@@ -46,8 +46,9 @@ func (r *runner) allow(e exception) {
 	r.result.Exceptions = append(r.result.Exceptions, string(e))
 }
 
-// compare records an action in the trace, and returns an error if its outcomes differ. The texts of
-// error messages are not compared.
+// compare returns an error if an action, such as a login or a statement, gave different rows or
+// error codes on the cluster and on the stock server. Error messages are not compared. If the
+// outcomes match, compare adds the action to the trace.
 func (r *runner) compare(action string, cluster, stock outcome) error {
 	r.result.Comparisons++
 	same := (cluster.err == nil) == (stock.err == nil) && cluster.code() == stock.code() &&
@@ -110,9 +111,9 @@ func (r *runner) query(s *session, text string) error {
 	return r.compareAccess(s, s.user+": "+text, s.cluster.query(r.ctx, text), s.stock.query(r.ctx, text))
 }
 
-// compareAccess compares the outcomes of a statement that depends on the session's privileges; see
-// compare. If they differ only because MySQL's order of grant patterns is undefined, it returns
-// errUndefinedOrder instead of a difference.
+// compareAccess compares the cluster's and the stock server's outcome of a statement that depends
+// on the session's privileges. It returns errUndefinedOrder instead of a difference if the cause
+// may be that the user has two schema patterns whose order MySQL leaves undefined.
 func (r *runner) compareAccess(s *session, action string, cluster, stock outcome) error {
 	err := r.compare(action, cluster, stock)
 	denied := slices.Contains(accessDenied, cluster.code()) || slices.Contains(accessDenied, stock.code())

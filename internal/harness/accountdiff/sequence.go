@@ -14,8 +14,8 @@ const (
 	adminPassword = "Account-diff-1"
 )
 
-// schemas are shared by all sequences, which never change them. Their names differ in ways that
-// distinguish a wildcard from an escaped underscore.
+// schemas are shared by all sequences, which never change them. The names reveal whether an
+// underscore in a grant acts as a wildcard: ad_a matches both ad_a and adxa, but ad\_a does not.
 var schemas = []string{"ad_a", "adxa", "ad_b"}
 
 func setupStatements() []string {

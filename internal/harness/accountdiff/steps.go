@@ -58,9 +58,9 @@ func (st statement) run(r *runner) error {
 }
 
 // outdatesCache reports whether the statement may leave MySQL's in-memory privilege cache
-// inconsistent with the grant tables. The caller then runs FLUSH PRIVILEGES, to keep later results
-// independent of timing. Otherwise the cache would be reloaded at an unpredictable moment, because
-// any failed account statement reloads it, even one from a concurrent sequence.
+// inconsistent with the grant tables. The caller then runs FLUSH PRIVILEGES, so that later results
+// do not depend on when the cache is reloaded. That moment is otherwise unpredictable, because
+// MySQL reloads the cache after any failed account statement, even one from a concurrent sequence.
 func (st statement) outdatesCache(r *runner) bool {
 	switch {
 	case strings.HasSuffix(st.text, " WITH ADMIN OPTION"):
