@@ -61,9 +61,9 @@ func receiver(f *ast.FuncDecl) string {
 	}
 }
 
-// compositeTypes are the types whose state is divided into parts. A part is a field that is itself
-// a struct. Only a part's own methods may assign its fields, so that each part can be understood in
-// isolation.
+// compositeTypes lists large structs whose state is divided into nested structs, called parts. The
+// fields of a part may be assigned only by the part's own methods, so that each part can be
+// understood in isolation.
 var compositeTypes = []struct {
 	dir, name string
 	parts     int // minimum number of parts
@@ -121,8 +121,8 @@ func partsOf(files []*ast.File, name string) map[string]bool {
 	return parts
 }
 
-// foreignWrites returns the assignments in a function that modify a field of one of the given parts
-// (nested structs). It finds direct assignments, and assignments through a pointer variable.
+// foreignWrites returns the fields of nested structs (parts) that a function assigns. For a part
+// named data, it finds both "l.data.x = 1" and "d := &l.data; d.x = 1".
 func foreignWrites(f *ast.FuncDecl, parts map[string]bool) []string {
 	pointers := map[string]bool{}
 	var found []string
