@@ -24,13 +24,13 @@ const (
 )
 
 // autoIncrementOption matches the AUTO_INCREMENT table option. The option is not compared, because
-// MySQL does not replicate values that were allocated but not used.
+// MySQL does not replicate auto-increment values that were allocated but not used.
 var autoIncrementOption = regexp.MustCompile(` AUTO_INCREMENT=\d+`)
 
-// columnCollation matches a column's character set or collation in SHOW CREATE TABLE. That text can
-// differ between servers: a default collation is printed only if the creating statement named it,
-// and the logged form of CREATE TABLE ... SELECT always names it. Character sets and collations are
-// therefore compared through SHOW FULL COLUMNS instead.
+// columnCollation matches a column's CHARACTER SET or COLLATE clause in SHOW CREATE TABLE. These
+// clauses can differ between servers for the same table: MySQL prints a default collation only if
+// the CREATE TABLE statement named it, and the binary log's version of CREATE TABLE ... SELECT
+// always names it. The test therefore compares collations through SHOW FULL COLUMNS instead.
 var columnCollation = regexp.MustCompile(` (CHARACTER SET|COLLATE) \w+`)
 
 // Read returns the definitions and rows of the scenes' tables, and the results of searches in each
@@ -137,10 +137,12 @@ func (r *reader) index(table, name string, predicates []string) {
 	for i, p := range predicates {
 		selects = append(selects, fmt.Sprintf("SELECT %d, k, v FROM %s FORCE INDEX (`%s`) WHERE %s", i, table, name, p))
 	}
-	// unused reports whether the query plan ignores the index. The optimizer ignores an index on a
-	// string function if the session's collation differs from the collation at the time of the
-	// index's creation, so the loop below tries other collations. A plan without a table is
-	// accepted: EXPLAIN shows such a plan when a lookup in a unique index finds no row.
+	// unused reports whether the query plan ignores the index. A plan without a table does not
+	// count, because EXPLAIN shows no table when a lookup in a unique index finds no row.
+	//
+	// The optimizer uses an index on a string function only if collation_connection is the same as
+	// when the index was created. The loop below therefore tries collations until the index is
+	// used.
 	unused := func() bool {
 		plan := r.query("EXPLAIN FORMAT = TRADITIONAL " + selects[0])
 		return r.err == nil && plan.value(0, "key") != name && plan.value(0, "table") != null

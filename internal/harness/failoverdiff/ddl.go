@@ -6,8 +6,8 @@ import (
 )
 
 // numbering generates a scene (a test scenario) that adds an AUTO_INCREMENT column to an existing
-// table. The table's earlier writes determine its row order and its counter, and therefore the
-// numbers that the rows receive.
+// table. The numbers that the rows receive depend on the table's row order and AUTO_INCREMENT
+// counter, which in turn depend on the earlier writes.
 func (g *generator) numbering(s *Scene) {
 	t := table{columns: []column{pick(g, jsonColumn, jsonColumn, nameColumn, largeColumn)}, keys: 6}
 	clause := "ADD id INT AUTO_INCREMENT " + pick(g, "PRIMARY KEY", "PRIMARY KEY FIRST", "UNIQUE")
@@ -73,8 +73,8 @@ func (g *generator) rebuild(table string) transaction {
 // so ddl picks a form at random: sent directly, prepared, after another statement, or in a
 // procedure.
 //
-// The argument adds is optional. It is text, such as the name of a new column, that appears in SHOW
-// CREATE TABLE if and only if the statement has committed.
+// The argument adds lets the test tell whether the statement has committed. It is text that only
+// this statement adds to SHOW CREATE TABLE, such as the name of a new column. It may be empty.
 func (g *generator) ddl(table, statement, adds string) transaction {
 	last := step{sql: statement}
 	var before []step

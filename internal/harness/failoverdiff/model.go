@@ -8,8 +8,8 @@ import (
 
 type (
 	row struct{ k, v int }
-	// contents is the model of one table. It maps each value of column k to the values of column v
-	// in all rows that have this k.
+	// contents holds the expected rows of one table, as a map from column k to the values of column
+	// v. For example, the rows (1, 7) and (1, 8) are stored as {1: {7, 8}}.
 	contents map[int][]int
 	// model holds the tables of a scene by name.
 	model  map[string]contents
@@ -59,9 +59,10 @@ func (r *Run) Check(got Answers) []Difference {
 	return found
 }
 
-// checkRows compares a scene's rows with the model. It tries every combination of commit and
-// rollback for the transactions with an unknown outcome, and returns the differences from the
-// closest match. There are few combinations, because a session ends at its first unknown outcome.
+// checkRows compares a scene's rows with the rows that the clients' transactions should have left.
+// A transaction with an unknown outcome may have committed or not, so checkRows tries every
+// combination and returns the differences from the closest match. There are few combinations,
+// because a session ends at its first unknown outcome.
 func checkRows(s *Scene, records []record, got Answers) []Difference {
 	open := 0
 	for _, r := range records {
@@ -89,9 +90,8 @@ func checkRows(s *Scene, records []record, got Answers) []Difference {
 	return closest
 }
 
-// replay builds a model by applying the acknowledged transactions. The argument committed is a bit
-// mask with one bit for each transaction with an unknown outcome. Those whose bit is set are
-// applied too.
+// replay computes the expected rows by applying the acknowledged transactions. It also applies the
+// i-th transaction with an unknown outcome if bit i of the argument committed is set.
 func replay(records []record, committed int) model {
 	m := model{}
 	for _, r := range records {

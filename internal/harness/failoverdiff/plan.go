@@ -1,6 +1,7 @@
 // Package failoverdiff generates the workload of one failover from a seed, and checks a server's
-// data afterward. It compares the data with two references: a model that replays the transactions
-// that the clients recorded, and another server's query results, read through each index.
+// data afterward. It makes two comparisons. The rows must match an in-memory model that replays the
+// clients' transactions. Queries through each index must return the same results as on another
+// server.
 //
 // The package uses only SQL and imports nothing from the product. The caller runs the cluster and
 // injects the faults that a Plan names.
@@ -70,9 +71,9 @@ type Plan struct {
 	Follower int
 	Scenes   []*Scene
 
-	// faultAfter determines when the fault is injected. For DuringLoad, it is the approximate
-	// number of transactions that end first. For DuringDDL, it is the delay after the DDL statement
-	// is sent, in units of 2 ms.
+	// faultAfter determines when the fault is injected. If Moment is DuringLoad, the fault comes
+	// after about this many transactions. If Moment is DuringDDL, it comes faultAfter * 2 ms after
+	// the DDL statement is sent.
 	faultAfter int
 }
 
@@ -87,10 +88,10 @@ type Scene struct {
 	// programs are the statements that create the scene's triggers. They run after the tables are
 	// created.
 	programs []string
-	// app holds assignments to the session variables that affect the results of expressions, such
-	// as time_zone and lc_time_names. Readers use only its time zone. If the field pinned is true,
-	// all writers use the whole list; otherwise each writer picks its own values. Functional
-	// indexes need identical settings, because MySQL corrupts such an index if writers evaluate its
+	// app holds the application's values for the session variables that affect expressions, such as
+	// time_zone and lc_time_names. Readers set only the time zone. If the field pinned is true, all
+	// writers set all of these values; otherwise each writer picks its own. Scenes with a
+	// functional index set pinned, because MySQL corrupts the index if writers evaluate its
 	// expression differently.
 	app    []string
 	pinned bool
@@ -144,8 +145,8 @@ func (p *Plan) String() string {
 	return fmt.Sprintf("%s %s; %s; %s", p.Fault, p.Moment, p.Backlog, strings.Join(names, ", "))
 }
 
-// Only removes all scenes (groups of related tables with their workload) except the named ones. The
-// scene whose rows are deliberately damaged is always kept.
+// Only removes all scenes (groups of related tables with their workload) except the named ones. It
+// always keeps the scene whose rows the test damages to provoke a repair.
 func (p *Plan) Only(names []string) {
 	p.Scenes = slices.DeleteFunc(p.Scenes, func(s *Scene) bool { return s.Name != damaged && !slices.Contains(names, s.Name) })
 }

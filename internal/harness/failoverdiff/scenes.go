@@ -24,8 +24,8 @@ var (
 )
 
 // joinTable generates a scene with a table that has no unique key and whose first index is not
-// selective. To apply a change to this table, a replica must scan and lock far more rows than the
-// master locked.
+// selective. A replica uses that index to find each changed row, and so scans and locks far more
+// rows than the master locked.
 func (g *generator) joinTable(s *Scene) {
 	s.overlap, s.retags = true, !g.oneIn(3)
 	s.add("tags", table{columns: []column{tagColumn}, rest: "KEY by_tag (tag), KEY by_k (k)", keyless: true, keys: pick(g, 8, 150, 400), copies: 5})

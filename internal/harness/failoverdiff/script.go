@@ -175,10 +175,10 @@ func (t *table) delete(k int) step {
 	return t.step(fmt.Sprintf("DELETE FROM %s WHERE k = %d", t.name, k), func(c contents) { c[k] = nil })
 }
 
-// retag generates the statements of a transaction that deletes all rows with one value of k. Half
-// of these transactions first insert many rows. The mix of small and large transactions provokes a
-// known problem on replicas: if parallel applier threads deadlock, InnoDB rolls back the smaller
-// transaction, even if the commit order requires that transaction to commit first.
+// retag generates the statements of a transaction that deletes all rows with one value of column k.
+// Half of the time, the transaction first inserts 40 rows. The mix of small and large transactions
+// provokes a known problem on replicas: if parallel applier threads deadlock, InnoDB rolls back the
+// smaller transaction, even if replica_preserve_commit_order requires it to commit first.
 func (g *generator) retag(t *table, writer int) []step {
 	deletion := t.delete(g.key(t, writer))
 	if g.oneIn(2) {
@@ -195,8 +195,8 @@ func (g *generator) upsert(t *table, r row) step {
 	return t.step(text, func(c contents) { c[r.k] = []int{r.v} })
 }
 
-// update generates an UPDATE of column v. The new value is a non-commutative function of the old
-// value, so that the result reveals the order of the updates.
+// update generates an UPDATE of column v. It computes v * 3 + n for a random n, so that the final
+// value reveals the order in which the updates were applied.
 func (g *generator) update(t *table, a, b int) step {
 	const modulus = 100003
 	add := 1 + g.IntN(9)

@@ -2,8 +2,8 @@ package failoverdiff
 
 import "strings"
 
-// expressionSettings picks random values for the session variables on which generated values can
-// depend. The time zone comes first.
+// expressionSettings picks random values for the session variables that can affect generated
+// columns and functional indexes. The first element sets time_zone.
 func (g *generator) expressionSettings() []string {
 	return []string{
 		"time_zone = " + pick(g, "DEFAULT", "'+08:00'", "'-09:30'", "'+13:00'"),

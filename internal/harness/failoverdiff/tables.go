@@ -95,7 +95,7 @@ type expression struct{ sqlType, text string }
 // expressions lists the expressions for generated columns and functional indexes. They need a table
 // with dateColumn and timeColumn.
 //
-// MySQL evaluates the last two expressions with the settings of whichever session opened the table.
+// MySQL evaluates v / 7 and MONTHNAME(d) with the settings of whichever session opened the table.
 // If sessions have different settings, the value of a virtual column that uses either expression is
 // therefore unpredictable.
 var expressions = []expression{
