@@ -1,8 +1,9 @@
 // Package inventory lists what a MySQL server holds, in a form that is comparable across releases
 // from 5.7 on: rows, definitions, accounts and events.
 //
-// It is the oracle of the migration tests, and shares no code with the product. It hides only the
-// differences between releases that normalize.go names.
+// The migration tests compare the inventories of the source and the destination. The package shares
+// no code with the product. It ignores only the differences between releases that normalize.go
+// lists.
 package inventory
 
 import (

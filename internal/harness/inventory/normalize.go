@@ -24,8 +24,8 @@ func (r *reader) normalize(attribute, value string) string {
 	case "status":
 		return strings.TrimPrefix(strings.TrimPrefix(value, "SLAVESIDE_"), "REPLICA_SIDE_")
 	case "event_definition", "routine_definition", "action_statement":
-		// Ignore a trailing delimiter, which a server may store, and backticks, which the import
-		// adds to newly reserved words.
+		// Ignore a trailing semicolon, which a server may store. Also ignore backticks, because
+		// 'phxsql import' quotes identifiers that have become reserved words.
 		return strings.ReplaceAll(strings.TrimSuffix(value, ";"), "`", "")
 	case "update_rule", "delete_rule": // RESTRICT and NO ACTION are synonyms in InnoDB, and the default changed in 8.0
 		return strings.Replace(value, "NO ACTION", "RESTRICT", 1)
@@ -58,8 +58,9 @@ func (r *reader) normalizeRow(row record) record {
 	if row["index_type"] == "HASH" { // an index of a MEMORY table; InnoDB has no hash indexes
 		row["index_type"], row["collation"] = "BTREE", "A"
 	}
-	// Ignore the default of a TIMESTAMP column, because it is shown in the time zone of the session
-	// that defined it. The function Rows compares the default instead.
+	// Ignore the default of a TIMESTAMP column, because information_schema shows it in the time
+	// zone of the session that defined the column. The function Rows reads it with DEFAULT(column)
+	// instead.
 	if hasTimestampDefault(row) {
 		row["column_default"] = "timestamp"
 	}
@@ -85,8 +86,9 @@ func (r *reader) normalizeRow(row record) record {
 	if row["collation_name"] == "binary" {
 		row["column_type"] = row["data_type"]
 	}
-	// Ignore the default of a binary column: MySQL 5.7 truncates it at the first byte that is not
-	// UTF-8, and 8.0 prints it in hexadecimal. The function Rows compares the default instead.
+	// Ignore the default of a binary column. In information_schema, MySQL 5.7 truncates it at the
+	// first byte that is not UTF-8, and 8.0 prints it in hexadecimal. The function Rows reads it
+	// with DEFAULT(column) instead.
 	if strings.HasSuffix(row["data_type"], "binary") && row["column_default"] != null {
 		row["column_default"] = "binary"
 	}

@@ -82,8 +82,8 @@ func (r *reader) jsonTypes(table, column string) string {
 		types = append(types, fmt.Sprintf("IFNULL(JSON_TYPE(JSON_EXTRACT(%s, _utf8mb4 x'%x')), '')", column, path))
 	}
 	all := "CONCAT_WS(',', " + strings.Join(types, ", ") + ")"
-	// Ignore whether integers are unsigned. The initial copy of a migration from MySQL 5.7 loses
-	// that property, which is a documented limitation.
+	// Treat the JSON type UNSIGNED INTEGER as INTEGER. A migration from MySQL 5.7 loses that
+	// distinction when it copies the existing rows, which is a documented limitation.
 	if r.Legacy {
 		return "REPLACE(" + all + ", 'UNSIGNED ', '')"
 	}
