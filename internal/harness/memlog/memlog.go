@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Log is an in-memory log of one member. Proposed values are chosen in order, immediately unless
-// the test calls Hold.
+// Log imitates one member's Paxos log in memory. Proposed values are chosen (committed) in order
+// and without delay, unless the test calls Hold.
 type Log struct {
 	mu      sync.Mutex
 	entries []paxos.Entry // the chosen entries; instance i is entries[i-1]
@@ -184,8 +184,8 @@ func Set(t testing.TB, text string) *gtid.Set {
 	return s
 }
 
-// Transactions returns a log value from node 1 that holds one transaction for each given GTID
-// number. Each transaction consists of the given number of zero bytes.
+// Transactions returns a value for the Paxos log that holds one transaction from node 1 for each
+// given GTID number. Each transaction consists of the given number of zero bytes.
 func Transactions(epoch uint64, bytes int, gnos ...int64) *entry.Value {
 	v := &entry.Value{Kind: entry.Transactions, Epoch: epoch, Node: 1, Events: make([]byte, bytes*len(gnos))}
 	for _, n := range gnos {
