@@ -8,9 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// UseSeries sets the default MySQL release for this process and its children to the pinned release
-// of the given series; see Series. It must be called before any server is started, for example in
-// TestMain.
+// UseSeries makes a MySQL series, such as "8.4", the default for this process and its children. It
+// uses the release that the project pins for that series. It must be called before any server is
+// started, for example in TestMain.
 func UseSeries(ctx context.Context, series string) error {
 	release := install.Pinned(series)
 	if release == "" {

@@ -4,8 +4,8 @@
 // are kept in phxsql/test-templates in the user's cache directory, which can be deleted whenever no
 // test is running. A server never outlives the process that started it.
 //
-// Package managed starts servers that package mysqld supervises. It is separate so that the tests
-// of mysqld can import this package.
+// The subpackage managed starts servers under the supervision of package mysqld, as on a cluster
+// node. It is a separate package so that the tests of mysqld can import mysqltest.
 package mysqltest
 
 import (
@@ -66,8 +66,9 @@ type process struct {
 }
 
 // spawn starts cmd as a child process that cannot outlive this process. It uses Linux's
-// parent-death signal, which the kernel sends as soon as the thread that forked the child ends. A
-// goroutine therefore keeps that thread alive until the child has exited.
+// parent-death signal. The kernel sends that signal when the thread that forked the child ends,
+// even if the process continues. A goroutine therefore stays locked to the thread until the child
+// has exited.
 func spawn(cmd *exec.Cmd, wrap func(*exec.Cmd) func()) (*process, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if wrap != nil {

@@ -51,9 +51,9 @@ func (tp Template) Copy(ctx context.Context, data string) error {
 	return os.WriteFile(filepath.Join(data, "auto.cnf"), []byte(auto), 0o640)
 }
 
-// Seed is a fast substitute for mysqld.Server.Initialize(ctx, false). The directory must be the
-// server's Config.Dir. Seed copies the template, and adds the marker file by which package mysqld
-// recognizes its data.
+// Seed creates an initialized data directory for a mysqld.Server whose Config.Dir is dir. It is a
+// fast substitute for Server.Initialize(ctx, false). It copies the template, and adds the file
+// phxsql.json, by which package mysqld recognizes a data directory as its own.
 func (tp Template) Seed(ctx context.Context, dir string) error {
 	engine, err := tp.engine()
 	if err != nil {
@@ -67,9 +67,9 @@ func (tp Template) Seed(ctx context.Context, dir string) error {
 	return os.WriteFile(filepath.Join(data, "phxsql.json"), []byte(marker), 0o640)
 }
 
-// SeedNode prepares the data directory of a cluster member. It calls Seed, and then removes the
-// template's certificates and RSA keys. Members of a real cluster do not share keys, and shared
-// keys would hide a bug that uses the wrong member's key.
+// SeedNode creates the data directory of a cluster member from the template, without the template's
+// certificates and RSA keys. Members of a real cluster do not share keys, and shared keys would
+// hide a bug that uses the wrong member's key.
 func (tp Template) SeedNode(ctx context.Context, dir string) error {
 	if err := tp.Seed(ctx, dir); err != nil {
 		return err
