@@ -62,10 +62,10 @@ func (r response) reason() string {
 
 func (r *Result) last() exchange { return r.exchanges[len(r.exchanges)-1] }
 
-// delivered returns the exchanges whose commands are known to have reached the cluster. If the last
-// command was not executed, it is omitted. In that case, the commands directly before it are
-// omitted too if the protocol defines no response for them, as for COM_STMT_CLOSE. The session may
-// have ended before such commands arrived.
+// delivered returns the exchanges whose commands are known to have reached the cluster. If the
+// proxy reported that the last command was not executed, delivered omits that command. It then also
+// omits directly preceding commands that never get a response, such as COM_STMT_CLOSE, because the
+// session may have ended before they arrived.
 func (r *Result) delivered() []exchange {
 	if r.last().claim() != notExecuted {
 		return r.exchanges
@@ -77,8 +77,9 @@ func (r *Result) delivered() []exchange {
 	return r.exchanges[:n]
 }
 
-// killed reports whether an unplanned change of master occurred between two points of the test. The
-// points are phase numbers: fault i is in progress during phase 2i+1.
+// killed reports whether an unplanned change of master occurred between two phases of the test,
+// inclusive. Phase 0 is before the first fault, phase 1 is during it, phase 2 is after it, and so
+// on.
 func (r *Result) killed(from, to int) bool {
 	for i, f := range r.faults {
 		if !f.Planned && from <= 2*i+1 && 2*i+1 <= to {
@@ -109,9 +110,10 @@ func (r *Result) checkClaims() *difference {
 	return nil
 }
 
-// mustBePinned reports whether the proxy ended the session in a way that is acceptable only if the
-// session was pinned. A session is pinned if it has state that cannot migrate to another server: an
-// open transaction, a lock, a temporary table, an open HANDLER or a cursor.
+// mustBePinned reports whether the proxy ended the session at a planned switchover, and no other
+// documented limitation explains that. The test then requires that the session was pinned to its
+// server by state that cannot migrate: an open transaction, a lock, a temporary table, an open
+// HANDLER or a cursor.
 func (r *Result) mustBePinned() bool {
 	e := r.last()
 	return e.claim().endsSession() && !r.killed(0, e.answered) && e.reason() != "[lost_value]" && !r.changedTrackers()
@@ -126,9 +128,10 @@ func (r *Result) changedTrackers() bool {
 		})
 }
 
-// endings lists the ways in which the cluster may have executed the last commands of a session, if
-// their outcome is unknown. Each ending is a list of commands: none, the first few, or the first
-// few and part of the next. If the outcome is known, the only ending is the empty one.
+// endings lists what the cluster may have executed of the commands that were unanswered when the
+// session ended. Each possibility is a list of commands: none, the first few, or the first few and
+// part of the next. If the outcome of the last command is known, endings returns only the empty
+// list.
 func (r *Result) endings() [][]command {
 	endings := [][]command{nil}
 	if r.last().claim() != unknown {

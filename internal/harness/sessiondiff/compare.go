@@ -21,13 +21,13 @@ var (
 	incidental = regexp.MustCompile(`'@'(localhost|127[\d.]+)'|statement \(\d+\)|timestamp\\x11(1[1-9]|2)[\d.]+`)
 )
 
-// idMap maps each auto-increment key generated on the stock server to the corresponding key on the
-// cluster. The keys differ, because they depend on concurrent sessions. But the mapping must be the
-// same in all responses and in the final data.
+// idMap maps each AUTO_INCREMENT value generated on the stock server to the corresponding value on
+// the cluster. The values differ, because they depend on concurrent sessions. But the mapping must
+// be the same in all responses and in the final data.
 type idMap map[string]string
 
-// translate replaces the stock server's generated keys in the expected text with the cluster's
-// keys. It learns the mapping of new keys from the actual text.
+// translate replaces the stock server's AUTO_INCREMENT values in want with the cluster's. It maps a
+// value that it has not seen before to the value at the same place in got.
 func (m idMap) translate(want, got string) string {
 	candidates, i := generatedID.FindAllString(got, -1), -1
 	return generatedID.ReplaceAllStringFunc(want, func(id string) string {
@@ -61,20 +61,21 @@ type tolerance struct {
 	// omits those reports.
 	//
 	// The field assigned is true if the session may have enabled tracking inside a transaction. The
-	// proxy has then seen the start of that transaction, but a stock server has missed it.
+	// proxy's report then includes the start of that transaction, but a stock server's does not.
 	unrequested, assigned bool
 	// leftover is set if a transaction was started with characteristics, such as READ ONLY, before
-	// the session enabled the transaction tracker. A stock server clears those characteristics only
-	// at the end of a later transaction, and then sends an extra, empty tracker report.
+	// the session enabled session_track_transaction_info. A stock server clears those
+	// characteristics only at the end of a later transaction, and then adds an extra, empty item to
+	// the session state information of the OK packet.
 	leftover bool
 	// The field inherits is true if the command calls a procedure that leaves the affected-rows
 	// count unchanged. Its response then repeats the count of the previous statement. After a
 	// session migration, that count may be 0.
 	inherits bool
-	// The field selects is true if the command changes the default schema. After a migration, the
-	// schema in the session state information is compared only for such commands. The reason is
-	// that MySQL also reports the schema when a command loads a stored routine, and a migrated
-	// session must load its routines again.
+	// The field selects is true if the command is USE or COM_INIT_DB. After a session has migrated,
+	// the test compares the schema in the session state information only for these commands. MySQL
+	// also reports the schema when a statement loads a stored routine, and a migrated session must
+	// load its routines again, so it can get extra reports.
 	selects  bool
 	fromLog  bool // an earlier response may have been rebuilt from the log
 	migrated bool // a fault has begun, so the session may have migrated

@@ -128,9 +128,8 @@ func (g *generator) template() string {
 func (g *generator) prepareTemplate(template string) {
 	c := g.statement(template)
 	c.op, c.slot = comPrepare, len(g.prepared)+1
-	// Decide once per prepared statement whether its executions use a cursor. If an execution with
-	// a cursor is followed by an execution without a cursor, MySQL 9.7 sends a malformed result
-	// set.
+	// Decide once per prepared statement whether its executions use a cursor. MySQL 9.7 sends a
+	// malformed result set if a statement is executed first with a cursor and then without one.
 	c.cursor = strings.Contains(c.text, "ro") && g.percent(40)
 	g.prepared = append(g.prepared, c)
 	g.add(command{op: c.op, slot: c.slot, text: c.text})

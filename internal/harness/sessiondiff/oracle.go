@@ -118,9 +118,10 @@ var enablesTracker = regexp.MustCompile(`(?i)^SET session_track_transaction_info
 func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 	t := tolerance{unrequested: true}
 	texts := map[int]string{}
-	// These two variables describe the preceding response. The variable previous is the phase of
-	// the test in which it arrived; see exchange. The variable deferred is true if it had no OK
-	// packet to carry session state information.
+	// These two variables describe the response to the preceding command. The variable previous is
+	// the phase in which it arrived: 2i+1 during fault i, and 2i+2 after it. The variable deferred
+	// is true if the response did not end with an OK packet. The server then defers its session
+	// state information to a later response.
 	previous, deferred := 0, false
 	for i, e := range r.delivered() {
 		switch cmd := r.session.commands[i]; e.claim() {
@@ -147,9 +148,9 @@ func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 			}
 			previous, deferred = e.answered, e.err != nil || len(e.packets) == 0 || e.packets[len(e.packets)-1].kind != "OK"
 			t.tracker = t.tracker && !slices.ContainsFunc(e.packets, func(p packet) bool { return p.kind == "OK" })
-			// Stop comparing session state information until the next OK packet, if this command
-			// may have changed a session_track_ variable and its response did not end with an OK
-			// packet. The proxy does not add the pending information to a later response.
+			// If this command may have changed a session_track_ variable and did not end with an OK
+			// packet, stop comparing session state information until the next OK packet. A stock
+			// server reports the pending state changes in a later response, but the proxy does not.
 			t.tracker = t.tracker || deferred && cmd.op == comQuery && strings.Contains(cmd.text, "session_track_")
 		case executed:
 			c.do(cmd)
@@ -162,11 +163,11 @@ func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 	return nil
 }
 
-// disturbsTransactionTracker reports whether a command can make the transaction state tracker
-// report differently through the proxy than on a stock server. That applies to a command that sets
-// session_track_transaction_info, or that sets another session_track_ variable inside a
-// transaction. After such a command, the proxy reads the variable with a query of its own, and the
-// server records that the transaction has returned a result set.
+// disturbsTransactionTracker reports whether a command can make session_track_transaction_info
+// report differently through the proxy than on a stock server. This is the case if the command sets
+// that variable, or sets another session_track_ variable inside a transaction. The proxy then
+// issues a query of its own to read the new value, and the server's transaction state records that
+// a result set was sent.
 func disturbsTransactionTracker(cmd command, r response) bool {
 	inTransaction := slices.ContainsFunc(r.packets, func(p packet) bool { return p.status&statusInTransaction != 0 })
 	return strings.Contains(cmd.text, "session_track_transaction_info") || inTransaction && strings.Contains(cmd.text, "session_track_")
@@ -193,8 +194,9 @@ func inTransaction(c *conn) bool {
 	return r.err == nil && r.packets[0].status&statusInTransaction != 0 || c.do(query("RELEASE SAVEPOINT sp")).err == nil
 }
 
-// pinned reports whether the session has state that cannot migrate to another server. The
-// statements that test for this modify the session's state.
+// pinned reports whether the session has state that cannot migrate to another server, such as a
+// lock or an open HANDLER. It finds out with statements such as HANDLER ... CLOSE, which destroy
+// that state.
 func pinned(c *conn) bool {
 	const errTableNotLocked = 1100
 	probes := []command{query("HANDLER h CLOSE"), query("SELECT marker FROM sd.t LIMIT 0"), query("SELECT marker FROM sd.scratch")}

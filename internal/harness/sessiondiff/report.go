@@ -52,9 +52,9 @@ func (p *Report) Add(results []*Result) (failures []*Result) {
 	return failures
 }
 
-// countOutcomes counts the outcome of each fault for one session: the session was either closed or
-// migrated. A closed session is attributed to the last fault that began before the session ended. A
-// session counts as migrated only if it has sent a successful command after the fault.
+// countOutcomes counts, for each fault, whether the proxy closed the session or migrated it to the
+// new master. A closed session is attributed to the last fault that began before the session ended.
+// A session counts as migrated only if one of its commands succeeded after the fault.
 func (p *Report) countOutcomes(r *Result) {
 	last := r.last()
 	for i, f := range r.faults[:(last.answered+1)/2] {

@@ -16,9 +16,9 @@ import (
 type Fault struct {
 	Name    string
 	Planned bool
-	// Inject causes the fault, and returns when the cluster is healthy again. It calls release to
-	// start the commands that the fault should interrupt. The waiting sessions then send those
-	// commands at times that are distributed over the duration spread.
+	// Inject causes the fault, and returns when the cluster is healthy again. Some sessions wait to
+	// send a command that the fault should interrupt. Inject calls release to let them proceed, and
+	// they then send their commands at different times within the duration spread.
 	Inject func(ctx context.Context, release func(spread time.Duration)) error
 }
 
@@ -56,8 +56,8 @@ func (t *Tester) execOnBoth(ctx context.Context, statement string) error {
 	return errors.Join(execAll(ctx, t.Target.DB, statement), execAll(ctx, t.Oracle.DB, statement))
 }
 
-// exchange holds the response to a command, and when the command was sent and answered relative to
-// the injected faults. Those times are phase numbers: 2i+1 during fault i, and 2i+2 after it.
+// exchange holds the response to a command, and the phases of the test in which the command was
+// sent and answered. The phase is 0 before the first fault, 2i+1 during fault i, and 2i+2 after it.
 type exchange struct {
 	response
 	sent, answered int

@@ -2,9 +2,9 @@
 // server.
 //
 // A batch of generated sessions runs on the cluster while the master changes. Each session is then
-// replayed on the stock server. The replay executes or skips each interrupted command according to
-// what the proxy's error said about it. Responses and final data must be equal. The package shares
-// no protocol or SQL code with the proxy.
+// replayed on the stock server. If the change of master interrupted a command, the proxy's error
+// says whether the command was executed, and the replay executes or skips it accordingly. Responses
+// and final data must be equal. The package shares no protocol or SQL code with the proxy.
 package sessiondiff
 
 import (

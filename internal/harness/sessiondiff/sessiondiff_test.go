@@ -97,8 +97,9 @@ var (
 	errLostValue = &serverError{1053, "08S01", "phxsql: nothing was done [lost_value]"}
 )
 
-// verdicts lists deliberately falsified session records. Each entry names the kind of difference
-// that the check must report. An empty kind means that the check must accept the record.
+// verdicts lists test cases in which a session's recorded responses are deliberately falsified.
+// Each case names the kind of difference that Oracle.check must report. An empty kind means that it
+// must report none.
 var verdicts = []struct {
 	kind    string
 	planned bool

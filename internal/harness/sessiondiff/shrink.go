@@ -11,9 +11,9 @@ const (
 	shrinkSamples = 100 // number of random command subsequences tried per failure in each round
 )
 
-// Shrink minimizes failures. It replaces each failing session with the shortest variant that it
-// finds with the same kind of difference. The variants of all failures with the same faults run in
-// one batch.
+// Shrink shortens failing sessions. It reruns each session with some commands removed, and keeps
+// the shortest variant that shows the same kind of difference. Variants that need the same faults
+// run together in batches.
 func (t *Tester) Shrink(ctx context.Context, failures []*Result) error {
 	groups := map[string][]*Result{}
 	for _, f := range failures {
