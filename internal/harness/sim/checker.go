@@ -31,10 +31,10 @@ type checker struct {
 	wanted        map[uint64]bool
 	visible       paxos.Instance // newest instance that any client has observed
 	replacedDisks []logTracker   // trackers for the faulty node's former disks, which were replaced by copies
-	// The field suspended is true after a node's disk has been reverted to an older copy in a way
-	// that the other members may be unable to detect. Paxos then no longer guarantees agreement, so
-	// the checks that rely on it are disabled. Instead, compareBranches checks that the nodes
-	// detect any divergence.
+	// The field suspended is true after a node's disk has been reverted to an older copy, if the
+	// other members may be unable to detect the reversion. Paxos then no longer guarantees
+	// agreement, so the checks that rely on agreement are disabled. The only requirement is then
+	// that nodes which have chosen different values report a conflict; see compareBranches.
 	suspended bool
 }
 
@@ -80,8 +80,8 @@ func (j *checker) declared(n *node, e *paxos.Entry) {
 	}
 }
 
-// decide validates a chosen entry, and records it as the reference for all other nodes. It is
-// called when the first node reports the entry's instance as chosen.
+// decide validates a log entry that a node is the first to report as chosen. It records the entry's
+// value, which all other nodes must then report for the same instance.
 func (j *checker) decide(n *node, e *paxos.Entry, sum uint64) {
 	switch e.Kind {
 	case paxos.Normal:
@@ -164,8 +164,8 @@ func (j *checker) sent(n *node, m *paxos.Message) {
 	}
 }
 
-// restarted checks the promise, the chosen position and the membership that a node has recovered
-// after a restart.
+// restarted checks the state that a node has recovered after a restart: its promised ballot, its
+// newest chosen instance and its membership.
 func (j *checker) restarted(n *node, r *replica.Replica) {
 	if p := r.Core().Promised(); p.Less(n.disk.promise) {
 		j.w.fail("promise-shrinks", "node %d has promised %v after its restart, %v before", n.id, p, n.disk.promise)

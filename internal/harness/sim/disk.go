@@ -73,8 +73,9 @@ func (n *node) end() {
 	n.crashFor(n.w.rng.IntN(4) == 0, n.w.between(0, 300*time.Millisecond))
 }
 
-// cannotStart handles a node that has failed to start. The node stays down either permanently or
-// until its disk has free space.
+// cannotStart handles a node that has failed to start. If its disk is full, the node retries later.
+// If injected corruption has damaged its log, it stays down permanently. Any other error fails the
+// simulation.
 func (n *node) cannotStart(what string, err error) {
 	w := n.w
 	n.mem.Kill() // releases the log's file lock
@@ -131,9 +132,10 @@ func (t *faultInjector) flipBits() {
 	}
 }
 
-// bootstrapped reports whether all initial members, except the given node, have learned and durably
-// stored the first membership. Until then, the given node may hold the only copy of that entry, so
-// its disk must not be damaged. If the argument is nil, no member is excepted.
+// bootstrapped reports whether all initial members other than the given node have learned and
+// durably stored the first log entry, which holds the initial membership. Until then, the given
+// node may hold the only copy of that entry, so its disk must not be damaged. If the argument is
+// nil, all initial members are checked.
 func (t *faultInjector) bootstrapped(without *node) bool {
 	w := t.w
 	for _, m := range w.checker.members[0].List {

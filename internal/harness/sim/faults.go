@@ -147,8 +147,8 @@ func (t *faultInjector) splitMembership() {
 	}
 }
 
-// startDuel sets up dueling leaders. It isolates the leader until another candidate obtains a
-// promise.
+// startDuel begins a fault in which two nodes compete for leadership. It isolates the current
+// leader from all other nodes, until another candidate obtains a promise; see resumeDuel.
 func (t *faultInjector) startDuel() {
 	w := t.w
 	l := w.leader()
@@ -160,10 +160,10 @@ func (t *faultInjector) startDuel() {
 	w.net.separate(l)
 }
 
-// resumeDuel is the second step of the fault that startDuel begins. It is called when a member
-// (promiser) sends a promise to a new candidate. It reconnects the isolated old leader to that
-// member, and pauses the candidate so that the candidate processes the promise late. The old leader
-// and the candidate then compete for the member's vote.
+// resumeDuel makes an isolated old leader (see startDuel) and a new candidate compete for one
+// member's vote. It is called when that member, the promiser, sends a promise to the candidate. It
+// reconnects the old leader to the promiser, and pauses the candidate so that the candidate
+// processes the promise late.
 func (t *faultInjector) resumeDuel(promiser, candidate *node) {
 	w := t.w
 	old := t.duel

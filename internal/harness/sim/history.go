@@ -27,7 +27,7 @@ func (g listState) with(id uint64) listState {
 }
 
 // listOp is a client's operation on a list: a read if id is 0, and otherwise an append of id. Both
-// kinds return the resulting state of the list. That result reveals the order of the appends, so
+// kinds return the list's resulting length and checksum. These reveal the order of the appends, so
 // the linearizability checker need not try every order.
 type listOp struct{ id uint64 }
 
@@ -101,9 +101,9 @@ func (h *history) at(key int, i paxos.Instance) listState {
 	return list[k-1].upTo
 }
 
-// recordRead records a read by a simulated client, for the linearizability check. The read began at
-// the given time and ends now. It sees the values through the given instance, the newest that the
-// node has applied.
+// recordRead records a simulated client's read of a random list, for the linearizability check. The
+// read began at the given time and ends now. It sees the log up to and including the given
+// instance, which is the newest that the node has applied.
 func (h *history) recordRead(w *world, n *node, began simTime, through paxos.Instance) {
 	if !h.on {
 		return

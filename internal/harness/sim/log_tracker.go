@@ -30,16 +30,16 @@ type entryCopy struct {
 	ballot paxos.Ballot
 	newest wal.LSN
 
-	// The field over is true if this write replaced a durable value, whose checksum is overSum.
-	// Until the new value is synced, the disk still has the old one, so earlier acknowledgments of
-	// the old value remain valid.
+	// The field over is true if the write at lsn overwrote a different, durable value, whose
+	// checksum is overSum. Until the new value is synced, the disk still has the old one, so the
+	// node's earlier votes for the old value remain valid.
 	over    bool
 	overSum uint64
 }
 
 // durable returns the checksum of the value that this entry has on disk, if the log is synced
-// through LSN d. If the latest write of the entry is not synced yet, that is the value which the
-// write replaces.
+// through LSN d. If the entry's latest value is not synced yet, the disk still has the previous
+// value, if any.
 func (c *entryCopy) durable(d wal.LSN) (sum uint64, ok bool) {
 	if c.ok && c.lsn <= d {
 		return c.sum, true
@@ -53,8 +53,9 @@ type mark struct {
 	chosen  paxos.Instance
 }
 
-// logTracker wraps a replica's log and records all writes, so that the checker can determine what
-// is durable independently of the replica. It survives crashes.
+// logTracker wraps a replica's write-ahead log and records all writes. The checker can thus
+// determine what is on disk without trusting the replica. A logTracker survives the crashes of its
+// node.
 type logTracker struct {
 	n       *node
 	log     *wal.Log
@@ -138,8 +139,8 @@ func (l *logTracker) entry(i paxos.Instance, lsn wal.LSN, payload []byte) {
 	c.ballot, c.newest = e.Ballot, lsn
 }
 
-// advanceDurable updates the tracked promise and chosen position from the records that have become
-// durable.
+// advanceDurable updates the fields promise and chosen from the log records that have been synced
+// since the last call.
 func (l *logTracker) advanceDurable() {
 	d := l.log.Durable()
 	k := 0
@@ -166,7 +167,7 @@ func (l *logTracker) holds(i paxos.Instance, sum uint64) bool {
 }
 
 // durable reports whether a node counts as having stored instance i on disk. Normally, the value
-// itself must be on disk. If the entry is damaged or has been replaced by a snapshot, a durable
+// itself must be on disk. If the entry is damaged or has been trimmed from the log, a durable
 // record that the instance was chosen is enough.
 func (l *logTracker) durable(i paxos.Instance) bool {
 	if i <= l.chosen && (i <= l.base || slices.Contains(l.damaged, i)) {
@@ -253,8 +254,8 @@ func ballotOf(b []byte) paxos.Ballot {
 	return paxos.Ballot{Round: binary.LittleEndian.Uint64(b), Node: paxos.NodeID(binary.LittleEndian.Uint64(b[8:]))}
 }
 
-// sumOf returns a number that identifies a value. For a proposal, that is the proposal number in
-// its first eight bytes.
+// sumOf returns the checksum by which the checker identifies a value. For a client's value, the
+// checksum is simply the unique serial number in its first eight bytes.
 func sumOf(k paxos.EntryKind, data []byte) uint64 {
 	switch k {
 	case paxos.Noop:

@@ -158,9 +158,9 @@ func (n *node) start() {
 	w.queue.push(item{at: w.now + simTime(w.between(0, w.p.tick)), kind: itemTick, node: n.index, incarnation: n.incarnation})
 }
 
-// configure randomly picks the settings that may change at a restart: the lease duration and the
-// software release. If any member runs the old release, all members must be configured with the
-// same lease duration.
+// configure randomly picks the settings that may change at a restart: the lease duration, and
+// whether the node runs an older release whose messages carry no lease duration. In a simulation
+// that mixes releases, all nodes must be configured with the same lease duration.
 func (n *node) configure() {
 	w := n.w
 	switch {

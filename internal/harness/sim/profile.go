@@ -53,9 +53,10 @@ func between(rng *rand.Rand, a, b time.Duration) time.Duration {
 func oneOf[T any](rng *rand.Rand, list ...T) T { return list[rng.IntN(len(list))] }
 
 // The seed determines what a simulation tests. Each constant stands for a kind of fault, and a seed
-// that is a multiple of the constant concentrates on that kind. If several constants divide the
-// seed, the first of Restore, SlowLinks, LeaseDurations, Reshuffle, Snapshots and Disk applies. Reads can be
-// combined with any of the others.
+// that is a multiple of the constant concentrates on that kind. For example, seeds 4 and 8 inject
+// mainly disk faults. If several constants divide the seed, the first of Restore, SlowLinks,
+// LeaseDurations, Reshuffle, Snapshots and Disk applies. Reads can be combined with any of the
+// others.
 const (
 	Disk           = 4  // bit flips, full disks and failing syncs
 	Snapshots      = 5  // members that are down until the others have trimmed the log, and need snapshots
@@ -106,8 +107,8 @@ func randomProfile(seed uint64, rng *rand.Rand) profile {
 	if p.bitRot = rng.IntN(4) == 0; !p.bitRot {
 		p.weights[faultBitRot] = 0
 	}
-	// Run some seeds with replica.Guard, as a PhxSQL node does, and some without it, as package
-	// paxos/node does.
+	// Run some seeds with replica.Guard, which detects lost state and conflicting histories. A
+	// PhxSQL node enables it, but package paxos/node does not, so both modes need testing.
 	p.guard = seed%19 >= 9
 	switch {
 	case seed%Restore == 0:

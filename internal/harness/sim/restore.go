@@ -20,8 +20,9 @@ type restoreKind uint8
 const (
 	noRestore restoreKind = iota
 	// In a witnessed restore, every other member can detect that the restored disk is outdated, so
-	// all invariants hold. To ensure this, the victim restarts after its disk has been copied, and
-	// all nodes then stay connected long enough to see its newer state.
+	// all invariants must hold. To make the detection possible, the simulator restarts the victim
+	// after copying its disk, and then keeps all nodes connected until they have seen the victim's
+	// newer state.
 	witnessed
 	// In an unwitnessed restore, the disk is restored at any time, so the other members may not
 	// know that it is outdated. Chosen values can then be lost, but the loss must be detected.
@@ -90,9 +91,9 @@ func (t *faultInjector) restoreStep() {
 }
 
 // leaveBehind sets up the worst case for a disk restore. It cuts off a minority of the nodes, so
-// that no value can be chosen without the node whose disk will be restored. After the restore, that
-// node joins the minority, which has missed those values. leaveBehind reports whether it created
-// the partition.
+// that every value chosen from then on needs the victim's vote. The restore later erases those
+// votes, and restoreDisk moves the victim to the minority's side. That side is then a majority in
+// which no node knows the values. leaveBehind reports whether it created the partition.
 func (t *faultInjector) leaveBehind(wanted bool) bool {
 	w, r := t.w, &t.restore
 	if !wanted || w.rng.IntN(4) == 0 {
@@ -185,8 +186,8 @@ func (j *checker) held(n *node, i paxos.Instance, sum uint64) bool {
 	return n.disk.holds(i, sum) || n == j.w.faults.victim && slices.ContainsFunc(j.replacedDisks, func(l logTracker) bool { return l.holds(i, sum) })
 }
 
-// recovery reports whether an encoded membership is just a request to resume voting, made by the
-// node whose disk was restored. Such a membership equals the current one, except for that node's
+// recovery reports whether data encodes the membership change by which the node with the restored
+// disk asks to vote again. The new membership then equals the current one, except for that node's
 // Recovery field.
 func (j *checker) recovery(data []byte) bool {
 	ms, err := paxos.DecodeMembers(data)

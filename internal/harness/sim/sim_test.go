@@ -13,8 +13,8 @@ var fixedSeeds = []uint64{
 	// These seeds found a bug in which disk damage and a power cut left a node with an older
 	// promise, or with fewer chosen instances.
 	1755442207069711, 1755443358114734, 1755443358164416,
-	// With this seed, a node acknowledged its vote for a value only after a chosen value had
-	// already replaced that vote.
+	// With this seed, a node reported its vote for a value to the leader only after a chosen value
+	// had already overwritten that vote in its log.
 	445092,
 	// With these seeds, there was a gap between a node's application state and the start of its
 	// log.
@@ -82,9 +82,9 @@ func TestConsecutiveSeedsViolateNoInvariant(t *testing.T) {
 	t.Logf("%+v", sum)
 }
 
-// TestDisksRestoredFromOldCopiesViolateNoInvariant runs schedules that restore a disk from an older
-// copy. It also runs the same schedules without replica.Guard, to show that the checks detect the
-// resulting violations.
+// TestDisksRestoredFromOldCopiesViolateNoInvariant runs simulations that restore a disk from an
+// older copy. To show that the checks work, it repeats them with the detection of lost state
+// (replica.Guard) turned off, and expects violations.
 func TestDisksRestoredFromOldCopiesViolateNoInvariant(t *testing.T) {
 	testenv.NotShort(t)
 	var sum Stats

@@ -91,8 +91,8 @@ func (n *node) deliverSnapshot() {
 	n.wake()
 }
 
-// install installs the pending snapshot in the same way as package host. It returns false if the
-// node crashed during the installation.
+// install installs the pending snapshot in the node's replica, as package host does in production.
+// It returns false if the node crashed during the installation.
 func (n *node) install(now paxos.Time) (alive bool) {
 	w, s := n.w, *n.pendingSnapshot
 	n.pendingSnapshot = nil
