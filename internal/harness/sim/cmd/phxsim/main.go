@@ -80,8 +80,9 @@ func main() {
 	}
 }
 
-// fingerprints prints the fingerprints of the given number of seeds. If two versions of the code
-// print the same fingerprints, they behave identically on those seeds.
+// fingerprints simulates the given number of seeds, and prints for each a hash of everything that
+// the nodes sent, wrote and reported. If two versions of the code print the same hashes, they
+// behave identically on those seeds.
 func fingerprints(seed, step, count uint64) {
 	for range count {
 		sum, v := sim.Fingerprint(seed)
