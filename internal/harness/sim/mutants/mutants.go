@@ -27,12 +27,13 @@ type Mutant struct {
 	File string // relative to the module root
 	Old  string // the source text to replace; must occur in the file exactly once
 	New  string
-	// Classic marks the bugs that every test run must detect. For these mutants, Old and New must
-	// be whole statements, so that all classic mutants can be built into one binary (see Together).
+	// Classic marks the well-known Paxos bugs, which the default test suite must detect. For these
+	// mutants, Old and New must be whole statements, because Together wraps them in an if-else to
+	// build all classic mutants into one binary.
 	Classic bool
-	// If the field Every is not 0, the search uses only seeds that are multiples of its value. The
-	// value is one of the constants of package sim, such as sim.Disk, whose multiples concentrate
-	// on the kind of fault that triggers the bug.
+	// If the field Every is not 0, the search uses only seeds that are multiples of its value. This
+	// selects the kind of fault that triggers the bug. For example, seeds that are multiples of
+	// sim.Disk concentrate on disk faults.
 	Every uint64
 	// Seed is a seed that detects a rarely triggered bug. The search starts there.
 	Seed uint64
@@ -58,8 +59,9 @@ func (m Mutant) Source(root string) ([]byte, error) {
 	return bytes.Replace(b, []byte(m.Old), []byte(m.New), 1), nil
 }
 
-// Find tries to detect the mutant. It runs the mutant's Story or Test if one is set. Otherwise it
-// runs the simulator, starting at the given seed, until the time limit. Build output goes to dir.
+// Find tries to detect the injected bug. If m.Story or m.Test names a test, Find runs that test.
+// Otherwise it runs the simulator, starting at the given seed, until the time limit. Build output
+// goes to dir.
 func (m Mutant) Find(ctx context.Context, root, dir string, seed uint64, limit time.Duration) (Result, error) {
 	src, err := m.Source(root)
 	if err != nil {
