@@ -15,9 +15,9 @@ import (
 // Images returns the stored bytes of each row of a table, in hexadecimal and sorted. Virtual
 // columns are omitted, and JSON documents are normalized by jsonImage.
 //
-// It reads the bytes from row images in the binary log. To produce them, it deletes all rows in an
-// XA transaction, prepares the transaction, and then rolls it back. The server must run on this
-// machine and have no other writers. The session needs administrative privileges.
+// Images reads the bytes from row images in the binary log. To get the rows logged without losing
+// them, it deletes them in an XA transaction, runs XA PREPARE, and then XA ROLLBACK. The server
+// must run on this machine and have no other writers. The session needs administrative privileges.
 func Images(t testing.TB, conn *sql.Conn, schema, name string) []string {
 	t.Helper()
 	var base, file, virtual, unused string

@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// TypedValues are statements that create a helper table with values of various SQL types. The table
-// is needed because a JSON document can get a value of those types only from a column.
+// TypedValues are statements that create a helper table with columns of types such as YEAR, BIT and
+// BLOB. The table is needed because a JSON document can get a value of those types only from a
+// column, not from a literal.
 var TypedValues = []string{
 	"CREATE DATABASE IF NOT EXISTS tablegen",
 	`CREATE TABLE tablegen.typed (id INT UNSIGNED PRIMARY KEY, ts TIMESTAMP(3), zero_ts TIMESTAMP, zero DATETIME, invalid DATE, y YEAR, price DECIMAL(20,2),

@@ -42,9 +42,9 @@ type Table struct {
 	sessions []string // session variable assignments that affect the generated columns
 }
 
-// Run calls f in a subtest for each generated table. It uses a fixed sample of the given size, or
-// 2,000 tables in the long suite. The final arguments are additional seeds that have found bugs
-// before.
+// Run calls f in a subtest for each generated table. The argument sample is the number of tables,
+// except in the long suite, which uses 2,000. The argument regressions lists the seeds of
+// additional tables that have revealed bugs before.
 func Run(t *testing.T, sample int, f func(*testing.T, *Table), regressions ...uint64) {
 	t.Helper()
 	if testenv.Long() {
@@ -95,8 +95,9 @@ func (g *Table) Create(t testing.TB, conn *sql.Conn, schema string) {
 	Exec(t, conn, g.Definitions(schema)...)
 }
 
-// Definitions returns the statements that Create executes. Run Settings and TypedValues before
-// them. Older servers reject some of the tables.
+// Definitions returns the statements that create the table, and that create and fill its parent
+// table, if any. The caller must execute Settings and TypedValues first. Older MySQL releases
+// reject some of the tables.
 func (g *Table) Definitions(schema string) []string {
 	if g.Parent == "" {
 		return []string{g.definition(schema)}
@@ -159,8 +160,8 @@ func (g *Table) Inserts(schema string) []string {
 }
 
 // Changes returns statements that each update one column of one row. Each column is set to a random
-// value. If the column's type has pairs of easily confused values, the column is also set to both
-// values of one pair. Some statements might change nothing.
+// value. If the column's type has pairs of easily confused values, such as 'a' and 'A', the column
+// is also set to both values of one pair in turn. Some statements might change nothing.
 func (g *Table) Changes(schema string) []string {
 	r := rand.New(rand.NewPCG(g.seed, 2))
 	var changes []string
