@@ -26,8 +26,9 @@ const (
 	// with any other message means that the machine lacks a prerequisite, and counts as a failure
 	// in CI.
 	OtherSuite = "not in this suite: "
-	// AttrWaited is the key of a test attribute that holds how long the test waited for other tests
-	// before it began. The test summary subtracts this time from the test's duration.
+	// AttrWaited is the key of a test attribute (see testing.T.Attr) that holds how long the test
+	// waited for other tests before it began. The program testsum subtracts this time from the
+	// test's duration.
 	AttrWaited = "waited"
 )
 
