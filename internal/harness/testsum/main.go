@@ -98,8 +98,8 @@ func (s *summary) read(r io.Reader) error {
 	}
 }
 
-// line processes one line of input. Lines that are not events, such as messages of the go command,
-// are passed through.
+// line processes one line of input. It prints lines that are not test2json events, such as messages
+// of the go command, unchanged.
 func (s *summary) line(line string) {
 	var e event
 	if json.Unmarshal([]byte(line), &e) != nil || e.Action == "" {
