@@ -16,8 +16,8 @@ import (
 
 const tpccTest = "tpcc"
 
-// cell identifies one cell of the result table. A cell combines the repetitions of one measurement
-// over all rounds.
+// cell identifies one cell of the result table: a workload, a number of threads and a system. The
+// cell shows the median over all rounds.
 type cell struct {
 	test    string
 	threads int

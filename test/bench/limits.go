@@ -17,9 +17,10 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
-// memoryOptions returns the mysqld options that determine how a server caches data. If memory is
-// limited, the options make every system use the page cache, as PhxSQL does. With O_DIRECT, a
-// server would leave part of its memory allowance unused.
+// memoryOptions returns the mysqld options that determine how a server caches data. With the
+// -memory flag, it sets innodb_flush_method=fsync, so that every system uses the page cache, as
+// PhxSQL does. With O_DIRECT, a server could not use the part of its memory limit that exceeds the
+// buffer pool.
 func (e *environment) memoryOptions() string {
 	options := fmt.Sprintf("innodb_buffer_pool_size=%d\n", int64(e.bufferPool))
 	if e.memory > 0 {

@@ -198,8 +198,8 @@ func (s *phxsql) pids() ([][]int, error) {
 }
 
 // drain waits until the followers have applied all transactions. It queries the MySQL servers
-// directly, as the benchmark does for the other systems. The agents' status is not used, because it
-// can be a second old.
+// directly, as the benchmark does for the other systems. It does not use 'phxsql status', whose
+// figures can be a second old.
 func (s *phxsql) drain(ctx context.Context) error {
 	if self, err := s.master.Self(ctx); err != nil || !self.Master {
 		return errors.Join(fmt.Errorf("node %d is no longer the master:\n%s", s.master.ID, s.master.LogTail()), err)

@@ -29,8 +29,8 @@ type servers struct {
 }
 
 const (
-	// The benchmark's account is part of the data set. The prefix phxsql_ keeps "phxsql init" from
-	// mistaking the account for a client account of an existing cluster.
+	// The benchmark's account already exists in the prepared data directory. The prefix phxsql_
+	// keeps "phxsql init" from mistaking the account for a client account of an existing cluster.
 	account, secret = "phxsql_bench", "bench"
 	replicas        = 3
 )

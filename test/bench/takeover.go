@@ -89,8 +89,8 @@ func (e *environment) takeOver(ctx context.Context, name string) error {
 	return measure("restart", first)
 }
 
-// refill replaces the rows of the data set, whose files are identical on all servers, with
-// concurrently inserted rows. The page layout then differs between the servers. Afterward, refill
+// refill gives each server a different InnoDB page layout. The servers start with identical data
+// files, so refill truncates the tables and inserts the rows again from concurrent clients. It then
 // restarts the cluster with empty caches.
 func (e *environment) refill(ctx context.Context, s *phxsql) error {
 	const clients, batch = 16, 50
@@ -124,7 +124,7 @@ func (e *environment) refill(ctx context.Context, s *phxsql) error {
 }
 
 // reboot restarts nodes with an empty page cache. If cold is set, it also deletes their buffer pool
-// dumps.
+// dumps (ib_buffer_pool), so that InnoDB starts with an empty buffer pool.
 func (e *environment) reboot(ctx context.Context, s *phxsql, nodes drill.Nodes, cold bool) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
