@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// Counts holds the numbers of acknowledged transactions, for the two transaction types that Check
-// can verify.
+// Counts holds the numbers of acknowledged New-Order and Payment transactions. Check compares them
+// with the numbers of rows in the database.
 type Counts struct{ NewOrders, Payments int }
 
 // Add adds other to c.
