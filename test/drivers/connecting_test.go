@@ -155,8 +155,8 @@ func TestConnectingWithSeveralHosts(t *testing.T) {
 }
 
 // The manual's retry example must apply a transaction exactly once even if the outcome of its
-// COMMIT is unknown. A relay breaks the client's connection at a COMMIT, and then drops that
-// COMMIT, forwards it, or forwards it late.
+// COMMIT is unknown. A TCP proxy breaks the client's connection at a COMMIT, and then drops that
+// COMMIT, forwards it at once, or forwards it after the client's retry has begun.
 func TestConnectingRetriesUnknownCommitOnce(t *testing.T) {
 	c := startCluster(t, "")
 	e := newExamples(t, c)
@@ -189,10 +189,10 @@ func TestConnectingRetriesUnknownCommitOnce(t *testing.T) {
 // startCommitRelay starts a proxy that can break a client's connection at a COMMIT. It forwards
 // MySQL connections without TLS to addr.
 //
-// Each COMMIT selects the next function in breaks, cyclically. If that function is nil, the COMMIT
-// passes normally. Otherwise the proxy disconnects the client and calls the function. The function
-// can still deliver the COMMIT by calling its argument, which forwards the COMMIT and waits for the
-// response.
+// Successive COMMITs use the functions in breaks in rotation. For a nil function, the proxy
+// forwards the COMMIT normally. Otherwise it disconnects the client, holds the COMMIT back, and
+// calls the function. The function can still deliver the COMMIT to the server by calling commit,
+// which also waits for the response.
 func startCommitRelay(t *testing.T, addr string, breaks ...func(commit func())) (host, port string) {
 	l, err := net.Listen("tcp", netlab.Loopback()+":0")
 	fixture.NoError(t, err)

@@ -113,9 +113,9 @@ func TestConnectingThroughHAProxy(t *testing.T) {
 	}
 }
 
-// spreadSessions returns one read-write session on each node. It first waits until HAProxy's
-// read-only port reaches all three servers. That port uses the same health checks, so HAProxy then
-// considers all nodes healthy.
+// spreadSessions returns one read-write session on each node. It must first wait until HAProxy
+// considers all nodes healthy. It detects this through HAProxy's read-only port, which uses the
+// same health checks: sessions on that port must reach three different servers.
 func spreadSessions(t *testing.T, pools map[string]*sql.DB) (sessions []*sql.Conn) {
 	servers := map[string]bool{}
 	testenv.Eventually(t, "HAProxy uses all nodes", func() bool {

@@ -4,8 +4,8 @@
 //	go run ./test/drivers [-only WORD] [-switchovers N] [-kills N]
 //
 // Each driver has its own client program, which runs with and without TLS. All clients work the
-// same way: until the file RUN is removed, workers take the next operation ID, run its operation,
-// and print the result.
+// same way: until the file named by the environment variable RUN is removed, workers take the next
+// operation ID, run its operation, and print the result.
 //
 //	ID % 5   operation                                   driver feature
 //	0        inserts a row                               a statement with literal values

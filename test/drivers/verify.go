@@ -229,9 +229,9 @@ func (b *bench) verify(ctx context.Context, pools []*pool, killed bool) error {
 	return nil
 }
 
-// rows reads the rows that the client has stored. An operation inserts up to two rows, each with a
-// part number. The result maps each operation ID to its list of part numbers. Key 0 holds the
-// client's counter.
+// rows reads the rows that the client has stored. An operation inserts up to two rows, numbered in
+// the column part. The result maps each operation ID to these numbers, such as "1,2". Key 0 holds
+// the value of the client's row in the table counters.
 func (p *pool) rows(ctx context.Context, db *sql.DB) (map[int64]string, error) {
 	rows, err := db.QueryContext(ctx,
 		"SELECT id, GROUP_CONCAT(part ORDER BY part) FROM entries WHERE client = ? GROUP BY id "+
