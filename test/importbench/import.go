@@ -55,7 +55,7 @@ func (p *progress) Write(text []byte) (int, error) {
 }
 
 // finish waits until the import has compared all rows with the source server and found them equal.
-// It then runs the cut-over.
+// It then runs 'phxsql import finish', which moves writes from the source server to the cluster.
 func (b *bench) finish(ctx context.Context, w *writers) error {
 	began, printed := time.Now(), time.Now()
 	var rows int64
