@@ -95,8 +95,9 @@ func refused(t *testing.T, message string, values ...string) {
 	}
 }
 
-// deletePods deletes pods, and waits until they are gone or replaced. It does not use kubectl's own
-// wait, which can miss a deletion and hang if a pod with the same name is created immediately.
+// deletePods deletes pods, and waits until they are gone or replaced. It does not use 'kubectl
+// delete --wait', which can miss a deletion and hang if a pod with the same name is created
+// immediately.
 func deletePods(t *testing.T, selector string, flags ...string) {
 	t.Helper()
 	uids := func() []string {
