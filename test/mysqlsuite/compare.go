@@ -83,9 +83,10 @@ func compare(ctx context.Context, suite install.Regression, servers [2]*session,
 	return r, nil
 }
 
-// judgeRuns returns the verdict on a test whose outputs differed in the first of two runs. Each run
-// holds the cluster's outcome and then the single server's. The difference is excused only if the
-// single server's own output varies.
+// judgeRuns returns the verdict on a test that was run twice, because the cluster and the single
+// server gave different output the first time. Each argument holds the cluster's outcome and then
+// the single server's. The difference is excused only if the single server's own output differs
+// between the two runs.
 func judgeRuns(first, second [2]outcome) (verdict Verdict, reason string) {
 	deterministic, agreed := first[1].text() == second[1].text(), second[0].text() == second[1].text()
 	difference := firstDifference(first[0].text(), first[1].text())

@@ -119,9 +119,9 @@ var onFailure = []string{
 	"disable_hypergraph.inc",
 }
 
-// need finds the first entry of the list requirements that matches a file, or any file that it
-// includes. It returns the index of that entry, or len(requirements) if none matches. It does not
-// follow an include whose file name is given by a variable.
+// need returns the index of the first pattern in requirements that matches a test file, or any file
+// that it includes. It returns len(requirements) if none matches. It does not follow a "source"
+// command whose file name is given by a variable.
 func (s *scripts) need(file string, seen map[string]bool) (int, error) {
 	if seen[file] {
 		return len(requirements), nil
