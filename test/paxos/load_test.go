@@ -37,8 +37,8 @@ func padded(value string) string {
 }
 
 // load is a set of clients that get, put and compare-and-set a few keys. Each client always
-// contacts the same node first, and follows its redirects. The clients of a deposed leader
-// therefore keep contacting that leader.
+// contacts the same node first, and follows its redirects. Some clients therefore keep contacting a
+// leader after it has been deposed.
 type load struct {
 	history
 	query   string // the query string appended to every read

@@ -93,7 +93,8 @@ var (
 		inject: func(_ *cluster, lead *process) { lead.signal(syscall.SIGSTOP) },
 		heal:   func(_ *cluster, lead *process) { lead.signal(syscall.SIGCONT) },
 	}
-	// The pause lasts about one lease, so that responses are in flight when the lease expires.
+	// The pause lasts about one lease duration, so that responses are in flight when the leader's
+	// lease expires.
 	pauseLeaderForALease = fault{
 		name: "pause the leader for about a lease", outage: true, hold: 900 * time.Millisecond,
 		inject: func(_ *cluster, lead *process) { lead.signal(syscall.SIGSTOP) },
