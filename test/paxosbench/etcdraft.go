@@ -162,7 +162,8 @@ func (g *etcdGroup) loop() {
 	}
 }
 
-// drain handles further queued events, so that one write covers all of them.
+// drain handles the messages and proposals that are already queued, so that one WAL write covers
+// all of them.
 func (g *etcdGroup) drain() {
 	for range etcdDrain {
 		select {
