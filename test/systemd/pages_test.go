@@ -23,8 +23,8 @@ var deb = flag.String("deb", "", "the package to install; see 'make test-systemd
 var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)\n```")
 
 // blocks returns the shell code blocks in a section of the manual, such as
-// "operate/membership.md#Add a machine". It adds a small buffer pool size to the setup command,
-// because all nodes share one host.
+// "operate/membership.md#Add a machine". It adds --buffer-pool 32MiB to each 'phxsql setup'
+// command, because all nodes share one host.
 func blocks(t *testing.T, section string) []string {
 	t.Helper()
 	page, heading, _ := strings.Cut(section, "#")
@@ -118,8 +118,8 @@ func (c *cluster) install(t *testing.T) {
 	for _, m := range []*machine{c.db1, c.db2, c.db3, c.db4} {
 		m.run(t, blocks(t, "deploy/installation.md#1. Install the package")[0])
 	}
-	// Setup needs micromamba to download MySQL 8.4. The machine lacks it, so setup must fail and
-	// print the commands that install micromamba and verify its checksum.
+	// 'phxsql setup' needs micromamba to download MySQL 8.4. The machine lacks micromamba, so the
+	// command must fail and print how to install micromamba and verify its checksum.
 	c.db1.refuse(t, blocks(t, "deploy/installation.md#Choosing the MySQL series")[0], "sha256sum -c")
 	download(t, "8.4", c.db1, c.db2, c.db4)
 	setup := blocks(t, "deploy/installation.md#2. Set up the nodes")
@@ -199,9 +199,9 @@ func (c *cluster) addAndRemove(t *testing.T) {
 	c.healthy(t, 3, "8.4")
 }
 
-// upgradeSeries upgrades the cluster to the later MySQL series. On db2, it removes the old MySQL
-// installation, as a package upgrade would, and follows the manual's procedure for that case. The
-// other members are upgraded online.
+// upgradeSeries upgrades the cluster from MySQL 8.4 to a later series. On db2, it removes the old
+// MySQL installation, as a package upgrade would, and follows the manual's procedure for that case.
+// The other members are upgraded online.
 func (c *cluster) upgradeSeries(t *testing.T) {
 	if c.master(t) != c.db1 {
 		c.db1.run(t, "phxsql switchover --to db1")
