@@ -71,10 +71,10 @@ func failOverWithLock(t *testing.T, ctx context.Context, c *drill.Cluster, lock 
 	}
 }
 
-// TestAbandonedLockWaitDoesNotBlockFollower checks a client that disconnects while it waits for a
-// lock on a follower. The client has locked one table, and waits for a second table that a prepared
-// XA transaction has locked. The follower must still apply a write to the first table, and the XA
-// ROLLBACK that follows that write.
+// TestAbandonedLockWaitDoesNotBlockFollower checks that a follower keeps replicating after a client
+// disconnects in the middle of LOCK TABLES. The client has locked w.a, and is waiting for w.b,
+// which a prepared XA transaction has locked. The follower must still apply an INSERT into w.a, and
+// the XA ROLLBACK that follows it.
 func TestAbandonedLockWaitDoesNotBlockFollower(t *testing.T) {
 	testenv.OnlyLong(t) // the test lasts until the client's lock wait times out
 	c := fixture.Start(t, drill.Options{})
@@ -113,8 +113,8 @@ func TestAbandonedLockWaitDoesNotBlockFollower(t *testing.T) {
 	fixture.RequireConverged(t, c)
 }
 
-// awaitRows queries a port until a table has at least one row. The last two arguments are the
-// query's FROM clause, and the error message for an empty result.
+// awaitRows polls the server at addr until "SELECT COUNT(*) FROM <rows>" is above zero. If that
+// never happens, the test fails with the message none.
 func awaitRows(t *testing.T, ctx context.Context, c *drill.Cluster, addr, rows, none string) {
 	t.Helper()
 	if err := drill.Eventually(ctx, func() error {

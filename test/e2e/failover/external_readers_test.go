@@ -129,9 +129,9 @@ func (o *externalReplica) verify(t *testing.T) {
 	}
 }
 
-// binlogReaders checks external readers of the binary log. The external replica must have received
-// every transaction despite the faults, and must be able to resume on another node by file and
-// position. mysqlbinlog must show each transaction once.
+// binlogReaders checks the clients that have read the cluster's binary log during the injected
+// faults. The external replica must have received every transaction, and must be able to resume on
+// another node by file and position. mysqlbinlog must show each transaction once.
 func binlogReaders(t *testing.T, c *drill.Cluster, o *externalReplica, r *logReader) {
 	ctx := fixture.Timeout(t, 3*time.Minute)
 	o.verify(t)
@@ -166,8 +166,9 @@ func awaitListed(t *testing.T, ctx context.Context, c *drill.Cluster, text strin
 	}))
 }
 
-// retainLogForReader disconnects an external replica. It checks that all nodes retain the log for
-// that replica until the replica has reconnected to another node.
+// retainLogForReader tests 'phxsql readers keep'. It stops an external replica, and checks that no
+// node purges the log entries that the replica still needs, until the replica has reconnected to
+// another node.
 func retainLogForReader(t *testing.T, c *drill.Cluster, o *externalReplica) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 3*time.Minute)

@@ -33,9 +33,9 @@ func TestFailoverTimeIsReported(t *testing.T) {
 		awaitStatus(t, c, "waits for a row lock: UPDATE of 1000 rows (table big.keyed, 25% done", "estimated failover time: ")
 	})
 	s.Run("rewritten row transaction", func(t *testing.T, c *drill.Cluster) {
-		// The lock covers the gap at the end of the index on k, where the updated values belong.
-		// Followers apply this UPDATE by deleting the old rows and inserting the new ones. They can
-		// delete all old rows, but block on the first insert.
+		// Make the followers stop halfway through the UPDATE. They apply it by deleting all old
+		// rows and then inserting the new rows. The SELECT locks the gap at the end of the index on
+		// k, where the new values belong, so the first insert blocks.
 		blockFollowers(t, c, "SELECT k FROM big.keyless WHERE k > 1000000 FOR SHARE", "UPDATE big.keyless SET k = 2000000 + id")
 		awaitStatus(t, c, "UPDATE of 15000 rows (table big.keyless, 50% done")
 	})
@@ -109,9 +109,9 @@ func awaitStatus(t *testing.T, c *drill.Cluster, want ...string) (text string) {
 	return text
 }
 
-// concurrentAlterIsShown checks that the status shows two states of a concurrent ALTER TABLE. In
-// the first, the followers have finished the statement, and a lock blocks the master's commit. In
-// the second, the master has committed, and readers block the followers' commits.
+// concurrentAlterIsShown checks what 'phxsql status' shows while followers execute an ALTER TABLE
+// at the same time as the master. At first, the followers have finished the work, and a lock blocks
+// the master's commit. Later, the master has committed, and readers block the followers' commits.
 func concurrentAlterIsShown(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 3*time.Minute)
 	const read = "SELECT COUNT(*) FROM big.keyed"

@@ -163,8 +163,8 @@ func refusedGlobals(s session) {
 }
 
 // passwordPolicySparesNodes checks that a strict validate_password policy does not disrupt the
-// cluster itself. The nodes must be able to rotate their own passwords, and a former master must
-// still replicate the creation of an account that violates the policy.
+// cluster itself. 'phxsql accounts rotate' must still change the passwords of the agents' accounts.
+// A former master must still apply a replicated CREATE USER that violates the policy.
 func passwordPolicySparesNodes(t *testing.T, ctx context.Context, c *drill.Cluster, admin session) {
 	if out, err := c.Run(ctx, "accounts", "rotate"); err != nil {
 		t.Fatal(out, err)

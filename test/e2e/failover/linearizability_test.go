@@ -12,9 +12,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestReadsAreLinearizable reads and writes single rows through all read-write and splitting
-// ports, while masters are deposed with their clients still connected. If a master's lease expires
-// after it has read a result, that result must not reach the client.
+// TestReadsAreLinearizable reads and writes single rows through all read-write and splitting ports,
+// while masters lose their lease with their clients still connected. If the lease expires after a
+// master has executed a query, the master must not send the result to the client.
 func TestReadsAreLinearizable(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Namespaces: true, Split: true})

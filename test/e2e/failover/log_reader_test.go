@@ -96,8 +96,9 @@ var (
 	nextTransaction = regexp.MustCompile(`^#\d{6} .*\tGTID\t`)
 )
 
-// line parses a line of mysqlbinlog's output. A row-based transaction ends with its Xid event; any
-// other transaction ends when the next transaction begins.
+// line parses a line of mysqlbinlog's output, to track the GTID and the end position of each
+// transaction. A row-based transaction ends with its Xid event. Any other transaction, such as DDL,
+// counts as complete only when the next transaction begins.
 func (r *logReader) line(text string) {
 	if !strings.HasPrefix(text, "#") && !strings.HasPrefix(text, "SET @@SESSION.GTID_NEXT") {
 		return

@@ -17,9 +17,9 @@ import (
 
 const countReadPortRows = "SELECT COUNT(*) FROM readport.a"
 
-// readPortUnderFaults checks where a read-only port sends its sessions, and what it refuses. It
-// covers four states of the port's node: the node is the master, lags, is partitioned, or is the
-// only survivor. Two nodes are still down when it returns.
+// readPortUnderFaults checks which server answers the sessions of a node's read-only port, and when
+// the port refuses reads. It covers four cases: the node is the master, lags, is partitioned, or is
+// the only survivor. The function leaves two nodes down.
 func readPortUnderFaults(t *testing.T, c *drill.Cluster) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 4*time.Minute)

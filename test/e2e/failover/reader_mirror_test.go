@@ -24,9 +24,10 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// mirror maintains an in-memory copy of the database "shop", from the row changes that a
-// third-party binary log library receives. The library runs in a separate program. Whenever that
-// program exits, the mirror restarts it on a random port, at the position of the last commit.
+// mirror maintains an in-memory copy of the database "shop", by applying the row events that a
+// third-party binary log library decodes. The library runs in a separate program. Whenever that
+// program exits, the mirror restarts it. The program then connects to a random port of the cluster,
+// and resumes after the last complete transaction.
 type mirror struct {
 	library
 	logsCascades bool // the server logs the rows that foreign key cascades change; if false, only the table "parent" has all its changes logged
@@ -142,9 +143,9 @@ func (m *mirror) read(lines *bufio.Reader) {
 	}
 }
 
-// commit applies a transaction to the in-memory copy of the tables. It also detects a lost or
-// repeated transaction: the transaction then removes a row that the copy lacks, or adds a row that
-// the copy already has.
+// commit applies a transaction's row changes to the in-memory copy of the tables. It records an
+// error if a change deletes a row that the copy lacks, or inserts a row that the copy already has.
+// Either case means that a transaction was lost or received twice.
 func (m *mirror) commit(changes []string, position string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

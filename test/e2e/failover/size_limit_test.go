@@ -15,9 +15,9 @@ import (
 
 const rowLimitKey = "flow.max_transaction_rows"
 
-// transactionRowLimit tests the limit on the rows that a transaction may change. The limit must
-// also apply to sessions that are already open, a refused transaction must leave no changes, and
-// the limit must survive a failover.
+// transactionRowLimit tests flow.max_transaction_rows, which limits how many rows a transaction may
+// change. The limit must also apply to sessions that are already open, and must survive a failover.
+// A refused transaction must leave no changes.
 func transactionRowLimit(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 3*time.Minute)
 	const (
@@ -76,8 +76,9 @@ func transactionRowLimit(t *testing.T, c *drill.Cluster) {
 		t.Fatal("a refused transaction has committed")
 	}
 
-	// A scheduled event that exceeds the limit must be terminated too. The event holds the
-	// user-level lock 'sized' while it runs, so the test waits for that lock.
+	// A scheduled event that exceeds the limit must be terminated too. The scheduled event holds
+	// the user-level lock 'sized' while it runs, so the test detects its end by acquiring that
+	// lock.
 	requireValue(t, ctx, blocker, "SELECT GET_LOCK('begin', 0)", "1")
 	fixture.NoError(t, c.Exec(ctx, "CREATE EVENT sized.e ON SCHEDULE AT NOW() ON COMPLETION PRESERVE DO DO GET_LOCK('sized', 0), "+
 		"GET_LOCK('begin', 100), sized.hold()"))

@@ -78,9 +78,10 @@ func spatialIndexWithoutKey(t *testing.T, c *drill.Cluster) {
 	followerShowsHiddenIndex(t, c)
 }
 
-// followerShowsHiddenIndex checks the output of SHOW CREATE TABLE on a follower while a SPATIAL
-// index is hidden. A follower normally hides an index only briefly, while it applies row changes.
-// The test therefore creates a table that is permanently in that state.
+// followerShowsHiddenIndex checks that SHOW CREATE TABLE on a follower shows a SPATIAL index as
+// visible, even while the agent has made the index invisible. The agent normally does that only
+// briefly, while the follower applies row changes. To avoid a race, the test creates a table with
+// an invisible index, and with the table attribute that the agent would set.
 func followerShowsHiddenIndex(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, time.Minute)
 	if err := c.Exec(ctx, `CREATE TABLE gis.hidden (g POINT NOT NULL SRID 0, SPATIAL (g) INVISIBLE)
@@ -119,10 +120,10 @@ func followerShowsHiddenIndex(t *testing.T, c *drill.Cluster) {
 	testenv.Eventually(t, "the error for a missing table", func() bool { return wire.HasCode(show(), 1146) })
 }
 
-// TestKeylessTableWithSpatialIndexSurvivesFaults covers tables that have a SPATIAL index but no primary
-// key. It kills masters and followers while those indexes are being made invisible and visible
-// again. It also fails over while readers lock the table, and finally restores the data from a
-// backup.
+// TestKeylessTableWithSpatialIndexSurvivesFaults covers tables that have a SPATIAL index but no
+// primary key. To apply row changes to these tables, followers make the index invisible, and later
+// visible again. The test kills masters and followers during these changes. It also fails over
+// while readers lock a table, and finally restores the data from a backup.
 func TestKeylessTableWithSpatialIndexSurvivesFaults(t *testing.T) {
 	testenv.OnlyLong(t)
 	c, ctx := fixture.Start(t, drill.Options{Extra: fixture.LongLease}), fixture.Timeout(t, 10*time.Minute)

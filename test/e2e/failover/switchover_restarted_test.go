@@ -11,9 +11,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// A member cannot be elected for one lease duration after it restarts. A switchover to that member
-// must wait for this period to end. If the period is too long, the switchover must be refused. In
-// both cases, a third member must not become the master.
+// A member cannot be elected for one lease duration after it restarts. With a lease of 6 s, a
+// switchover to a restarted member must wait until the member can be elected. With a lease of one
+// minute, the switchover must be refused. In both cases, a third member must not become the master.
 func TestSwitchoverToRestartedMemberWaitsOrIsRefused(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})

@@ -170,8 +170,9 @@ func TestVirtualIPFailsOverAndMasterMovesToPreferredZone(t *testing.T) {
 	testenv.Eventually(t, "no node has the address", func() bool { return v.holders() == nil })
 }
 
-// releasesLocks takes the virtual IP away from a node while a session on that IP holds a user-level
-// lock. The lock must be released long before TCP keepalive would end the session.
+// releasesLocks takes the virtual IP away from a node while a client that is connected to that IP
+// holds a GET_LOCK() lock. The lock must be released long before TCP keepalive would detect the
+// dead connection.
 func (v virtualIP) releasesLocks(t *testing.T) {
 	for name, move := range map[string]func(*drill.Node){
 		"pause": func(holder *drill.Node) {

@@ -12,9 +12,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// warmFollowers checks that the followers receive the master's buffer pool dump. It creates a
-// table, and waits until each server's dump lists the table's pages. A follower's mysqld never
-// writes a dump itself, so a follower's dump must have come from the master.
+// warmFollowers checks that the followers receive the master's buffer pool dump, the file
+// ib_buffer_pool. It creates a table, and waits until that file lists the table's pages on every
+// node. A follower's mysqld never writes the file itself, so it must have come from the master.
 func warmFollowers(t *testing.T, c *drill.Cluster) {
 	fillTable(t, c, "cached", "id INT PRIMARY KEY, k INT, c VARCHAR(200)", 2000)
 	ctx := fixture.Timeout(t, 3*time.Minute)

@@ -132,10 +132,10 @@ func statusAfterKill(t *testing.T, c *drill.Cluster) {
 		if st.Outage.Leader == dead.ID || strings.Contains(st.Problems[0].Hint, dead.Name+" was elected") {
 			t.Errorf("the killed master is reported as elected: %s", st.Problems[0].Hint)
 		}
-		// The reported start of the outage must be at most one second (the interval between status
-		// announcements) after the old master was last seen. Check this only while the old master
-		// still holds the lease. Afterward, the reported start depends on when this node noticed
-		// that the lease had expired.
+		// Members announce their status every second, so the reported outage must start at most one
+		// second after the old master was last seen. Check this only while the old master still
+		// holds the lease. After that, the reported start depends on when the queried member
+		// noticed that the lease had expired.
 		if st.Members[other.ID-1].Lease.Holder == dead.ID && lasted < time.Duration(dead.Heard)-time.Second-10*time.Millisecond {
 			t.Errorf("an outage of %v, but the master was last seen %v ago", lasted, time.Duration(dead.Heard))
 		}
