@@ -71,9 +71,9 @@ func autoNodes(t *testing.T) ([]*autoNode, []string) {
 	return nodes, hosts
 }
 
-// startBlank starts the node with no earlier data and no configured node ID. Except in the long
-// suite, the node gets an already initialized MySQL data directory, to save CPU time. That state is
-// realistic: it also results if a node crashes just before it creates a cluster.
+// startBlank deletes the node's data, and starts the node without a configured node ID. Except in
+// the long suite, the node gets an already initialized MySQL data directory, to save CPU time. A
+// real node can start with the same files, if it crashed just before it created a cluster.
 func (n *autoNode) startBlank() {
 	fixture.NoError(n.t, os.RemoveAll(n.dir))
 	if !testenv.Long() {

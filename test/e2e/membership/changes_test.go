@@ -93,9 +93,9 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 	fixture.NoError(t, first.Verify(fixture.Timeout(t, time.Minute)))
 }
 
-// replaceAtSameAddress checks two cases. A join with an address that is already in use must be
-// refused immediately, and must leave the token valid. A new node must be able to replace a dead
-// member at that member's address.
+// replaceAtSameAddress starts a new node at the address of a dead member. A plain 'phxsql join'
+// must be refused immediately, and must not use up the join token. With --replace, the new node
+// must then take the dead member's place.
 func replaceAtSameAddress(t *testing.T, c *drill.Cluster, dead *drill.Node) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 2*time.Minute)

@@ -61,8 +61,7 @@ func (s *latencyProbe) note(d time.Duration, err error) {
 	}
 }
 
-// lap ends a measurement interval, which began with the previous call. It returns the latency
-// percentiles and the number of commits in that interval.
+// lap returns the latency percentiles and the number of commits since the previous call of lap.
 func (s *latencyProbe) lap() (p50, p99 time.Duration, n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -168,10 +168,11 @@ func TestClusterIsForkedOrMovedFromDiskCopies(t *testing.T) {
 	moved[0].await("/readyz", "creation_refused")
 }
 
-// A member must be fenced if its log conflicts with the cluster's log. To cause a conflict, the
-// test commits a row on nodes 1 and 2, stops node 1, and reverts the disk of node 2 to an earlier
-// snapshot. Node 3 was down, so it cannot detect the reversion. Nodes 2 and 3 then commit a
-// different row. When node 1 returns with the original row, it must be fenced.
+// A member must be fenced (refused by the other members, and stopped) if its replicated log
+// conflicts with theirs. To cause a conflict, the test commits a row on nodes 1 and 2, stops node
+// 1, and reverts the disk of node 2 to an earlier snapshot. Node 3 was down, so it cannot detect
+// the reversion. Nodes 2 and 3 then commit a different row. When node 1 returns with the original
+// row, it must be fenced.
 func TestMemberWithConflictingHistoryIsFenced(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
@@ -193,8 +194,9 @@ func TestMemberWithConflictingHistoryIsFenced(t *testing.T) {
 	unaware := first.Dir() + ".snapshot"
 	fixture.NoError(t, drill.SaveDisk(ctx, first, unaware))
 	for round := range 3 {
-		// Revert the node's disk, so that it forgets that it is fenced. It must be fenced again, although the
-		// other members refuse its connections and it cannot compare histories itself.
+		// Revert the node's disk, so that the node forgets that it is fenced. It must be fenced
+		// again, although it cannot compare its log with the other members' logs, because they
+		// refuse its connections.
 		if round == 1 {
 			fixture.NoError(t, drill.RevertDisk(ctx, first, unaware))
 		}

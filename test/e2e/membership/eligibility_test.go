@@ -81,8 +81,8 @@ func latestEvent(t *testing.T, c *drill.Cluster, ctx context.Context, n *drill.N
 	return found
 }
 
-// savedRows counts the rows that a repair on the node saved before overwriting them. It counts only
-// rows with the given value.
+// savedRows counts the rows of shop.items that a repair has overwritten on the node, and whose
+// column v had the given value. A repair saves the old rows in the node's directory "repaired".
 func savedRows(t *testing.T, n *drill.Node, value int) int {
 	t.Helper()
 	files, _ := filepath.Glob(filepath.Join(n.Dir(), "repaired", "*.sql"))
@@ -119,9 +119,9 @@ func killDuringRepair(t *testing.T, c *drill.Cluster, ctx context.Context, m *dr
 	<-done
 }
 
-// The master is lost while one follower is partly repaired. The other follower must become the
-// master, although it was down and has the shorter log. The new master must then finish the repair
-// automatically.
+// The master is killed while a consistency check is repairing the rows of one follower. The other
+// follower must become the master, although it was down and has fewer log entries. The new master
+// must then finish the repair automatically.
 func TestRepairContinuesAfterFailover(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + slowChecks})
@@ -157,9 +157,10 @@ func TestRepairContinuesAfterFailover(t *testing.T) {
 	}
 }
 
-// The master is lost while both followers are partly repaired. The cluster waits, even across a
-// restart, until an operator promotes one follower. The other members are then repaired, and save
-// the rows that the repair overwrites.
+// The master is killed while a consistency check is repairing the rows of both followers. Neither
+// follower may become the master, even after a restart, until an operator runs 'phxsql promote'.
+// The other members are then repaired from the promoted follower, and save the rows that the repair
+// overwrites.
 func TestOperatorPromotesAnIneligibleMember(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + slowChecks})
@@ -208,8 +209,8 @@ func TestOperatorPromotesAnIneligibleMember(t *testing.T) {
 }
 
 // Both followers agree with each other but differ from the master. Nothing may be repaired until an
-// operator decides which data is right. The test first decides for the followers, and then for the
-// master.
+// operator decides which data is right. The test first keeps the followers' data with a switchover,
+// and then keeps the master's data with 'phxsql audit now --accept-master'.
 func TestOperatorDecidesWhenMasterDiffersFromBothFollowers(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})

@@ -69,8 +69,8 @@ func TestFlowControlThrottlesCommits(t *testing.T) {
 	fixture.VerifyWorkload(t, c, w)
 }
 
-// throttleProcesses alternately suspends and resumes processes, until the given channel is closed.
-// The two durations are how long the processes run and how long they are suspended in each cycle.
+// throttleProcesses slows processes down with SIGSTOP and SIGCONT, until the channel end is closed.
+// In each cycle, the processes are suspended for the duration rest, and run for the duration run.
 func throttleProcesses(pids func() []int, run, rest time.Duration, end <-chan struct{}) {
 	for {
 		now := pids()

@@ -227,9 +227,8 @@ func duplicateNode(t *testing.T, c *drill.Cluster, n *drill.Node) {
 	if err := c.WaitServing(ctx); err != nil {
 		t.Fatal(err)
 	}
-	// Remove the address that is recorded in the copied directory. This simulates a second machine
-	// with the same host name, where the recorded address would not reveal that the directory is a
-	// copy.
+	// Remove the node address that is recorded in the copied data directory, because it would
+	// reveal that the directory is a copy. This simulates a second machine with the same host name.
 	fixture.NoError(t, os.Remove(filepath.Join(dir, "address.json")))
 	s := newForeignNode(t, n.ID, dir, filepath.Join(filepath.Dir(n.Config()), "cluster.secret"))
 	end := s.run(t, "server")

@@ -135,8 +135,9 @@ func (f *formerMember) checkPeerPortRejects(t *testing.T, who string, at *drill.
 	}
 }
 
-// checkForwardingRejected forwards a client connection while claiming to be the member with the
-// given ID. The target node must not trust the forwarded client address.
+// checkForwardingRejected makes the former member's proxy forward a client connection to a
+// remaining member, under the given member ID. The remaining member must refuse the connection
+// instead of trusting the client address that the proxy sends.
 func (f *formerMember) checkForwardingRejected(t *testing.T, c *drill.Cluster, at *drill.Node, id paxos.NodeID) {
 	t.Helper()
 	p, err := proxy.New(proxy.Options{

@@ -45,9 +45,9 @@ func TestMemberBehindPurgedLogIsRebuilt(t *testing.T) {
 	fixture.VerifyWorkload(t, c, w)
 }
 
-// TestClonedMemberListsOnlyWholeBinlogFiles adds a member by cloning, so that the member's log
-// lacks the beginning of the first binary log file. The cluster must rotate to a second file, and
-// SHOW BINARY LOGS on the new member must begin with that file.
+// TestClonedMemberListsOnlyWholeBinlogFiles adds a member by cloning, so that the member lacks the
+// transactions at the beginning of binlog.000001. The cluster must rotate the binary log, and SHOW
+// BINARY LOGS on the new member must begin with binlog.000002.
 func TestClonedMemberListsOnlyWholeBinlogFiles(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

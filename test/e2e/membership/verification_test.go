@@ -106,10 +106,10 @@ func watchReads(t *testing.T, c *drill.Cluster, n *drill.Node) func() int {
 	return func() int { cancel(); return <-seen }
 }
 
-// TestUnverifiedCloneServesNoReadsWhileMasterIsDown kills the master while the data on the only
-// other data node is an unverified clone. That node has a quorum with the witness, but must serve
-// no reads and must report the reason. When the killed node returns, it becomes the master again,
-// and the clone is verified.
+// TestUnverifiedCloneServesNoReadsWhileMasterIsDown kills the master after the only follower has
+// cloned it, but before the cloned rows have been compared with the master's. The follower has a
+// quorum with the witness, but must serve no reads and must report the reason. When the killed node
+// returns, it becomes the master again, and the comparison completes.
 func TestUnverifiedCloneServesNoReadsWhileMasterIsDown(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Nodes: 2, Extra: fixture.SmallLog + "[audit]\nprove_rate = 100\n"}) // verification takes about 40 seconds
