@@ -16,8 +16,8 @@ import (
 )
 
 // finishWhenCaughtUp requests the cut-over, and retries while the request is refused because of
-// replication lag. It does not wait for the rows to be compared, because a table lock would block
-// that comparison.
+// replication lag. It tells the cut-over not to wait for the comparison of the cluster's rows with
+// the source server's, because a table lock would block that comparison.
 func finishWhenCaughtUp(ctx context.Context, c *drill.Cluster) (res api.FollowResult, err error) {
 	_ = drill.Eventually(ctx, func() error {
 		res, err = api.FinishFollow.Call(ctx, c.API(), api.FollowFinish{Accept: []string{api.NotCompared}})

@@ -196,8 +196,9 @@ func lostPassword(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	}
 }
 
-// noLocalStatements runs statements that would make members diverge. Outside a dump, the cluster
-// must reject these statements rather than ignore them.
+// noLocalStatements checks that the cluster rejects SET sql_log_bin = 0 and SET GLOBAL gtid_purged,
+// which would make members diverge. The cluster may ignore these statements only when they are part
+// of a dump.
 func noLocalStatements(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	for _, ask := range []string{"SET sql_log_bin = 0; DROP DATABASE aaa", "SET GLOBAL gtid_purged = ''"} {
 		cmd := fixture.Engine.Command(ctx, "mysql", append(fixture.ClientArgs(t, c, c.Nodes[0].RW), tlsModes[0], "-e", ask)...)

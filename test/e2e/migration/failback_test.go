@@ -20,8 +20,9 @@ import (
 )
 
 // After a migration, the former source server replicates from the cluster, during a normal workload
-// and a failover. The server's replication then stops at a statement that the server cannot apply.
-// Finally, the source server becomes the writable server again, with the same data as the cluster.
+// and a failover. Its replication then stops at a statement that it cannot apply, and the test
+// removes the cause. Finally, 'phxsql failback finish' makes the former source server writable
+// again, with the same data as the cluster.
 func TestFailback(t *testing.T) {
 	fixture.Parallel(t)
 	for _, series := range []string{"5.7", "8.0", "8.4"} {
@@ -172,8 +173,8 @@ func (r *failbackRun) excludedTableSurvives() {
 		[]string{"SET sql_log_bin = 0", "DROP DATABASE archive", "SET sql_log_bin = 1", "SET GLOBAL super_read_only = ON", start})...)
 }
 
-// copiedEventStaysDisabled imports a scheduled event with --copy-only. The cluster's copy must be
-// disabled, so that the event does not run on both servers.
+// copiedEventStaysDisabled imports a scheduled event with --copy-only. The event must be DISABLED
+// on the cluster, because it keeps running on the source server.
 func (r *failbackRun) copiedEventStaysDisabled(from string) {
 	r.source.Exec(r.t, "CREATE DATABASE jobs", "CREATE DEFINER = mover EVENT jobs.mail ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO SELECT 1")
 	fixture.MustRun(r.t, r.ctx, r.cluster, "import", "--from", from, "--copy-only", "--include", "jobs")
@@ -217,10 +218,10 @@ func (r *failbackRun) write(statements ...string) {
 	}
 }
 
-// replicateManually sets up replication from the cluster to the source server, as the manual
-// describes. The cluster must never send the part of its log from before the cut-over, because that
-// part holds the initial copy of the source server's data. The cluster refuses a start position in
-// that part, and GTID auto-positioning skips that part.
+// replicateManually makes the source server a replica of the cluster with CHANGE REPLICATION
+// SOURCE, as the PhxSQL manual describes. The cluster must never send the transactions from before
+// the cut-over, because they hold the source server's own data. It must refuse a start position
+// before the cut-over, and must skip those transactions with SOURCE_AUTO_POSITION.
 func (r *failbackRun) replicateManually() {
 	st, err := api.GetFollowStatus.Call(r.ctx, r.cluster.API())
 	if err != nil {

@@ -88,8 +88,8 @@ func (m *partitionedImport) importWithFault(cut bool, f func() error) {
 	}
 }
 
-// awaitOtherLeader waits until a different member has become the leader and replicates from the
-// source server. The argument is the previous leader.
+// awaitOtherLeader waits until a member other than the given node has become the leader, and
+// replicates from the source server.
 func (m *partitionedImport) awaitOtherLeader(than *drill.Node) {
 	m.t.Helper()
 	if err := drill.Eventually(m.ctx, func() error {
@@ -102,8 +102,8 @@ func (m *partitionedImport) awaitOtherLeader(than *drill.Node) {
 	}
 }
 
-// partitionTime is how long a partition lasts if the test has no event to wait for before healing
-// it.
+// partitionTime is the duration of the partitions that the test heals after a fixed time, instead
+// of waiting for a condition.
 const partitionTime = 2 * time.Second
 
 // TestImportSurvivesPartitions injects partitions in each step of a migration. It separates the

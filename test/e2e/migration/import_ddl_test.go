@@ -14,9 +14,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// The test alters a table after the cut-over has run its checks, but before writes on the source
-// server stop. The cut-over must also compare the rows of that altered table, and those of a
-// table with unlogged changes.
+// The test alters a table on the source server after 'import finish' has run its checks, but before
+// that command sets super_read_only there. The cut-over must still compare the rows of the altered
+// table, and those of a table that was changed with sql_log_bin = 0.
 func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	fixture.Parallel(t)
 	source := newSource(t, mysqltest.Template{Engine: mysqltest.Series(t, "5.7")}, "--skip-ssl", "--performance-schema=ON")
@@ -54,9 +54,9 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 		release()
 		return <-done
 	}
-	// The cut-over must report the row that the unlogged UPDATE changes. It cannot attribute the
-	// difference to the ALTER TABLE: the new column has a constant default, so the ALTER TABLE has
-	// the same result on the cluster.
+	// The cut-over must report the row that the unlogged UPDATE changes. It must not take the
+	// difference for a side effect of the ALTER TABLE, because the new column has a constant
+	// default, which is the same on the cluster.
 	err = finish("ALTER TABLE shop.t ADD c INT DEFAULT 1", "SET sql_log_bin = 0",
 		"UPDATE shop.t SET c = 2", "SET sql_log_bin = 1", "RENAME TABLE shop.t TO shop.u")
 	if err == nil || !strings.Contains(err.Error(), "shop.u: 1 row: id = 1") {
@@ -95,9 +95,9 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	m.refused("time zone has changed", "import", "finish", "--accept", "not_compared,shop,shop.e,shop.p,shop.parts,shop.s,shop.u")
 	source.exec("SET GLOBAL time_zone = SYSTEM", "DROP TABLE shop.s, shop.parts", "DROP EVENT shop.e", "ALTER DATABASE shop COLLATE latin1_bin")
 
-	// The cluster computes the new columns with a different default_week_format than the source
-	// server. As a result, it cannot find the updated row in shop.days, which has no key. The
-	// import must copy both tables again.
+	// The cluster computes the new generated columns with a different default_week_format than the
+	// source server, so their values differ. The replicated UPDATE then matches no row in
+	// shop.days, which has no key. The import must copy shop.days and shop.u again.
 	source.exec("ALTER TABLE shop.u ALTER c SET DEFAULT 9", "DROP PROCEDURE shop.p",
 		"CREATE TABLE shop.days (day DATE, n INT)", "INSERT INTO shop.days VALUES ('2027-01-01', 1)", "SET default_week_format = 3",
 		"ALTER TABLE shop.days ADD w INT AS (WEEK(day)) STORED", "UPDATE shop.days SET n = 2",

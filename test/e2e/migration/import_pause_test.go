@@ -126,8 +126,9 @@ func TestImportPausesAndResumes(t *testing.T) {
 	m.agrees("SELECT GROUP_CONCAT(user, password_expired ORDER BY user) FROM mysql.user WHERE user LIKE 'blank%'")
 	m.refused("not paused", "import", "skip")
 
-	// The source server logs a row event that fails on the cluster, then a large transaction, and
-	// then a second failing event. The leader is killed immediately afterward.
+	// Make the source server log three things: a DELETE of a row that the cluster lacks, a large
+	// transaction, and a CREATE TABLE that the cluster refuses because of MD5(). Kill the leader
+	// immediately afterward.
 	leader := importLeader(t, m.c)
 	source.exec(append(unloggedRow(1), "INSERT INTO shop.t VALUES (2, 'a')", "CREATE TABLE shop.large AS SELECT REPEAT('x', 3000000) AS x",
 		"CREATE TABLE shop.page (id INT PRIMARY KEY, url TEXT, hash CHAR(32) AS (MD5(url)) VIRTUAL)",
@@ -207,8 +208,8 @@ func TestImportPausesAndResumes(t *testing.T) {
 	m.refused("will reuse GTIDs", "import", "--from", "mover@"+source.Addr, "--include", "fresh")
 }
 
-// This test covers the peculiarities of MySQL 5.7 without GTIDs. That release logs statements that
-// later releases do not log, and it accepts some clauses but ignores them.
+// This test imports from MySQL 5.7 without GTIDs. Unlike later releases, MySQL 5.7 logs statements
+// such as a DROP TABLE that has failed. It also accepts but ignores some clauses, such as CHECK.
 func TestImportFromMySQL57(t *testing.T) {
 	fixture.Parallel(t)
 	source := newSource(t, mysqltest.Template{Engine: mysqltest.Series(t, "5.7")})
@@ -255,8 +256,8 @@ func TestImportFromMySQL57(t *testing.T) {
 		m.run("import", "skip")
 	}
 
-	// The replication position must survive a restart of the only member while the import is
-	// paused.
+	// The cluster must keep its position in the source server's binary log, even if its only member
+	// restarts while the import is paused.
 	source.exec(append(unloggedRow(2), "UPDATE shop.t SET note = CONCAT(note, 'b')", "INSERT INTO shop.t VALUES (3, 'c')")...)
 	m.paused("1032")
 	if err := c.Nodes[0].KillAll(); err != nil {

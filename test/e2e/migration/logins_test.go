@@ -14,9 +14,9 @@ import (
 )
 
 // TestImportHandlesChangesToAccountsAndScheduledEvents changes accounts and scheduled events on
-// MySQL 5.7 during two imports. The first import is aborted. The second import ends with a cut-over
-// that is requested through the admin API, so the cluster must complete it without the help of the
-// command 'import finish'.
+// MySQL 5.7 during two imports. The first import is aborted. The test ends the second import with a
+// direct admin API call instead of the command 'import finish', so the nodes must perform every
+// step of the cut-over themselves.
 func TestImportHandlesChangesToAccountsAndScheduledEvents(t *testing.T) {
 	if !fixture.Engine.Version.AtLeast(9, 0) { // the test needs a MySQL release that rejects mysql_native_password logins
 		testenv.RunBy(t, "test")

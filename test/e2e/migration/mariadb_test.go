@@ -51,8 +51,8 @@ func (m *mariaDBImport) check(more ...string) (r importer.Report) {
 	return r
 }
 
-// adoptOptions gives the cluster the source server's options, by running the command that the
-// report recommends.
+// adoptOptions sets the cluster's server options, such as sql_mode, to the source server's values.
+// It runs the command that the report of 'import --check' recommends.
 func (m *mariaDBImport) adoptOptions(r importer.Report) {
 	for _, f := range r.Findings {
 		if _, command, found := strings.Cut(f.Do, "phxsql "); found && f.Name == "options" {

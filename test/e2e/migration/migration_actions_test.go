@@ -116,10 +116,10 @@ func (m *migration) writeUnlogged() (written bool) {
 	return err == nil
 }
 
-// writeAfterComparison tests that the cut-over detects a very late change. It waits until the
-// running cut-over has compared all rows, and then makes an unlogged change on the source server.
-// If the source server is already read-only by then, the change fails, and the test no longer
-// expects the cut-over to be refused.
+// writeAfterComparison tests that the cut-over detects a change at the last moment. It waits until
+// the running 'import finish' has compared all rows, and then updates a row on the source server
+// with sql_log_bin = 0. If the source server is already read-only by then, the update fails, and
+// the test expects the cut-over to succeed.
 func (m *migration) writeAfterComparison(c *command, began time.Time) {
 	m.await(c, func() bool {
 		st, _ := m.status() // ignore the error, because a member may be restarting

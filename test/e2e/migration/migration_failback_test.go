@@ -51,11 +51,11 @@ func (m *migration) failBack(events inventory.Inventory) {
 	m.ledger.verify(m.from.own, events["event scheduler"] == "ON", 2)
 }
 
-// startFailback starts the failback. If the failback is refused because the source server has
-// committed transactions since the cut-over, startFailback retries with --force. Some transactions
-// are expected: even a read-only server logs FLUSH statements, and logs the emptying of its MEMORY
-// table after a restart. If the source server has made any other change, the comparison after the
-// failback finds it.
+// startFailback runs 'phxsql failback start'. It retries with --force if the command is refused
+// because the source server has committed transactions since the cut-over. Some of these
+// transactions are harmless: even a read-only server logs FLUSH statements, and logs the emptying
+// of its MEMORY table after a restart. Any other change is found when the test compares the data
+// after the failback.
 func (m *migration) startFailback() {
 	args := []string{"failback", "start", "--to", authorUser + "@" + m.from.addr}
 	out, err := m.to.Run(m.ctx, args...)

@@ -118,10 +118,10 @@ func (l *writeLedger) has(db *sql.DB, id int64) func() error {
 	}
 }
 
-// verify checks that the writable server has every acknowledged write. It also checks that client
-// writes and scheduled events moved between the source server and the cluster exactly the given
-// number of times. An additional move would mean that the source server and the cluster were active
-// at the same time.
+// verify checks that the writable server has every acknowledged write. It also counts the
+// handovers, that is, how often client writes and the scheduled event moved between the source
+// server and the cluster. A cut-over is one handover, and a failback is another. More handovers
+// than expected would mean that both sides accepted writes at the same time.
 func (l *writeLedger) verify(db *sql.DB, schedulerOn bool, handovers int) {
 	l.t.Helper()
 	acknowledged := l.acknowledgedSoFar()

@@ -39,9 +39,8 @@ var forMySQL57 = strings.NewReplacer(
 	"DEFAULT ENCRYPTION 'N'", "", // keep CREATE DATABASE from failing, because MySQL 5.7 can lose a table in crash recovery after a RENAME TABLE into a missing database
 )
 
-// sourceLoad runs generated statements on the source server, which defines the expected result.
-// Statements that the source server rejects have no effect. All other statements must be replicated
-// to the cluster.
+// sourceLoad runs generated SQL statements on the source server. The source server may reject some
+// of them. Every statement that it accepts must be replicated to the cluster.
 type sourceLoad struct {
 	t      *testing.T
 	source *migrationSource
@@ -53,11 +52,13 @@ type sourceLoad struct {
 	number   int          // the number of the next session
 	drawn    uint64       // the number of tables generated so far
 	changes  []string     // statements that change the generated tables
-	// portable is the subset of the generated row changes that can be replicated back to the source
-	// server in a failback. It omits statements on two kinds of tables. The first kind stores the
-	// result of a division, whose precision differs between MySQL releases. The second kind has a
-	// JSON column but no primary key, and is omitted only if the source server runs MySQL 5.7;
-	// 'import --check' reports it as failback_json.
+	// portable holds the statements in changes that a failback can replicate back to the source
+	// server. It omits statements on two kinds of tables:
+	//
+	//   - Tables with a stored generated column that divides, because the precision of the result
+	//     differs between MySQL releases.
+	//   - Tables with a JSON column but no primary key, if the source server runs MySQL 5.7.
+	//     'import --check' reports these tables as failback_json.
 	portable []string
 
 	mu  sync.Mutex
@@ -207,7 +208,8 @@ func (l *sourceLoad) omits(text string) bool {
 	if strings.Contains(text, "SPATIAL KEY") && !strings.Contains(text, "PRIMARY KEY") { // MySQL's applier cannot find the rows of this kind of table
 		return true
 	}
-	// Also omit a statement if MySQL's own replication would change an object name in it; see
+	// Also omit a statement that names an object in a character set other than UTF-8, because
+	// MySQL's own replication would give the object a different name; see
 	// statements.NonASCIISchema.
 	return neverOnSource.MatchString(text) || !utf8.ValidString(text) && strings.Contains(text, statements.NonASCIISchema+".`")
 }

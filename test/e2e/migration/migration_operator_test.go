@@ -112,8 +112,9 @@ func (m *migration) settledStatus() (st api.FollowStatus) {
 	return st
 }
 
-// copy runs the import command until the initial copy is done and the cluster replicates from the
-// source server. It repeats the command only after a process was killed.
+// copy runs 'phxsql import' until the initial copy is done and the cluster replicates from the
+// source server. It repeats the command only if a killed process or the generated load has made it
+// fail.
 func (m *migration) copy() {
 	c := m.background(m.importArgs()...)
 	if m.inCopy != noVictim {
@@ -131,8 +132,8 @@ func (m *migration) copy() {
 		if strings.Contains(c.err.Error(), "is already replicating") { // the killed attempt had succeeded
 			return
 		}
-		// Tolerate a failure that the load has caused after 'import --check' ran. The load may have
-		// prepared an XA transaction, or created an object that the import refuses.
+		// Tolerate a failure that the generated statements have caused since 'import --check' ran.
+		// They may have prepared an XA transaction, or created an object that the import refuses.
 		if m.load.idle(); !killed && !strings.Contains(c.err.Error(), "nothing was copied: xa_prepared") && !m.check() {
 			m.t.Fatalf("the import fails: %v\n%s", c.err, c.out)
 		}
@@ -278,8 +279,8 @@ func (m *migration) cutOver() (done bool) {
 			m.ledger.awaitWrite(m.from.addr)
 			return false
 		}
-		// Tolerate a few refusals: the load may hold a lock, or keep changing tables, for longer
-		// than the cut-over waits.
+		// Tolerate a few refused cut-overs. The generated statements may hold a lock, or keep
+		// changing tables, for longer than the cut-over waits.
 		if refusals = append(refusals, lastError(err)); len(refusals) == 6 {
 			m.t.Fatalf("the cut-over fails:\n%s\n%s", strings.Join(slices.Compact(refusals), "\n"), m.describe())
 		}

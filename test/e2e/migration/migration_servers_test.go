@@ -32,8 +32,8 @@ type migrationSource struct {
 
 	server  *mysqltest.Server
 	cluster *drill.Cluster
-	// fenced makes the next start of the server use super_read_only, as the manual requires for
-	// MySQL 5.7.
+	// fenced, if true, adds --super-read-only=ON when the source server next starts. The PhxSQL
+	// manual requires this option for MySQL 5.7 after a cut-over.
 	fenced bool
 	// scheduler is the state of the event scheduler, which the test preserves across restarts.
 	scheduler string

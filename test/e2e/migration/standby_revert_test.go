@@ -13,9 +13,10 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// After its disk is reverted, a primary cluster reuses GTIDs that its standby has already applied.
-// The standby must stop replicating and keep its rows. This must hold whether or not the reverted
-// primary has already written past the standby's position.
+// After its disk is reverted to an earlier snapshot, a primary cluster assigns new transactions the
+// GTIDs that its standby has already applied. The standby must stop replicating and keep its rows.
+// This must hold both while the primary has fewer transactions than the standby, and once it has
+// more.
 func TestStandbyStopsReplicatingFromRevertedPrimary(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

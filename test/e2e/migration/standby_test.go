@@ -150,8 +150,9 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 		t.Errorf("a cluster with %s follows one that had %s: %v", only, res.GTIDs, err)
 	}
 
-	// A standby can notify its primary that it is taking over. The primary must accept the notice
-	// only in read-only mode, so that the standby's account cannot stop the primary's writes.
+	// A standby sends SupersedeStatement to tell its primary that it is taking over. The primary
+	// must accept that statement only in read-only mode, so that the standby's account cannot stop
+	// the primary's writes.
 	site := fixture.OpenAs(t, second.Nodes[0].RW, "site", "secret-1")
 	if _, err := site.ExecContext(ctx, binlogserver.SupersedeStatement); err == nil || !strings.Contains(err.Error(), "not in read-only mode") {
 		t.Errorf("superseding a writable cluster: %v", err)
