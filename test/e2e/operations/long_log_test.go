@@ -16,8 +16,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// A node that is killed and restarted must read only the end of a long log, and must still have the
-// same data.
+// A node that is killed and restarted must read only the last segments of a long replicated log,
+// and must still have the same data.
 func TestRestartReadsOnlyEndOfLongLog(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

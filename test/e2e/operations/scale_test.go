@@ -204,9 +204,9 @@ func (s *scaleRun) checksumTables() error {
 	return nil
 }
 
-// bareClone provides a baseline for cloning. It returns a stock MySQL server and a function. The
-// function makes this server clone the master over unencrypted TCP, but does not restart the server
-// on the cloned data.
+// bareClone prepares a plain CLONE INSTANCE without PhxSQL, as a baseline for the cost of cloning.
+// It returns a stock MySQL server, and a function that makes this server clone the master over
+// unencrypted TCP. The function does not restart the server on the cloned data.
 func (s *scaleRun) bareClone() (*mysqltest.Server, func() error) {
 	donor := filepath.Join(s.c.Nodes[0].Dir(), drill.DataPart)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

@@ -70,8 +70,8 @@ func TestWritesAreRefusedBeforeUnpurgeableLogFillsDisk(t *testing.T) {
 		fixture.NoError(t, drill.Eventually(ctx, func() error {
 			ps, _ := fixture.ProblemsOf(node)(ctx)
 			reported := slices.ContainsFunc(ps, func(p api.Problem) bool { return p.Name == "writes_refused" })
-			// Once free space is below the reserve, pause the writes until the node has reported
-			// the problem. This makes the result independent of the write rate.
+			// Once less than 192 MiB is free, send no more writes until the node has reported the
+			// problem writes_refused. This makes the result independent of the write rate.
 			if _, free := datadir.Volume(node.Dir()); (reported || free >= 192<<20) && refused() && reported {
 				return nil
 			}
