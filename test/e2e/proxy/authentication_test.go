@@ -30,8 +30,9 @@ func login(ctx context.Context, c *drill.Cluster, addr, user, query string, args
 
 // TestClientAuthenticationOnAllPorts checks that host and TLS restrictions of accounts are enforced
 // on every port, and that one CA file verifies all nodes. It also covers a client that uses neither
-// TLS nor the server's public key, and so cannot do full authentication. That client must still be
-// able to log in after a switchover and after a restart.
+// TLS nor the server's public key. With caching_sha2_password, this client can log in only if the
+// server has its password cached. It must still be able to log in after a switchover and after a
+// restart.
 func TestClientAuthenticationOnAllPorts(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + fixture.SmallLog})

@@ -28,9 +28,9 @@ func TestCommonClientProgramsAndToolsWork(t *testing.T) {
 			t.Errorf("%s reports the port %s", n.RW, port)
 		}
 	}
-	// Lengthen the lease, so that clients keep their connections: CPU contention alone can make a
-	// 900 ms lease expire. The test still detects whether the 200 MB transaction blocks the
-	// heartbeats. It would block them for many seconds, which exceeds even the longer lease.
+	// Lengthen the lease, because CPU contention alone can make a 900 ms lease expire, which would
+	// disconnect the clients. The test still fails if the 200 MB transaction blocks the heartbeats,
+	// because that would last longer than even the 4 s lease.
 	if _, err := c.Run(ctx, "config", "set", "consensus.lease", "4s"); err != nil {
 		t.Fatal(err)
 	}

@@ -116,8 +116,8 @@ func TestGrantsMatchStockServer(t *testing.T) {
 }
 
 // accessAfter runs a script of account statements, and returns the queries that a new session of
-// the test account may run immediately afterward. The last argument is a key of revokeRoutes, which
-// selects how the script's last statement is sent.
+// the account u may run immediately afterward. The argument route selects how the script's last
+// statement is sent, for example "text" or "routine"; see revokeRoutes.
 func (s grantServer) accessAfter(ctx context.Context, script, route string) (allowed []string, err error) {
 	statements := strings.Split("DROP USER IF EXISTS u; CREATE USER u; "+script, "; ")
 	last := len(statements) - 1
@@ -165,7 +165,8 @@ func revokePatterns(t *testing.T, ctx context.Context, cluster, stock grantServe
 }
 
 // showGrants checks that SHOW GRANTS returns the same column type and bytes on the cluster as on
-// the stock server. If the cluster renames a privilege, it must also return a warning.
+// the stock server. For RELOAD and REPLICATION SLAVE, which the cluster stores under other names,
+// it must also return a warning.
 func showGrants(t *testing.T, ctx context.Context, cluster, stock grantServer) {
 	show := func(s grantServer, privilege string) (grants string, warnings int) {
 		err := inOneSession(ctx, s.admin, "DROP USER IF EXISTS é", "CREATE USER é", "GRANT "+privilege+" ON *.* TO é")

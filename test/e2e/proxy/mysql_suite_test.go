@@ -119,8 +119,9 @@ func runSuite(t *testing.T, ctx context.Context, c *drill.Cluster, dir string, w
 	}
 	tests = slices.DeleteFunc(tests, func(one mysqlsuite.Test) bool { return !wanted(one.Name) })
 
-	// The tests log in as root@localhost. Both the cluster and the standalone server treat a client
-	// as localhost if it connects through a Unix socket.
+	// The regression tests log in as root@localhost. Turn proxy.client_addresses off, so that the
+	// cluster treats every client as localhost. The standalone server is reached through its Unix
+	// socket for the same reason.
 	seeAddresses := func(yes string) {
 		if _, err := c.Run(ctx, "config", "set", "proxy.client_addresses", yes); err != nil {
 			t.Error(err)

@@ -140,9 +140,9 @@ type idleSession struct {
 	cancel *sql.DB // a pool on another node, for canceling statements
 }
 
-// beginIdle opens a session with an account of its own. Sessions must not share an account: two
-// sessions of one account could have the same connection ID, and a KILL with that ID would affect
-// neither session.
+// beginIdle opens a session that stays idle during a failover. Each session gets an account of its
+// own. Two sessions of one account could have the same connection ID, and a KILL with that
+// ambiguous ID would affect neither session.
 func beginIdle(ctx context.Context, t *testing.T, c *drill.Cluster, user string, at, cancel *drill.Node, with drill.Setting) *idleSession {
 	t.Helper()
 	if err := c.Exec(ctx, fmt.Sprintf("CREATE USER IF NOT EXISTS %s IDENTIFIED BY '%s'", user, c.Password)); err != nil {

@@ -22,8 +22,8 @@ var onFollowers = []string{
 }
 
 // Statements on a read-only port must not take any follower out of service, including the follower
-// that becomes the next master. Scheduled events must keep their status across each change of
-// master.
+// that becomes the next master. Scheduled events must stay ENABLED or DISABLED across each change
+// of master.
 func TestReadOnlyClientsCannotDisruptFollowers(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
