@@ -14,8 +14,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// The setting backup.member selects a member. That member must take a full backup, and verify it in
-// the staging directory. The backup must be restorable by its ID, without replaying the later log.
+// The member that the setting backup.member names must take the full backup, and verify it in
+// backup.staging_dir. 'phxsql restore --backup ID' must restore that backup alone, without the
+// transactions that were archived after it.
 func TestBackupUsesConfiguredMemberAndStagingDirectory(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

@@ -81,8 +81,8 @@ func restoreTable(t *testing.T, s *fixture.Backup) {
 	}
 }
 
-// awaitTestRestore waits until a member has run a test restore after the given time, and returns
-// its result. In a test restore, the member restores the newest backup to verify it.
+// awaitTestRestore waits for a test restore after the given time, and returns its result. A test
+// restore is how a member verifies the newest backup: it restores that backup on its own machine.
 func awaitTestRestore(t *testing.T, s *fixture.Backup, since time.Time) api.BackupTrial {
 	t.Helper()
 	var trial api.BackupTrial

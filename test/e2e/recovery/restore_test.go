@@ -22,10 +22,10 @@ func awaitValue(t *testing.T, c *drill.Cluster, n *drill.Node, query, want strin
 	}
 }
 
-// This test restores an archive that commit a22f06f wrote with MySQL 9.7. The archive's full backup
-// holds row 1 of shop.t. The archive's log adds row 2, row 3 in a committed XA transaction, and row
-// 4 in the prepared XA transaction 'open'. It also adds a scheduled event that deletes row 100
-// every second.
+// This test restores an archive that PhxSQL wrote at Git commit a22f06f, with MySQL 9.7. The
+// archive's full backup holds row 1 of shop.t. The archived log adds row 2, row 3 in a committed XA
+// transaction, and row 4 in the prepared XA transaction 'open'. It also creates a scheduled event
+// that deletes row 100 every second.
 func TestArchiveFromEarlierReleaseIsRestorable(t *testing.T) {
 	fixture.Parallel(t)
 	if !fixture.Engine.Version.AtLeast(9, 7) {
