@@ -127,8 +127,8 @@ func rejoin(t *testing.T, c *drill.Cluster, x cell, number int) outcome {
 		if a.begin() {
 			break
 		}
-		// Abandon this attempt and try again. None of the work was chosen, so the node rejoins
-		// unchanged.
+		// Some statements were not waiting in their commit, so try again. The partitioned node has
+		// replicated none of the statements, so it rejoins with its data unchanged.
 		a.abandon()
 	}
 	began := a.revive()
@@ -258,9 +258,8 @@ func (a *attempt) launch() bool {
 	return true
 }
 
-// awaitChosen waits until log entries have been chosen after the given instance. The second
-// argument is the number of entries to wait for; 0 counts as 1. awaitChosen returns early if all
-// sessions have ended.
+// awaitChosen waits until the cluster has chosen the given number of log entries (at least one)
+// after the log position from. It returns early if all sessions have ended.
 func (a *attempt) awaitChosen(from, more paxos.Instance) {
 	a.t.Helper()
 	err := drill.Eventually(a.ctx, func() error {
@@ -303,9 +302,9 @@ func (a *attempt) revive() time.Time {
 	began := a.died
 	switch {
 	case a.unreplicated() || a.cell.role == asMaster && !a.cell.failure.returns:
-		// Wait until another node is the master before healing the partition. The kernel still
-		// buffers data that the dead process sent, and delivers that data once the partition is
-		// healed.
+		// Heal the partition only after another node has become the master. Otherwise the
+		// unreplicated work could still reach the other nodes: the kernel buffers the data that the
+		// dead process sent, and delivers it once the partition is healed.
 		if err := drill.Eventually(ctx, func() error { return a.c.MasterBesides(ctx, a.node) }); err != nil {
 			t.Fatal(err)
 		}

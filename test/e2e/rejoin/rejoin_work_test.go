@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// session is one client. It first runs the statements in the field before. The field last is the
-// statement that is in flight when the node fails.
+// session is the script of one client. The statements in the field before run to completion. The
+// statement in the field last is in flight when the node fails.
 type session struct {
 	before []string
 	last   string

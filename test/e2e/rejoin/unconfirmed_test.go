@@ -45,8 +45,9 @@ func checkRolledBack(t *testing.T, c *drill.Cluster, ddl string) {
 	}
 	before := describeData(t, ctx, c, c.Nodes[0])
 	m := fixture.KillWithPendingCommit(t, c, ddl)
-	// Wait until another node is the master before healing the partition. The kernel still buffers
-	// data that the dead process sent, and delivers that data once the partition is healed.
+	// Heal the partition only after another node has become the master. Otherwise the statement
+	// could still reach the other nodes: the kernel buffers the data that the dead process sent,
+	// and delivers it once the partition is healed.
 	if err := drill.Eventually(ctx, func() error { return c.MasterBesides(ctx, m) }); err != nil {
 		t.Fatal(err)
 	}
