@@ -42,9 +42,10 @@ const (
 
 var alterPhases = []alterPhase{phaseAnnounced, phaseRunning, phaseHeld, phaseCommitting, phaseReleased, phaseCommitted}
 
-// alterRig runs generated ALTER TABLE statements on one cluster. The master defines the expected
-// result, because it is a stock server that executes the client's statement. All members must end
-// up with the master's table definitions and rows, without a repair or a rebuild.
+// alterRig runs generated ALTER TABLE statements on one cluster. The master's result is the
+// reference, because the master's mysqld executes the client's statement like a standalone server.
+// All members must end up with the master's table definitions and rows, without a repair or a
+// rebuild.
 type alterRig struct {
 	*testing.T
 	c      *drill.Cluster
@@ -118,9 +119,9 @@ func TestConcurrentAlter(t *testing.T) {
 		variants = append(variants, variant{false, false, true}, variant{false, true, false}, variant{true, false, false})
 	}
 	for _, v := range variants {
-		// A follower may finish the ALTER TABLE before the master does. It may then receive a write
-		// that precedes the ALTER TABLE in the log. In that case, the follower has to run the ALTER
-		// TABLE again.
+		// A follower may finish the ALTER TABLE before the master does, and only then receive a
+		// write that the master committed before the ALTER TABLE. Unless the two commute, the
+		// follower has to apply the write first, and run the ALTER TABLE again.
 		r := rig.until(v.inPlace, func(a alterCase) bool { return a.commutes == v.commutes && !a.fails }, v.writes, phaseHeld, nil)
 		blocked := v.writes && (v.inPlace || strings.Contains(strings.Join(r.create, ""), "FOREIGN"))
 		if got, want := r.committedConcurrently(), v.commutes || !blocked; got != want {
@@ -186,8 +187,8 @@ func TestAlterFaults(t *testing.T) {
 }
 
 // until runs generated ALTER TABLE statements until one of them reaches the given phase, and
-// injects the fault in that phase. It skips the statements that accept rejects. The fault may be
-// nil.
+// injects the fault in that phase. It runs only the statements for which accept returns true. The
+// fault may be nil.
 func (g *alterRig) until(inPlace bool, accept func(alterCase) bool, writes bool, phase alterPhase, fault func(*alterRound) error) *alterRound {
 	g.Helper()
 	for tries := 0; tries < 8; {
@@ -196,9 +197,10 @@ func (g *alterRig) until(inPlace bool, accept func(alterCase) bool, writes bool,
 			rows = g.rows
 		}
 		a := generateAlter(g.random, g.round+1, inPlace, rows)
-		// Inject faults only if the table is named t. The other table names need encoding in file
-		// names. If an ALTER is interrupted while it renames those files, MySQL 9.7 loses the table
-		// until the next restart.
+		// Inject faults only if the table is named t, to avoid a MySQL 9.7 bug. MySQL encodes the
+		// special characters of the other table names in file names. If an ALTER TABLE is
+		// interrupted while it renames an encoded file, MySQL loses the table until the next
+		// restart.
 		if !accept(a) || fault != nil && a.table != "t" {
 			continue
 		}
@@ -235,9 +237,9 @@ func (g *alterRig) run(a alterCase, writes bool, phase alterPhase, fault func(*a
 	r.must(client.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&r.client))
 	r.concurrent = r.concurrentCommits()
 
-	// Keep a transaction open, so that the master cannot commit the ALTER until a follower has
-	// reached the target phase. The transaction's write precedes the ALTER in the log, but arrives
-	// at the follower only after the follower has reached that phase.
+	// Keep a transaction open on the master, so that its metadata lock blocks the ALTER TABLE until
+	// a follower has reached the target phase. A write in that transaction commits before the ALTER
+	// TABLE, but arrives at the follower only after the follower has reached the phase.
 	first := "SELECT 1 FROM alt." + a.table + " LIMIT 0"
 	switch {
 	case writes && a.inPlace && !strings.Contains(fmt.Sprint(a.text, a.session), "SHARED"):
@@ -287,9 +289,9 @@ func (r *alterRound) reach(phase alterPhase, holder *alterSession) (reached bool
 	if reached = r.await(r.follower, alterChannel); !reached || phase == phaseRunning {
 		return reached, end
 	}
-	// An in-place ALTER also waits for a lock before it starts altering the table. To avoid
-	// mistaking that wait for the later one, wait for the stage "altering table" first. That stage
-	// can be too brief to observe.
+	// An in-place ALTER TABLE can wait for a metadata lock twice: before it starts, and before it
+	// commits. The test needs the second wait, so first wait for the thread state "altering table".
+	// That state can be too brief to observe.
 	if r.inPlace {
 		r.awaitFor(10*time.Second, r.follower, alterChannel+" AND (PROCESSLIST_STATE = 'altering table' OR PROCESSLIST_STATE LIKE 'alter table (%')")
 	}
@@ -473,9 +475,9 @@ func (r *alterRound) join() error {
 		fixture.AwaitEqualData(r.T, r.c, r.ctx)
 		_, err := r.c.Run(r.ctx, "member", "remove", fmt.Sprint(n.ID))
 		r.must(errors.Join(err, r.c.Forget(n), os.RemoveAll(n.Dir())))
-		// Restart the members, so that the member that was cloned can again execute ALTER TABLE
-		// statements concurrently with the master. A member does not do so while another node might
-		// still be cloning it.
+		// Restart the members, so that the clone's donor can again execute ALTER TABLE statements
+		// concurrently with the master. A donor stops doing so while another node might still be
+		// cloning it.
 		_, err = r.c.Run(r.ctx, "rolling-restart")
 		r.must(err)
 	})

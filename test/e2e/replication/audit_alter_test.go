@@ -35,10 +35,10 @@ func TestAuditSkipsTableLockedByConcurrentAlter(t *testing.T) {
 	rig.checkNoRepairs()
 }
 
-// After an ALTER TABLE, members might have to compare the altered table. A switchover must be
-// refused while a long comparison is running. If the ALTER TABLE needs no comparison, the
-// switchover must not be delayed. The switchover must also not wait for a member that is down; that
-// member is repaired when it returns.
+// If an ALTER TABLE can compute different values on different members, the members compare the
+// altered table afterward. A switchover must be refused while a long comparison is running. If the
+// ALTER TABLE needs no comparison, the switchover must not be delayed. The switchover must also not
+// wait for a member that is down; that member is repaired when it returns.
 func TestSwitchoverIsRefusedWhileAlteredTableIsCompared(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

@@ -14,8 +14,10 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// A consistency check that is already running must not delay the repair of an altered table. A
-// planned switchover must not change the values in that table.
+// An ALTER TABLE adds a column with DEFAULT (WEEK(day)), for which the followers compute other
+// values than the master. A consistency check that is already running must not delay the repair of
+// the followers' rows. After a planned switchover, the table must still have the old master's
+// values.
 func TestAuditWithDDL(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + "[switchover]\ndrain = \"5s\"\n[audit]\nrate = 100\n"})
@@ -85,8 +87,8 @@ func TestAuditWithDDL(t *testing.T) {
 	}
 }
 
-// weekSession returns a session whose settings make WEEK() return a different result on the master
-// than on the followers.
+// weekSession returns a session with default_week_format = 3. MySQL does not log that variable, so
+// WEEK() in the session's DDL gives different results on the master and on the followers.
 func weekSession(t *testing.T, ctx context.Context, c *drill.Cluster, n *drill.Node) *sql.Conn {
 	t.Helper()
 	db, err := c.Open(n.RW, "")

@@ -18,8 +18,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// computation is an SQL script whose result depends on an input that MySQL does not write to the
-// binary log.
+// computation is an SQL script whose result depends on something that MySQL does not write to the
+// binary log, such as the physical row order or default_week_format.
 type computation struct {
 	name       string
 	statements []string // a statement that begins with "?" runs as a prepared statement
@@ -288,10 +288,10 @@ func autoIncrementUnderWrites(t *testing.T, c *drill.Cluster) {
 	membersAgree(t, ctx, c, db, "busy", "SELECT * FROM t ORDER BY id")
 }
 
-// timeZonesDuringGrants commits time-zone-dependent rows while another session runs GRANT and
-// REVOKE. The commits must not deadlock with those statements. The hazard is that an account
-// statement holds locks while it waits for the semi-sync acknowledgement, and so can block the
-// queries with which the agent inspects earlier commits.
+// timeZonesDuringGrants checks that commits of time-zone-dependent rows do not deadlock with GRANT
+// and REVOKE in another session. The agent queries mysqld before it acknowledges these commits. A
+// later GRANT holds its locks while it waits for its own semi-sync acknowledgement, so it could
+// block the agent's queries.
 func timeZonesDuringGrants(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 2*time.Minute)
 	m := fixture.Master(t, c, ctx)
@@ -355,8 +355,9 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 		t.Errorf("a reader has opened the table with its own locale: %v", err)
 	}
 
-	// Test a race: an INSERT is admitted and then waits for a table lock. Meanwhile, an ALTER TABLE
-	// makes the table depend on the session's locale.
+	// Test a race: the proxy lets an INSERT through, and the INSERT then waits for a table lock.
+	// Meanwhile, an ALTER TABLE adds a generated column that depends on lc_time_names, which the
+	// inserting session has changed. The INSERT must be interrupted.
 	execAll(t, ctx, conn, "CREATE TABLE late (d DATE)")
 	pool, err := c.Open(c.Nodes[0].RW, "refused", func(c *mysql.Config) { c.Params = map[string]string{"lc_time_names": "'de_DE'"} })
 	if err != nil {

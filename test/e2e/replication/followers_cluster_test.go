@@ -77,8 +77,9 @@ func (r *followerRound) catchUp() {
 }
 
 // checkHistory fails the round if a member has crashed, has stopped replicating, or has been
-// repaired or rebuilt. Any of these events could hide a difference between the members' data. A
-// member that the round has damaged on purpose is exempt.
+// repaired or rebuilt, because each of these could hide a difference between the members' data. It
+// reads the nodes' log files and the events of 'phxsql why'. A member that the round has damaged on
+// purpose is exempt.
 func (r *followerRound) checkHistory() {
 	for _, n := range r.Nodes {
 		text, err := os.ReadFile(n.Log())

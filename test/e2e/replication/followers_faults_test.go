@@ -13,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// longestBacklog limits how long a reader's lock blocks a follower. The test releases the lock
-// after this time even if the failover has not happened yet, because a statement on the master
-// might be waiting for the followers.
+// longestBacklog limits how long the test blocks a follower's replication with LOCK TABLES. The
+// test releases the lock after this time even if the failover has not happened yet, because a
+// statement on the master might be waiting for the followers.
 const longestBacklog = 4 * time.Second
 
 // delayFollowers makes followers lag, as the round's plan specifies. It returns a function that
@@ -81,10 +81,9 @@ func (r *followerRound) removeMaster() (restore func()) {
 	return restart
 }
 
-// beginRepair corrupts a follower's data and starts a consistency check. It returns once the
-// follower has repaired a row or no longer serves reads, which shows that the check has detected
-// the damage. This wait is necessary because a failover avoids the damaged follower only after the
-// damage is known.
+// beginRepair corrupts a follower's data and starts a consistency check. It returns once the check
+// has detected the damage, that is, once the follower has repaired a row or no longer serves reads.
+// A failover before that point could make the damaged follower the master.
 func (r *followerRound) beginRepair() {
 	r.catchUp()
 	r.findRoles()

@@ -27,7 +27,8 @@ var (
 )
 
 // followerSeeds are the seeds of the rounds that 'make test' runs. Together they cover every kind
-// of generated workload (scene), and a repair.
+// of generated workload (failoverdiff.Scene), and a failover during the repair of a damaged
+// follower.
 var followerSeeds = []uint64{20, 21, 22, 27}
 
 // TestFollowersMatchMaster takes the master out of service under generated concurrent workloads.

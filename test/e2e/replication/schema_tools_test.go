@@ -224,8 +224,9 @@ func changeMaster(t *testing.T, ctx context.Context, c *drill.Cluster, old *dril
 // absent is the marker value that stands for a row that does not exist.
 const absent = -1
 
-// writeRecord holds the possible values of each row, according to the writers' results. A row has
-// one possible value after an acknowledged write, and two after a write with an unknown outcome.
+// writeRecord holds the values that each row may have at the end of the test. After an acknowledged
+// write, only the new value is possible. After a write with an unknown outcome, both the old and
+// the new value are possible.
 type writeRecord struct {
 	rows                 map[int][]int
 	acknowledged, failed int
