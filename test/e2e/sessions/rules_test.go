@@ -152,8 +152,8 @@ func (s *splitting) timeoutRule(t *testing.T) {
 	s.connect(t, s.nodes[0].RW).require("SELECT COUNT(*) FROM split.t WHERE k = 50 FOR UPDATE", "0")
 }
 
-// A write that waits because of a concurrency rule must not run after it has been killed, or after
-// the rule has been changed to refuse it.
+// waitingStatements checks writes that are queued by a rule with --concurrency. A queued write must
+// never run after KILL QUERY, or after the rule has been changed to --refuse.
 func (s *splitting) waitingStatements(t *testing.T) {
 	holder, admin := s.connect(t, s.nodes[0].RW), s.connect(t, s.nodes[0].RW)
 	admin.exec("DO GET_LOCK('permit', 0)")

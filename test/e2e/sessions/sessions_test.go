@@ -189,8 +189,9 @@ func sessionTarget(t *testing.T, c *drill.Cluster, port func(*drill.Node) string
 	return sessiondiff.Target{DB: db, Endpoints: endpoints}
 }
 
-// quietOracle is the testing.TB for the stock MySQL server with which the cluster is compared. It
-// never reports that the test has failed, so that server's error log is not printed.
+// quietOracle is the testing.TB for the stock MySQL server that provides the expected results. Its
+// Failed method always returns false, so that a failed test does not print the stock server's error
+// log.
 type quietOracle struct{ testing.TB }
 
 func (quietOracle) Failed() bool { return false }
@@ -243,11 +244,11 @@ func sessionFault(c *drill.Cluster, name string) sessiondiff.Fault {
 	}}
 }
 
-// killDuringCommands kills the master while commands are in flight. The fault "kill" kills both the
-// agent and mysqld, and the fault "mysqld" kills only mysqld. With the suffix "-unread", mysqld has
-// not read the commands yet. With the suffix "-committed", the commands' transactions have been
-// sent to the followers but not acknowledged. The function uses delays to make these states likely,
-// but no assertion depends on the timing.
+// killDuringCommands kills the master while client commands are in flight. The argument name
+// selects the fault: "kill" kills both the agent and mysqld, and "mysqld" kills only mysqld. With
+// the suffix "-unread", mysqld has not read the commands yet. With the suffix "-committed", the
+// master has sent the commands' transactions to the followers, which have not acknowledged them
+// yet. The function uses delays to make these cases likely, but no assertion depends on the timing.
 func killDuringCommands(nodes drill.Nodes, name string, release func(time.Duration)) (err error) {
 	master := nodes[0]
 	victim, moment, _ := strings.Cut(name, "-")

@@ -18,8 +18,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// servers holds direct connections to the nodes' servers, beginning with the master's. They show
-// where a query has run, independently of the proxy's own counters.
+// servers holds a direct connection to each node's mysqld, beginning with the master's. Tests use
+// these connections to find out where a query has run, without relying on the proxy's counters.
 type servers []*sql.DB
 
 func openServers(t *testing.T, c *drill.Cluster) (nodes drill.Nodes, all servers) {
@@ -55,8 +55,9 @@ const (
 		"JOIN performance_schema.threads USING (thread_id) WHERE variable_name = 'Sort_rows' AND processlist_user = '" + splitUser + "'"
 )
 
-// requireFollowerReads compares one batch of sessions without a fault, and checks that followers
-// have run a part of their queries. Otherwise the comparison would prove nothing about splitting.
+// requireFollowerReads checks that the splitting port really sends queries of the generated
+// sessions to followers. Otherwise, matching the stock server's results would prove nothing about
+// read/write splitting. It runs the sessions without a fault.
 func requireFollowerReads(t *testing.T, c *drill.Cluster, tester *sessiondiff.Tester, generate func(uint64) sessiondiff.Session) {
 	_, all := openServers(t, c)
 	var sessions []sessiondiff.Session
@@ -157,8 +158,9 @@ func (s session) require(query, want string) {
 	}
 }
 
-// onFollower repeats a function until one of its queries has run on a follower, as shown by
-// userSorts. Repetition is needed because the proxy may send any query to the master.
+// onFollower calls run repeatedly until one of its queries has executed on a follower, which it
+// detects by an increase of Sort_rows there. One call is not enough, because the proxy may send any
+// query to the master.
 func (s *splitting) onFollower(t *testing.T, run func()) {
 	t.Helper()
 	testenv.Eventually(t, "a query on a follower", func() bool {
@@ -353,9 +355,9 @@ func (s *splitting) revoke(t *testing.T) {
 	}
 }
 
-// A session must keep the account and the roles with which it logged in. It must keep them even if
-// accounts are changed later, so that the same login would now get a different account or different
-// roles.
+// An open session must keep the account and the roles with which it logged in. For example, it must
+// not gain the privileges of an account with a more specific host, or of a default role, that is
+// created after its login.
 func (s *splitting) newIdentity(t *testing.T) {
 	const other = splitUser + "@'127.%'"
 	s.write(t, "CREATE DATABASE hidden", "CREATE TABLE hidden.t (k INT PRIMARY KEY)", "INSERT INTO hidden.t VALUES (1), (2)")
