@@ -19,8 +19,9 @@ import (
 )
 
 // A cluster turns partial_revokes off once all members are upgraded and no partial revoke is left.
-// A lagging follower receives this conversion in one backlog with the statements before and after
-// it. That follower must end up with the same grants as the master.
+// The test stops a follower's replication, so that the follower later receives that change in one
+// backlog with earlier and later GRANT and REVOKE statements. The follower must end up with the
+// same grants as the master.
 func TestGrantsDuringUpgrade(t *testing.T) {
 	if *previousRelease == "" {
 		testenv.RunBy(t, "test-mixed")
