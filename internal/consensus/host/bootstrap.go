@@ -14,10 +14,10 @@ import (
 // ErrAlreadyBootstrapped is returned by Bootstrap if the member already has a membership.
 var ErrAlreadyBootstrapped = errors.New("this member already belongs to a group")
 
-// Bootstrap writes the first membership into the log of a running member that has no membership
-// yet. The member then stands for election, and proposes that membership so that it is chosen. Call
-// Bootstrap on one member only. Bootstrap resets the values set by SetCandidacy, so call
-// SetCandidacy again afterward.
+// Bootstrap creates a Paxos group by writing its first membership into this member's log. The
+// member must be running and have no membership yet. It then stands for election, and gets the
+// membership chosen. Call Bootstrap on one member only. Bootstrap resets the values set by
+// SetCandidacy, so call SetCandidacy again afterward.
 func (g *Group) Bootstrap(ctx context.Context, ms paxos.Members) error {
 	refused, err := runInTurn(ctx, g, "bootstrap", func(*paxos.Core) error { return g.bootstrap(ms) })
 	return cmp.Or(err, refused)
@@ -50,9 +50,9 @@ func (g *Group) install(through paxos.Instance, ms paxos.Members) error {
 }
 
 // bootstrap implements Bootstrap within a turn of the event loop. It appends the membership to the
-// log, and then opens a new replica from the log, as at process start. It need not wait for a sync:
-// the log is written in order, so the membership is durable before any promise or vote that depends
-// on it.
+// log, and then opens a new replica from the log, as at process start. No sync is needed here: the
+// log is written in order, so the sync for the first promise or vote also makes the membership
+// durable.
 func (g *Group) bootstrap(ms paxos.Members) error {
 	if c := g.rep.Core(); !c.Members().Blank() || c.Chosen() != 0 {
 		return fmt.Errorf("bootstrap group %d: %w", g.id, ErrAlreadyBootstrapped)

@@ -12,12 +12,13 @@ import (
 // coalesceFor is how long one call of Group.Coalesce stays in effect.
 const coalesceFor = 100 * time.Millisecond
 
-// Coalesce makes the leader save CPU time for a short period, by delaying the messages that no
-// proposal waits for. Each delay lets several messages share one write, and lets the receiver sync
-// their entries together.
+// Coalesce saves CPU time under load. For the next 100 ms (coalesceFor), the leader briefly delays
+// the messages that no proposal waits for. Several messages then share one network write, and the
+// receiver writes their entries to disk with one sync.
 //
-// Two kinds of messages are delayed: those that only announce chosen instances, and those for the
-// members that are not needed for a majority. Coalesce has no effect without Options.SendLater.
+// Two kinds of messages are delayed: a MsgAccept without entries, which only announces the newest
+// chosen instance, and a MsgAccept to a member that is not needed for a majority. Coalesce has no
+// effect without Options.SendLater.
 func (g *Group) Coalesce() { g.coalescer.until.Store(int64(g.host.opt.Clock().Add(coalesceFor))) }
 
 // coalescer decides which of a leader's messages may be delayed.
@@ -26,15 +27,17 @@ type coalescer struct {
 	// fastest lists the voters that get new entries at once. Together with the leader, they form a
 	// majority. It is guarded by Group.turnMu.
 	fastest []paxos.NodeID
-	// reading lists the members that have been given a read index since their last MsgAccept. Their
-	// reads may be waiting to learn that this index is chosen. It is guarded by Group.turnMu.
+	// reading lists the members that have been sent a MsgReadAt since their last MsgAccept. A read
+	// on one of these members may be waiting for the next MsgAccept to announce the newest chosen
+	// instance, so that message must not be delayed. The list is guarded by Group.turnMu.
 	reading []paxos.NodeID
 }
 
 func (c *coalescer) active(now paxos.Time) bool { return int64(now) < c.until.Load() }
 
-// choose selects the voters that have accepted the most entries. If one of them becomes slow or
-// fails, a voter whose messages are delayed overtakes it, and takes its place.
+// choose selects the voters whose messages are not delayed: those that have accepted the most
+// entries. If a selected voter becomes slow or fails, another voter overtakes it despite the
+// delays, and is selected instead.
 func (c *coalescer) choose(members paxos.Members, progress []Progress) {
 	progress = slices.DeleteFunc(progress, func(p Progress) bool {
 		return !slices.ContainsFunc(members.List, func(m paxos.Member) bool { return m.ID == p.ID && m.Votes() })

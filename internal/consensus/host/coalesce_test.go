@@ -97,7 +97,7 @@ func TestCoalescerChoosesVotersForAMajority(t *testing.T) {
 	}
 }
 
-func TestAnnouncementThatAReadWaitsForIsNotDelayed(t *testing.T) {
+func TestCoalescingDoesNotDelayMessagesThatAReadWaitsFor(t *testing.T) {
 	var c coalescer
 	announce := []paxos.Message{{Kind: paxos.MsgAccept}}
 	if c.mayDelay(2, []paxos.Message{{Kind: paxos.MsgReadAt}}) {

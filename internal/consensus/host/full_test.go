@@ -89,8 +89,8 @@ func TestProposalsFailOnlyWhileDiskIsFull(t *testing.T) {
 	}
 }
 
-// slowLog is a log whose Sync method a test can block. Each sync then waits until the test supplies
-// the result.
+// slowLog is a log whose Sync method a test can block. While the field armed is true, each Sync
+// waits until the test sends an error, or nil, on syncResult.
 type slowLog struct {
 	*wal.Log
 	armed      atomic.Bool

@@ -138,10 +138,9 @@ func (g *Group) propose(p proposal, waitForDisk bool) error {
 	return nil
 }
 
-// ProposeMembers proposes to replace one membership with another. The first argument is the
-// expected current membership, and the second is the new membership. The change waits until all
-// earlier proposals are chosen. It is dropped if, at that point, the current membership differs
-// from the expected membership.
+// ProposeMembers proposes ms as the new membership. The change waits until all earlier proposals
+// are chosen. It then works like a compare-and-swap: the change is dropped unless the current
+// membership still equals the parameter was.
 func (g *Group) ProposeMembers(was, ms paxos.Members) error {
 	if err := ms.Check(); err != nil {
 		return fmt.Errorf("propose membership: %w", err)
@@ -170,10 +169,9 @@ func (g *Group) SetCandidacy(able bool, delay time.Duration) {
 }
 
 // SetLease sets the duration of the leases that this member grants from now until the process
-// exits. The duration can differ between members: each grant states its duration, and the leader
-// relies on the duration that a majority grants. A change is therefore complete when SetLease has
-// been called on all members. All members must run a release that includes the duration in its
-// grants (see paxos.Config.Lease).
+// exits. To change the duration for the whole group, call SetLease on every member. The members may
+// use different durations meanwhile, because each tells the leader how long its own grant lasts.
+// All members must run a release that sends this duration (see paxos.Config.Lease).
 func (g *Group) SetLease(d time.Duration) error {
 	if err := g.cfg.CheckLease(d); err != nil {
 		return fmt.Errorf("set lease of group %d: %w", g.id, err)
@@ -286,11 +284,11 @@ const (
 	maxTurnBytes = 4 << 20
 )
 
-// stepProposals passes queued proposals to the Paxos core until the core has no more room. It
-// returns true if proposals remain in the queue and the core has refused none.
+// stepProposals passes one batch of queued proposals to the Paxos core, stopping early if the core
+// cannot take more. It returns true if the core took the whole batch and more proposals are queued.
 //
-// While the disk is full, it passes nothing, because the log would have to buffer the records in
-// memory. The proposals stay in the queue, whose size limit then blocks further proposers.
+// While the disk is full, stepProposals passes nothing, because the log would have to buffer the
+// records in memory. The proposals stay in the queue, and Propose blocks once the queue is full.
 func (g *Group) stepProposals(now paxos.Time) bool {
 	if g.host.DiskFull() || !g.rep.CanPropose() {
 		return false
@@ -309,15 +307,15 @@ func (g *Group) stepProposals(now paxos.Time) bool {
 	return more
 }
 
-// publish makes the replica's new state, such as leadership and the lease, visible to other
-// goroutines. It must run before the messages of the same output are sent. A message may tell other
-// members that this member has given up its lease, and local readers must have stopped relying on
-// the lease by then.
+// publish makes the leadership, the lease and the chosen entries in out visible to other
+// goroutines. It must run before out.Messages are sent. A MsgHandover tells another member that
+// this member has given up its lease, so LeaseValid must already return false by then.
 func (g *Group) publish(out *replica.Output) {
 	g.lease.Store(int64(out.Lease))
 	g.barred.Store(int64(g.rep.Core().BarredUntil())) // fetch the core each time, because Install replaces it
-	// A caller that sees a ready leader relies on Chosen to cover all earlier terms. A new leader is
-	// therefore published as ready only after Chosen has advanced.
+	// Once View.Ready is true, callers assume that Group.Chosen includes all entries of earlier
+	// leaders. For a new leader, therefore, first publish the View with Ready false, then advance
+	// Chosen, and only then set Ready.
 	early := out.Leadership
 	if old := g.view.Load(); !old.Ready || old.Term != early.Term {
 		early.Ready = false
@@ -331,8 +329,9 @@ func (g *Group) publish(out *replica.Output) {
 	g.publishView(out.Leadership, nil, nil)
 }
 
-// publishView makes a new View visible to other goroutines, if anything has changed. A nil argument
-// keeps the current value. publishView fails the proposals that were queued in an earlier term.
+// publishView updates the View that Group.Leader returns, if anything has changed. A nil argument
+// keeps the current value. If the term has changed, publishView fails all queued proposals with
+// replica.ErrTermLost.
 func (g *Group) publishView(l paxos.Leadership, members *paxos.Members, integrity *replica.Integrity) {
 	old := g.view.Load()
 	if old.Leadership == l && members == nil && integrity == nil {

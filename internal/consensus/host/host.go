@@ -169,8 +169,8 @@ func (h *Host) HandleMessages(_ paxos.NodeID, id paxos.Group, msgs []paxos.Messa
 // from that connection is delivered.
 func (h *Host) Reconnected(id paxos.NodeID) { h.notify(func(in *inbox) { in.reconnect(id) }) }
 
-// Refused tells all groups that the given node refuses connections, because that node's history
-// conflicts with this node's history.
+// Refused tells all groups that the given node refuses connections from this node, because the two
+// nodes have different chosen values in their logs.
 func (h *Host) Refused(id paxos.NodeID) { h.notify(func(in *inbox) { in.refuse(id) }) }
 
 // notify applies the given function to the inbox of every group, and wakes each group.
@@ -209,9 +209,10 @@ func (h *Host) syncer() {
 			return
 		case <-h.kick:
 		}
-		// Yield, so that the network goroutines send their messages before the sync starts, and the
-		// disks of all members work in parallel. Without the yield, this goroutine would run first,
-		// because the Go scheduler prefers the most recently woken goroutine.
+		// Yield, so that the network goroutines send new entries to the other members before the
+		// local sync starts. All members then write to their disks in parallel. Without the yield,
+		// the syncer would run first, because the Go scheduler prefers the most recently woken
+		// goroutine.
 		runtime.Gosched()
 		if !h.sync() {
 			return
@@ -220,10 +221,10 @@ func (h *Host) syncer() {
 	}
 }
 
-// synced resumes the groups that were waiting for the log sync that has just completed. If only one
-// group was waiting and no further sync is requested, the calling goroutine runs that group's event
-// loop itself. Otherwise it wakes the groups' own goroutines, so that it can start the next sync
-// without delay.
+// synced resumes the groups that were waiting for the log sync that has just completed. It runs in
+// the syncer goroutine. If only one group was waiting and no further sync is requested, the syncer
+// runs that group's event loop itself. Otherwise the syncer wakes the groups' own goroutines, and
+// is then free to start the next sync.
 func (h *Host) synced() {
 	var one *Group
 	alone := len(h.kick) == 0

@@ -30,9 +30,10 @@ func (m *memory) share(had, has int64) int64 {
 	return min(has, m.limit/max(m.groups.Load(), 1))
 }
 
-// updateCache maintains the in-memory copies of recent log entries. All groups of a host share one
-// memory budget, so it first evicts entries that exceed this group's share. It then adds the newly
-// chosen entries to g.recent. Only the event loop may call it.
+// updateCache updates the group's cache of chosen log entries. All groups of a host share one
+// memory budget. If the budget is exceeded, updateCache first shrinks this group's cache to an
+// equal share. It then makes the newly chosen entries available to Group.Read. Only the event loop
+// may call it.
 func (g *Group) updateCache(chosen []paxos.Entry) {
 	core, m := g.rep.Core(), &g.host.memory
 	has := core.Kept()

@@ -10,10 +10,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// reads tracks the callers that are waiting for a read index; see Group.ReadIndex. Only one request
-// is outstanding at a time. That request serves all callers that arrived before it was sent. Later
-// callers wait for the next request, because a read index does not cover writes made after its
-// request was sent.
+// reads batches concurrent calls of Group.ReadIndex. Only one request to the leader is outstanding
+// at a time, and its result goes to all callers that arrived before it was sent. Later callers wait
+// for the next request, because the earlier result could miss a write that completed just before
+// they arrived.
 type reads struct {
 	mu      sync.Mutex
 	token   uint64                // identifies the outstanding request
@@ -22,16 +22,19 @@ type reads struct {
 	waiting []chan paxos.Instance // callers that wait for the next request
 }
 
-// randomToken returns the token for the first read index request of this process. It is random, so
-// that a response meant for an earlier process with the same node ID cannot match a request of this
-// process.
+// randomToken returns the initial value of the token that matches read index responses to requests.
+// The value is random, so that a late response to a request from before a restart cannot match a
+// new request.
 func randomToken() uint64 { return rand.Uint64() >> 1 }
 
-// ReadIndex returns a log position at or after every value that was acknowledged to any proposer or
-// reader of the group before the call. Any member may call it, including learners. A leader with a
-// valid lease responds locally; other members query the leader. Before reading, the caller must
-// wait until the returned instance is chosen locally (WaitChosen) and applied. While there is no
-// leader with a lease, ReadIndex blocks until ctx is done.
+// ReadIndex returns the instance up to which this member must apply the log before a linearizable
+// read. The result covers every value that any member acknowledged to a proposer or reader before
+// the call. The caller must then wait until the instance is chosen locally (WaitChosen) and
+// applied.
+//
+// Any member may call ReadIndex, including learners. A leader with a valid lease responds locally;
+// other members query the leader. While there is no leader with a lease, ReadIndex blocks until ctx
+// is done.
 func (g *Group) ReadIndex(ctx context.Context) (paxos.Instance, error) {
 	got := make(chan paxos.Instance, 1)
 	g.reads.add(got)
@@ -61,9 +64,9 @@ func (r *reads) remove(got chan paxos.Instance) {
 	r.waiting = slices.DeleteFunc(r.waiting, is)
 }
 
-// due returns the token of the read index request to send now, if any. The request is either new,
-// or a repetition of the outstanding request. An outstanding request is repeated if it has been
-// unanswered for the resend interval.
+// due reports whether a read index request must be sent now, and returns its token. A new request
+// is due if callers are waiting and no request is outstanding. An outstanding request is due again
+// if it has been unanswered for the duration resend.
 func (r *reads) due(now, resend paxos.Time) (token uint64, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -80,9 +83,9 @@ func (r *reads) due(now, resend paxos.Time) (token uint64, ok bool) {
 	return r.token, true
 }
 
-// answer looks in answers for the result of the outstanding read index request, and passes it to
-// the callers that the request serves. It returns true if it has found the result and other callers
-// are waiting for a new request.
+// answer passes the leader's response to the ReadIndex callers that wait for it. It ignores
+// responses whose token does not match the outstanding request. It returns true if that request is
+// now answered and later callers need a new request.
 func (r *reads) answer(answers []paxos.ReadIndex) (more bool) {
 	if len(answers) == 0 {
 		return false

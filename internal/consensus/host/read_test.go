@@ -19,8 +19,8 @@ func inMemory(int) (vfs.FS, string) { return vfs.NewMem(), "/log" }
 
 func startInMemory(t *testing.T) (*network, []*node) { return startThree(t, inMemory) }
 
-// TestReadIndexCoversAcknowledgedValues alternates proposals with reads on all members. Each index
-// must cover every value acknowledged before the request.
+// TestReadIndexCoversAcknowledgedValues alternates proposals with calls of ReadIndex on all
+// members. Each call must return at least the instance of the last acknowledged proposal.
 func TestReadIndexCoversAcknowledgedValues(t *testing.T) {
 	t.Parallel()
 	_, nodes := startInMemory(t)

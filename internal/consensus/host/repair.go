@@ -20,8 +20,9 @@ const repairTimeout = 10 * time.Second
 // log was opened with wal.Options.Salvage.
 type damages interface{ Damages() []wal.Damage }
 
-// assess returns a group's damaged entries that other members can repair. It returns an error if
-// the log has any other damage.
+// assess checks the damage that wal.Open found. It returns the instances of the group's damaged
+// entries that can be fetched again from other members. It returns an error if the group may have
+// lost anything else, such as a promise or a vote.
 func (h *Host) assess(id paxos.Group) ([]paxos.Instance, error) {
 	log, ok := h.opt.Log.(damages)
 	if !ok {
@@ -55,8 +56,8 @@ func (g *Group) readLog(i paxos.Instance) (paxos.Entry, error) {
 	}
 }
 
-// Scrub reads at most scrubBytes per scrubPause, and counts each entry as at least scrubEntry
-// bytes.
+// These constants limit the read rate of Scrub: it sleeps for scrubPause after every scrubBytes
+// bytes. A small entry counts as scrubEntry bytes.
 const (
 	scrubBytes, scrubEntry = 2 << 20, 1 << 10
 	scrubPause             = 100 * time.Millisecond
