@@ -11,10 +11,10 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// Paxos assumes that a disk never reverts to an earlier state. The guard detects a disk that has
-// reverted, for example after a virtual machine was restored from a snapshot. It also detects logs
-// that have diverged. See docs/internals/consensus.md for the correctness argument. Members
-// periodically exchange reports, which carry the data for both checks.
+// Paxos assumes that a disk never reverts to an earlier state. The guard is the component that
+// detects a reverted disk, for example after a virtual machine was restored from a snapshot. It
+// also detects members whose logs have diverged. For both checks, members periodically send each
+// other a report (paxos.MsgHistory). See docs/internals/consensus.md for the correctness argument.
 //
 //   - Each member remembers a mark for every other member: the latest state known to have been on
 //     that member's disk. A member whose own state is behind the mark that a peer holds for it has
@@ -29,17 +29,18 @@ const (
 	// reportEvery is the interval at which the guard sends reports to peers and saves its changed
 	// state.
 	reportEvery = 500 * time.Millisecond
-	// askEvery is the minimum interval at which a member repeats its report (a summary of its state
-	// and history) to a peer that has not answered yet. That peer's other messages are ignored
-	// until it answers.
+	// askEvery is the minimum interval at which a member resends its report (paxos.MsgHistory) to a
+	// peer that has not answered yet. Until the peer answers, the member ignores all other messages
+	// from the peer.
 	askEvery = 20 * time.Millisecond
-	// maxStarts limits how many start IDs a member remembers. Each start of the member's process
-	// gets a random ID, which peers remember. If a peer knows a different ID for the same start
-	// number, the member's disk has reverted. Only the latest maxStarts starts can be checked this
-	// way.
+	// maxStarts limits how many start IDs a member remembers. A member numbers the starts of its
+	// process, and gives each start a random ID, which it reports to its peers. For example, if a
+	// peer knows a different ID for start 7 than the member does, the member has run start 7 twice,
+	// so its disk has reverted. Only the latest maxStarts starts can be checked this way.
 	maxStarts = 64
-	// maxReplay limits the entries that are read at startup to bring the history checksum up to
-	// date. If the checksum is further behind, the history is reset.
+	// maxReplay limits how many log entries are read at startup to update the running checksum of
+	// the chosen entries. If the saved checksum lags by more entries, it is discarded, and a new
+	// checksum starts at the newest chosen entry.
 	maxReplay = 1 << 16
 )
 
@@ -58,8 +59,9 @@ type Conflict struct {
 	Instance paxos.Instance
 }
 
-// mark summarizes the durable state of a member, so that a loss of that state can be detected. Its
-// values never go back unless the member's disk has lost data.
+// mark summarizes how far a member's durable state has advanced: its latest process start, its
+// promised ballot and the end of its log. Peers remember the mark in order to detect data loss,
+// because its values go back only if the member's disk has lost data.
 type mark struct {
 	recovered paxos.Instance // instance at which the member last resumed voting after a loss of state; all earlier marks are obsolete
 	start     uint64         // sequence number of the member's latest start; 0 if unknown
@@ -112,7 +114,7 @@ type guard struct {
 	peers []*peer
 
 	started bool // true once the ID of the current process start has been added to startIDs
-	// token identifies the current period in which this member abstains from voting after a loss of
+	// token is the random ID of this member's request to resume voting after a loss of durable
 	// state; see proposeRecovery. It is kept only in memory, because restoring a disk snapshot
 	// could bring back an old token.
 	token uint64
@@ -166,8 +168,9 @@ func (g *guard) attach(r *Replica, now paxos.Time) {
 	}
 }
 
-// Reconnected tells the replica about a new connection from a peer. The peer must then be verified
-// again, because either machine may have been restored from a memory and disk snapshot since the
+// Reconnected tells the replica about a new connection from a peer. The replica then ignores the
+// peer's Paxos messages until the two have checked each other for lost state again. This is
+// necessary because either machine may have been restored from a virtual machine snapshot since the
 // previous connection.
 func (r *Replica) Reconnected(id paxos.NodeID) {
 	if g := r.guard; g != nil {
@@ -176,8 +179,8 @@ func (r *Replica) Reconnected(id paxos.NodeID) {
 	}
 }
 
-// Refused tells the replica that a peer refuses connections. The peer has found that its history
-// conflicts with this member's history.
+// Refused tells the replica that a peer refuses connections, because the peer has found that the
+// two members have different chosen values in their logs.
 func (r *Replica) Refused(id paxos.NodeID) {
 	if g := r.guard; g != nil && g.peer(id).conflict == 0 {
 		g.setConflict(g.peer(id), r.core.Chosen())
@@ -232,9 +235,9 @@ func (g *guard) admit(now paxos.Time, m *paxos.Message) bool {
 		}
 		return false
 	}
-	// Remember the vote or promise that the peer has made durable, in order to detect later that
-	// its disk has reverted. Skip a peer that does not run this detection itself (Guarded is
-	// false), because it could never recover from a detected loss.
+	// Remember the vote or promise that the peer has made durable, in order to notice if the peer
+	// later loses it. Skip a peer that runs no guard (m.Guarded is false): that peer could never
+	// ask to resume voting after a detected loss.
 	if m.Guarded && m.Reject == paxos.RejectNone && (m.Kind == paxos.MsgAccepted || m.Kind == paxos.MsgPromise) {
 		was := p.mark
 		p.mark.raise(m.Ballot, m.Through)
@@ -283,9 +286,9 @@ func (g *guard) setConflict(p *peer, at paxos.Instance) {
 	}
 }
 
-// add includes the next chosen entry in this member's running checksum (its history). It then
-// compares that checksum with any that a peer has reported for the same position. A peer's checksum
-// is kept until this point because, under load, the peer is often ahead when its report arrives.
+// add includes the next chosen entry in this member's running checksum. If a peer has already
+// reported its checksum for the same instance, add compares the two. Under load, a peer's report
+// often covers entries that this member does not have yet, so the comparison is deferred until now.
 func (g *guard) add(e *paxos.Entry) {
 	g.history.add(e)
 	for _, p := range g.peers {
@@ -298,10 +301,11 @@ func (g *guard) add(e *paxos.Entry) {
 	}
 }
 
-// compare looks for a difference between this member's chosen entries and those of a peer, whose
-// running checksum is h. It returns an instance at or before which they differ, or 0 if it finds no
-// difference. If this member already has the peer's last entry and can still read it, compare also
-// checks that entry directly.
+// compare looks for a difference between the chosen entries of this member and of a peer, given the
+// peer's running checksum h. It returns an instance at or before which the entries differ, or 0 if
+// it finds no difference. Besides the running checksums, it compares the checksum of the peer's
+// last entry with that of the local entry at the same instance, if the local entry is chosen and
+// readable.
 func (g *guard) compare(h *history) paxos.Instance {
 	if i := g.history.conflict(h); i != 0 || h.tail == 0 || h.through > g.r.core.Chosen() {
 		return i
@@ -329,8 +333,9 @@ func (g *guard) current() mark {
 	return m
 }
 
-// covers reports whether this member's state is at least as advanced as m, an earlier summary of
-// its durable state. If it is not, the member's disk has lost data.
+// covers checks this member's disk for data loss. The argument m is what a peer remembers about
+// this member's durable state. covers returns false if the member is now behind m, for example
+// because its promised ballot is lower or its log is shorter.
 func (g *guard) covers(m mark) bool {
 	own := g.current()
 	switch {
@@ -370,10 +375,10 @@ func (g *guard) send(now paxos.Time, p *peer) {
 	if g.lostBy != 0 {
 		rep.token = g.token
 	}
-	// Send this member's own mark (the summary of its durable state) only after the peer has
-	// answered on this connection. The answer contains the mark that the peer holds for this
-	// member, which may prove a loss of state. Sending a new mark earlier could overwrite that
-	// proof.
+	// Report this member's current durable state only after the peer has answered on this
+	// connection. The answer says what the peer remembers about this member's earlier state, which
+	// may prove a data loss. If the current state were reported first, the peer could overwrite
+	// that proof.
 	if p.verified {
 		rep.sender = g.durable
 	}

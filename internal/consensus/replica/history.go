@@ -16,8 +16,8 @@ const maxCheckpoints = 64
 // The checksum is a sum of per-entry checksums. Members start summing at different instances, so
 // their totals differ even if their logs agree. Two members therefore compare how much their sums
 // grew between the same two instances. For this purpose, the history saves the intermediate sum (a
-// checkpoint) at each no-op and at the entry after it. Those are the points where logs can diverge,
-// because every term begins with a no-op.
+// checkpoint) at each no-op and at the entry after it. Logs can diverge only when the leader
+// changes, and every new leader begins with a no-op.
 type history struct {
 	from        paxos.Instance // the history has all checkpoints from this instance on
 	through     paxos.Instance // the last instance included in the checksum
@@ -93,12 +93,12 @@ func (h *history) conflict(o *history) paxos.Instance {
 	return 0
 }
 
-// extendBack replaces h with a peer's history o, if o ends with the same entry and begins earlier.
-// The caller must have checked that the two do not conflict.
+// extendBack lets a member that started from a snapshot take part in log comparisons. Two running
+// checksums can be compared only from a common checkpoint (a saved intermediate sum), and a member
+// has no checkpoints from before its snapshot.
 //
-// A history is a running checksum of the chosen entries. Two histories can be compared only from a
-// checkpoint, a saved intermediate sum. A member that started from a snapshot has no checkpoint
-// yet, so it adopts the checkpoints of a peer.
+// extendBack therefore replaces h with a peer's history o, if o begins earlier and ends with the
+// same entry. The caller must have checked that h and o do not conflict.
 func (h *history) extendBack(o *history) {
 	if o.from < h.from && o.through == h.through && o.tail == h.tail && h.tail != 0 {
 		*h = *o

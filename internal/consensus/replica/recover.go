@@ -177,18 +177,21 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 	}
 }
 
-// snapshotPending reports whether the log already contains the record of this snapshot. That
-// happens if an earlier Install wrote the record, but could not sync it because the disk was full.
+// snapshotPending reports whether the log already has a stateSnapshot record for the given
+// instance. This happens if an earlier Install appended the record, but could not sync it because
+// the disk was full.
 func snapshotPending(log Reader, group wal.Group, through paxos.Instance) bool {
 	b, ok := log.State(group, stateSnapshot)
 	return ok && paxos.Instance(binary.LittleEndian.Uint64(b)) == through
 }
 
-// Install installs a snapshot on a running member; see the function Install. It shuts down this
-// replica, and returns a new replica and the results of all pending proposals. If the member is the
-// leader or already has everything that the snapshot covers, Install returns ErrOldSnapshot and the
-// member keeps running. After wal.ErrNoSpace, the call may be repeated. After any other error, the
-// log must be reopened.
+// Install records that the application has restored a snapshot, while the member is running. It
+// shuts down this replica, and returns a new replica that continues after the snapshot, and the
+// results of all pending proposals.
+//
+// If the member is the leader or already has everything that the snapshot covers, Install returns
+// ErrOldSnapshot and the member keeps running. After wal.ErrNoSpace, the call may be repeated.
+// After any other error, the log must be reopened.
 func (r *Replica) Install(log SyncedLog, cfg paxos.Config, through paxos.Instance, ms paxos.Members, now paxos.Time) (*Replica, []Answer, error) {
 	if chosen := r.core.Chosen(); chosen >= through || r.core.Leadership().Leader == r.self {
 		return nil, nil, fmt.Errorf("install snapshot through %d, chosen is %d: %w", through, chosen, ErrOldSnapshot)

@@ -45,8 +45,8 @@ func ForceMembership(log SyncedLog, group wal.Group, ms paxos.Members) error {
 		Group: group, Kind: wal.KindState, Key: stateMembers,
 		Head: binary.LittleEndian.AppendUint64(nil, uint64(st.Chosen)), Payload: data,
 	})
-	// Discard what the guard (the detector of lost state and diverged logs) has recorded. Its
-	// records apply only to the old membership.
+	// Reset the saved state of the guard, which detects lost state and diverged logs. What the
+	// guard knows about other members applies only to the old membership.
 	recs = append(recs, new(guardRecord).record(group))
 	if _, err := log.Append(recs...); err != nil {
 		return fmt.Errorf("recreate group %d: %w", group, err)

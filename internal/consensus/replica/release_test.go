@@ -15,9 +15,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// firstRelease returns a log that the first release wrote before its process was killed. The
-// process was the leader of a single-member group. The log has 24 values of increasing size, and
-// the last value contains zeros. Instances below 4 are trimmed.
+// firstRelease returns a file system with a log in the format of this project's first release. The
+// log comes from the leader of a single-member group whose process was killed. It has 24 values of
+// increasing size, and the last value contains zeros. Instances below 4 are trimmed.
 func firstRelease(t *testing.T) *vfs.Mem {
 	t.Helper()
 	mem := vfs.NewMem()
@@ -105,9 +105,10 @@ func TestLogFromFirstReleaseIsReadable(t *testing.T) {
 	}
 }
 
-// TestTornWriteIsDetectedInFirstReleaseFormat zeroes one sector of a write batch in a log from the
-// first release. That release did not record the number of blank sectors in a batch. The batch must
-// still be treated as a torn write.
+// TestTornWriteIsDetectedInFirstReleaseFormat simulates a torn write by zeroing one sector of the
+// last write batch. Recovery normally detects this by comparing the number of all-zero sectors with
+// a count in the batch header. The first release wrote no such count, but recovery must still
+// truncate the batch.
 func TestTornWriteIsDetectedInFirstReleaseFormat(t *testing.T) {
 	mem := firstRelease(t)
 	const last = "/log/000000000003.wal"

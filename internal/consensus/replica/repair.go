@@ -68,9 +68,9 @@ func (r *Replica) Repair(now paxos.Time, i paxos.Instance) {
 	}
 }
 
-// requestRepair asks all members for a damaged entry and the entries after it. Successive calls
-// cycle through the damaged entries, oldest first. An entry that no member can supply therefore
-// does not block the repair of other entries.
+// requestRepair sends all other members a MsgAsk for one damaged entry and the entries after it.
+// Each call picks the next damaged entry, oldest first, and wraps around after the newest. An entry
+// that no member can supply therefore does not block the repair of other entries.
 func (r *Replica) requestRepair(now paxos.Time) {
 	r.damagedAsked = now
 	kept := paxos.Instance(r.log.Trimmed(r.group))
@@ -101,9 +101,9 @@ func (r *Replica) requestRepair(now paxos.Time) {
 	}
 }
 
-// stepRepair handles the repair-related part of an event, before the Paxos core processes the
-// event. A tick may repeat the repair request, and a message may carry intact copies of damaged
-// entries.
+// stepRepair advances the repair of damaged log entries, before the Paxos core processes ev. On a
+// tick, it asks the other members again if repairEvery has passed. On a MsgLearn, it replaces
+// damaged entries with the intact entries in the message.
 func (r *Replica) stepRepair(now paxos.Time, ev *paxos.Event) {
 	switch {
 	case ev.Kind == paxos.EventTick:

@@ -227,10 +227,10 @@ func (r *Replica) Flush(now paxos.Time) (Output, error) {
 const lazySync = time.Second
 
 // lazyDue reports whether a sync is due because records have been unsynced for longer than
-// lazySync. Under load, the sync for the next vote makes those records durable anyway. When the
-// load ends, however, the record of the newest chosen instance remains unsynced. That record is
-// worth a sync: if an entry is damaged later, it can be repaired from another member only if the
-// log proves that the entry was chosen.
+// lazySync. This matters for the record of the newest chosen instance, which no message waits for.
+// Under load, the sync for the next vote makes that record durable, but an idle member needs an
+// extra sync. The record is worth it: a damaged entry can be fetched again from another member only
+// if the local log proves that the entry was chosen.
 func (r *Replica) lazyDue(now paxos.Time) bool {
 	switch {
 	case r.appended <= r.durable:

@@ -135,9 +135,9 @@ func TestRecoveryTreatsTrimmedEntriesAsChosen(t *testing.T) {
 	}
 }
 
-// TestRecoveryTreatsStoredMembershipAsChosen recovers from a log whose record of the newest
-// chosen instance is out of date: the stored membership comes from a later instance. Recovery must
-// count that later instance as chosen.
+// TestRecoveryTreatsStoredMembershipAsChosen recovers from a log that stores a membership chosen at
+// instance 1, but has no up-to-date record of the newest chosen instance. Recovery must conclude
+// from the membership that instance 1 is chosen.
 func TestRecoveryTreatsStoredMembershipAsChosen(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
