@@ -51,8 +51,9 @@ type idleConn struct {
 	writeSet time.Time // when the write deadline was last set; owned by the holder of the outbox's write lock
 }
 
-// beginWrite sets the write deadline. Like the read deadline, the write deadline can expire early
-// by up to an eighth of the idle timeout.
+// beginWrite moves the write deadline to one idle timeout from now. Setting a deadline is costly,
+// so beginWrite skips it if the last update was within an eighth of the timeout. The deadline can
+// therefore expire that much early.
 func (c *idleConn) beginWrite() error {
 	now := time.Now()
 	if now.Sub(c.writeSet) <= c.idle/8 {
@@ -81,9 +82,9 @@ func (c *idleConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// handshake runs the TLS handshake. On the client side, the last argument is the expected node; on
-// the server side it is 0. The handshake deadline also covers the hello frames that follow, until
-// endHandshake clears the deadline.
+// handshake runs the TLS handshake. The parameter dial is the ID of the node that this node has
+// dialed, or 0 for an accepted connection. The handshake deadline also covers the hello frames that
+// follow, until endHandshake clears the deadline.
 func (t *Transport) handshake(ctx context.Context, raw net.Conn, dial paxos.NodeID) (*conn, error) {
 	if err := raw.SetDeadline(time.Now().Add(t.opt.HandshakeTimeout)); err != nil {
 		return nil, fmt.Errorf("set handshake deadline: %w", err)
@@ -113,10 +114,10 @@ func (t *Transport) handshake(ctx context.Context, raw net.Conn, dial paxos.Node
 	return c, nil
 }
 
-// explainHandshake converts a TLS handshake error into one that states the cause; see explain. On
-// the accepting side, two causes produce the same TLS alert: the dialer has a different cluster
-// secret, or it expected a different node at this address. The parameter asked, the TLS server name
-// that the dialer requested, tells them apart.
+// explainHandshake converts a TLS handshake error into one that states the cause. On the accepting
+// side, two causes produce the same TLS alert: the dialer has a different cluster secret, or it
+// expected a different node at this address. To tell them apart, explainHandshake compares this
+// node's TLS server name with the name that the dialer requested (the parameter asked).
 func (t *Transport) explainHandshake(err error, asked string, dial paxos.NodeID) error {
 	err = explain(err)
 	if dial == 0 && errors.Is(err, ErrWrongSecret) && asked != "" && asked != t.opt.Credentials.ClientConfig(t.opt.Node).ServerName {

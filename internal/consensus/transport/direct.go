@@ -29,8 +29,9 @@ func newDirect(c net.Conn) *direct {
 	return d
 }
 
-// try makes one write system call, and always returns true so that the system call is not retried.
-// It ignores errors, because the writer goroutine will get the same errors and report them.
+// try is the callback for syscall.RawConn.Write. It makes one write system call, and always returns
+// true so that RawConn.Write does not wait and retry. It ignores errors, because the writer
+// goroutine will get the same errors and report them.
 func (d *direct) try(fd uintptr) bool {
 	if len(d.pieces) == 1 {
 		d.n, _ = socket.Write(fd, d.pieces[0])

@@ -37,10 +37,10 @@ const (
 
 // Limits of payloads in bytes. A frame above its limit ends the connection.
 const (
-	// MaxMessage is the size of the largest encoded consensus message. The largest message is a
-	// promise, which must report all in-flight entries. Those entries total at most
-	// paxos.Config.MaxInflight plus one value, because the limit is checked before a value is
-	// added. MaxInflight and a value are each at most 64 MiB.
+	// MaxMessage is the size of the largest encoded consensus message. That is a paxos.MsgPromise,
+	// which lists all entries that are accepted but not known to be chosen. Those entries total at
+	// most paxos.Config.MaxInflight plus one value, because the leader checks the limit before it
+	// adds a value. MaxInflight and a value are each at most 64 MiB.
 	MaxMessage = 2*paxos.MaxEntryData + 4<<20
 	// MaxApp is the size of the largest announcement; see Transport.SendApp.
 	MaxApp = 1 << 20
@@ -119,8 +119,7 @@ func parseToken(b []byte) (uint64, error) {
 	return binary.LittleEndian.Uint64(b), nil
 }
 
-// request is a decoded call. Like a decoded response (the type result), it shares memory with the
-// frame from which it was decoded.
+// request is a decoded remote call. Its payload points into the frame from which it was decoded.
 type request struct {
 	id      uint64
 	method  string

@@ -25,8 +25,8 @@ const (
 	responseLimit = 16 << 20
 )
 
-// emptyMessage is the encoded size of a message without entries. Messages of this size can be
-// decoded without copying the frame.
+// emptyMessage is the encoded size of a message without entries. Only entries point into the read
+// buffer after decoding, so a message of this size need not be copied out of the buffer first.
 var emptyMessage = (&paxos.Message{}).EncodedSize()
 
 // CallHandler handles a remote call. The handler may retain the payload, but gives up ownership of

@@ -12,15 +12,15 @@ const (
 	// urgentLimit limits the bytes queued in the outbox's urgent (high-priority) lane. Further
 	// frames are dropped.
 	urgentLimit = 4 << 20
-	// smallReserve is extra room, in bytes, in the queue for ordered messages. It lets messages
-	// without log entries be queued even when messages with entries have filled the queue.
+	// smallReserve is extra room, in bytes, in the queue for ordered messages. It lets heartbeats
+	// and other messages without log entries be queued even when log entries have filled the queue.
 	smallReserve = 1 << 20
 	// chunkSize is roughly how many bytes of ordered messages, such as log entries, are written at
 	// a time. Urgent messages, such as votes, are written between two chunks. A larger message
 	// forms its own chunk.
 	chunkSize = 256 << 10
-	// refData is the minimum average entry size, in bytes, of a large message. The entry data of a
-	// large message is not copied into the queue, but is written from the sender's own buffers.
+	// refData is the average entry size, in bytes, from which a message's entry data is no longer
+	// copied into the queue. The data is written straight from the sender's own buffers instead.
 	refData = 8 << 10
 	// keepChunks is how many chunk buffers a busy outbox retains for reuse. keepBuffer is the size
 	// of the largest buffer that an idle outbox retains.
@@ -39,8 +39,9 @@ const (
 // the queue only refers to it. It is written directly from the caller's memory, or copied one chunk
 // at a time if TLS is used.
 //
-// The field named writing acts as the write lock. It is held by the writer goroutine, or by a
-// sender that writes directly.
+// The field named writing acts as a lock on writing to the connection. Normally the connection's
+// writer goroutine holds it. On an idle connection, a caller of Send may take it and write the
+// message itself.
 type outbox struct {
 	limit      int
 	contiguous bool          // the writer needs one contiguous buffer at a time, because it encrypts
@@ -65,8 +66,8 @@ type outbox struct {
 	free  [][]byte // empty chunk buffers, kept for reuse
 }
 
-// chunk is a part of the outbox's ordered lane. It holds either several whole frames, or the pieces
-// of one large frame.
+// chunk is an element of the outbox's queue for ordered messages. It holds either several whole
+// frames, or the buffers that make up one large frame.
 type chunk struct {
 	frames []byte
 	large  [][]byte
@@ -77,10 +78,10 @@ func newOutbox(limit int, contiguous bool) *outbox {
 	return &outbox{limit: limit, contiguous: contiguous, wake: notify.NewWakeup()}
 }
 
-// urgentMessage reports whether a message is allowed to overtake other messages. A MsgAccept must
-// stay in order even if it has no entries: it names the next instance, so an early arrival would
-// look like a gap to the receiver. A MsgHandover stays in order because it should be the leader's
-// last message.
+// urgentMessage reports whether a message may overtake queued messages. A MsgAccept must stay in
+// order even if it is a heartbeat without entries. Its field First names the next instance, so if
+// it overtook entries, the receiver would think that they were lost. A MsgHandover stays in order
+// because it should be the leader's last message.
 func urgentMessage(m *paxos.Message) bool {
 	return m.Kind == paxos.MsgHistory || len(m.Entries) == 0 && m.Kind != paxos.MsgAccept && m.Kind != paxos.MsgHandover
 }
@@ -89,9 +90,9 @@ func urgentMessage(m *paxos.Message) bool {
 // accepted. The caller must then trigger the write, with tryLockDirect or signal. The messages of
 // one caller keep their order.
 //
-// When the ordered lane is over its limit, messages with entries are dropped; the sender
-// retransmits them if necessary. A promise is still accepted, because an election waits for it. A
-// single message larger than the limit is also accepted if the lane is empty.
+// When the queue for ordered messages is full, messages with entries are dropped; Paxos resends
+// them if necessary. A MsgPromise is still queued, because an election waits for it. A single
+// message larger than the limit is also queued if the queue is empty.
 func (o *outbox) putMessages(group paxos.Group, msgs []paxos.Message) (taken, bytes int) {
 	o.mu.Lock()
 	for i := range msgs {
@@ -293,9 +294,9 @@ func (o *outbox) takePieces() [][]byte {
 	return o.burst
 }
 
-// takeChunk removes and returns the next frames to write: the whole urgent lane if it has any
-// frames, and otherwise the next chunk of the ordered lane. If that chunk is one large frame,
-// takeChunk stores it in o.large, to be written in pieces, and returns nil.
+// takeChunk removes and returns the next frames to write: all urgent frames if there are any, and
+// otherwise the oldest chunk of ordered frames. If that chunk is one large frame, takeChunk stores
+// it in o.large, to be written in pieces, and returns nil.
 func (o *outbox) takeChunk() []byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()

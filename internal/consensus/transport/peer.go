@@ -64,10 +64,11 @@ func (p *peer) run() {
 	}
 }
 
-// fallbackAddr returns an alternative address for a peer that is configured by host name. The
-// address combines the peer's observed IP address with the configured port. The result is "" if no
-// IP address is known. The fallback is needed because DNS caches keep the old address for a while
-// after a machine has moved. It is safe because TLS verifies the node's identity.
+// fallbackAddr returns an address to try when a peer cannot be reached by its host name. After a
+// machine has moved, DNS caches keep its old IP address for a while. The result combines the
+// configured port with the source IP address of the peer's own connection, or else with the IP
+// address from Options.Locate. It is "" if no IP address is known. The fallback is safe because TLS
+// verifies the node's identity.
 func (p *peer) fallbackAddr() string {
 	host, port, err := net.SplitHostPort(p.addr)
 	if err != nil || net.ParseIP(host) != nil {
@@ -141,9 +142,9 @@ func (p *peer) connect(addr string) (time.Duration, error) {
 	}
 	ip := hostOf(raw.RemoteAddr())
 	p.mu.Lock()
-	// The peer counts as indirect if it was reached at a fallback address; see PeerStatus.Indirect.
-	// Keep that flag while the IP address is unchanged, so that callers can continue to use this IP
-	// address in place of the host name.
+	// Set PeerStatus.Indirect if the peer was reached by IP address because its host name failed.
+	// Keep the flag set while the IP address is unchanged, so that callers of Status can continue
+	// to use this IP address in place of the host name.
 	p.ip, p.indirect = ip, addr != p.addr || p.indirect && ip == p.ip
 	p.mu.Unlock()
 	start := time.Now()

@@ -8,10 +8,10 @@ import (
 // maxPending limits the accepted connections that have not completed the handshake.
 const maxPending = 64
 
-// pendingConns tracks the connections that have not completed the handshake. A new connection is
-// always accepted. At the limit, the host with the most connections loses its oldest connection. A
-// client that holds many connections open therefore cannot lock out members, whose handshakes are
-// brief.
+// pendingConns limits the number of connections that have not completed the handshake. A new
+// connection is always accepted. At the limit, the oldest connection from the remote host with the
+// most pending connections is closed. A client that holds many connections open therefore cannot
+// lock out members, whose handshakes are brief.
 type pendingConns struct {
 	mu    sync.Mutex
 	conns []*pendingConn // oldest first

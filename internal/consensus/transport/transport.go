@@ -22,9 +22,10 @@ type Peer struct {
 	Addr string // host:port
 }
 
-// Handler receives what other nodes send. For each sender, the methods are called sequentially and
-// in order; for different senders, they are called concurrently. While a method blocks, nothing is
-// read from its sender, which closes the connection after the idle timeout.
+// Handler receives what other nodes send. For each sending node, the methods are called
+// sequentially and in order; for different nodes, they are called concurrently. While a method
+// blocks, nothing more is read from that node. If the method blocks for longer than the idle
+// timeout, the sending node closes the connection.
 type Handler interface {
 	// HandleMessages receives messages of one group that arrived together. The handler may retain
 	// the data that the messages refer to, but must not retain the msgs slice itself.
