@@ -14,8 +14,8 @@ import (
 // change is rejected if it would leave the group without a working majority.
 
 // maxBehind is the largest lag, in instances, at which a member still counts as caught up. A member
-// can close a gap of this size almost immediately. The majority check before a membership change
-// uses this limit.
+// can close a gap of this size almost immediately. A membership change requires a majority of the
+// new voters to be caught up.
 const maxBehind = 10_000
 
 // AddMember adds a member to a group, or changes the role and address of an existing member, and
@@ -275,9 +275,9 @@ const (
 // to the leader.
 type liveCount struct{ ready, unknown int }
 
-// awaitLiveQuorum counts the live members and returns the final count. If a quorum can be reached
-// only with members whose progress is still unknown, it repeats the count for up to
-// progressTimeout.
+// awaitLiveQuorum calls count to find out whether a quorum of members is up and caught up, and
+// returns the last result. While the outcome depends on members that have not yet reported their
+// progress, it calls count again, for up to progressTimeout.
 func awaitLiveQuorum(ctx context.Context, quorum int, count func() (liveCount, error)) (liveCount, error) {
 	for until := time.Now().Add(progressTimeout); ; {
 		c, err := count()

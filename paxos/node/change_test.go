@@ -21,9 +21,9 @@ func (c *cluster) onLeader(change func(*Node) error) (err error) {
 	return err
 }
 
-// must is like onLeader, for a change that must succeed. It also retries on ErrNoMajority, because
-// a new leader does not yet know every member's progress, and live members may respond late on a
-// busy machine.
+// must runs a membership change on the current leader until the change succeeds. It retries after a
+// leader change, and also on ErrNoMajority: a new leader does not yet know every member's progress,
+// and live members may respond late on a busy machine. Any other error fails the test.
 func (c *cluster) must(what string, change func(*Node) error) {
 	c.t.Helper()
 	testenv.Eventually(c.t, what, func() bool {

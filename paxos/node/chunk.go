@@ -87,11 +87,11 @@ func decodeChunk(b []byte) (p chunk, isChunk bool) {
 }
 
 // assemble returns the application's value for a chosen entry. If the entry is the last chunk of a
-// large value, assemble searches the log backward for the other chunks, and joins them. The
-// parameter through bounds the search: that instance and all earlier ones belong to other values.
+// large value, assemble searches the log backward for the other chunks, and joins them. It searches
+// only the instances after the parameter through.
 //
-// The result ok is false if the entry is a chunk other than the last. It is also false if the value
-// is void, because a chunk is missing or another value lies between its chunks.
+// The result ok is false if the entry is a chunk other than the last. It is also false if a chunk
+// is missing or another value lies between the chunks; every member then skips the value.
 func (g *group) assemble(e paxos.Entry, through paxos.Instance) (value []byte, ok bool, err error) {
 	p, isChunk := decodeChunk(e.Data)
 	switch {
@@ -188,6 +188,7 @@ func (g *group) proposeChunk(ctx context.Context, p *chunk, lost chan error) err
 	return err
 }
 
-// errVoid reports that a chunked value is void because other values came between its chunks. It
-// wraps ErrNotLeader, because ErrNotLeader tells the caller that the value has had no effect.
+// errVoid reports that all members skip a large value, because another leader's values were chosen
+// between its chunks. It wraps ErrNotLeader, which tells the caller that the value has had no
+// effect.
 var errVoid = fmt.Errorf("another leader's values came between its chunks: %w", ErrNotLeader)

@@ -52,10 +52,11 @@ type chosenCall struct {
 
 // group is one group of a node: its replicated log, and the applier that feeds the state machine.
 //
-// Three kinds of goroutines use a group. Proposers queue values. The event loop of package host
-// reports which values are chosen, by calling group.chosen and group.advanced. The applier reads
-// the log in order, applies the values and returns results to the proposers. If only one proposer
-// is waiting, that proposer applies its value itself, which saves two goroutine switches.
+// Three kinds of goroutines use a group. Callers of Propose (proposers) queue values. The event
+// loop of package host reports which values are chosen, by calling group.chosen and group.advanced.
+// The applier goroutine reads the log in order, applies the values and returns results to the
+// proposers. If only one proposer is waiting, that proposer applies its value itself, which saves
+// two goroutine switches.
 type group struct {
 	node        *Node
 	opt         Group
@@ -91,9 +92,8 @@ type candidacy struct {
 	delay time.Duration
 }
 
-// applyCandidacy tells the underlying replicated log whether this member may lead, and how long it
-// waits for other candidates. It must be called again after Bootstrap and Install, which reset
-// those settings.
+// applyCandidacy passes this node's current election settings to host.Group.SetCandidacy. It must
+// be called again after host.Group.Bootstrap and host.Group.Install, which reset those settings.
 func (g *group) applyCandidacy() {
 	c := g.candidacy.Load()
 	g.log.SetCandidacy(c.able, c.delay)
@@ -130,8 +130,8 @@ func newGroup(n *Node, o Group) (*group, error) {
 	return g, nil
 }
 
-// checkLog returns an error if the local log is not the log with which this member joined the
-// group.
+// checkLog returns ErrWrongLog if the ID of the local write-ahead log differs from the ID that the
+// membership records for this member.
 func (g *group) checkLog() error {
 	m, ok := g.log.Leader().Members.Find(g.node.opt.ID)
 	if ok && m.Log != "" && m.Log != g.node.log.Identity() {
@@ -231,9 +231,9 @@ func (g *group) chosen(c *call, i paxos.Instance, err error) {
 	}
 }
 
-// advanced tells the applier that all instances through i are chosen. It also passes the applier
-// the proposals that g.chosen has recorded since the last call. Both are passed in one step, so
-// that the applier always knows which proposer is waiting for an instance's result.
+// advanced tells the applier goroutine that all instances through i are chosen. It also hands over
+// the Propose calls that are waiting for those instances (g.newlyChosen). Both happen under one
+// lock, so that the applier never applies a value without knowing who waits for the result.
 //
 // The event loop of package host calls advanced after it has called g.chosen for those proposals.
 func (g *group) advanced(i paxos.Instance) {
@@ -241,9 +241,10 @@ func (g *group) advanced(i paxos.Instance) {
 	g.queue = append(g.queue, g.newlyChosen...)
 	g.target = i
 	over := g.applierDone
-	// A single proposer is asked to apply its value itself. The request must be sent before mu is
-	// released: afterward, the applier can answer the call, and the call can be reused. The send
-	// does not block, because the call has no outcome yet.
+	// If only one Propose call is waiting, ask its goroutine to apply the value itself. Send this
+	// request before releasing mu. Afterward, the applier goroutine could complete the call, and
+	// another Propose could reuse the call struct and receive the request. The send does not block,
+	// because the channel's buffer is still empty.
 	delegated := len(g.queue) == 1 && len(g.newlyChosen) == 1 && !over && g.queue[0].call.state.CompareAndSwap(pending, applyRequested)
 	if delegated {
 		g.queue[0].call.done <- outcome{apply: true}
@@ -368,8 +369,8 @@ func (g *group) applyEntry(e paxos.Entry) (outcome, error) {
 
 func (g *group) stopped() bool { return g.ended.Load() || g.node.ctx.Err() != nil }
 
-// abandon marks the applier as stopped, and fails the proposals that are chosen but not applied:
-// those in rest, and those still queued.
+// abandon marks the applier goroutine as stopped. It fails the Propose calls in rest and in g.queue
+// with ErrUnknown, because their values are chosen but will not be applied on this node.
 func (g *group) abandon(rest []chosenCall) {
 	g.mu.Lock()
 	rest = append(rest, g.queue...)

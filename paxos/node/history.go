@@ -35,10 +35,10 @@ func (h *history) begin(at, chosen paxos.Instance, ms paxos.Members) {
 	h.list = append(h.list[:0], membership{at, ms})
 }
 
-// readAhead finds the membership in effect at h.base. It is needed if the state machine was ahead
-// of the log when the history began. The applier then skips the instances that the state machine
-// already has, and would miss a membership change among them. readAhead therefore reads those
-// instances from the log.
+// readAhead determines the membership at h.base, the instance from which the state machine started.
+// It is needed if the state machine started ahead of the local log. The instances in between are
+// never applied, so a membership change among them would go unnoticed. readAhead therefore reads
+// those instances from the log.
 func (h *history) readAhead(read func(paxos.Instance) (paxos.Entry, error)) error {
 	for ; h.unread <= h.base; h.unread++ {
 		e, err := read(h.unread)
@@ -58,9 +58,9 @@ func (h *history) readAhead(read func(paxos.Instance) (paxos.Entry, error)) erro
 
 // add records a membership change that was applied at instance i.
 //
-// begin assumes that the newest known membership was already in effect at instance h.base. That
-// assumption is wrong if the applier then replays a change that was chosen before begin was called.
-// In that case, add drops the assumed membership.
+// The history starts with the log's newest membership, and assumes that it was already in effect at
+// h.base. If the log is then replayed from h.base and contains a membership change, that assumption
+// was wrong, and add drops the assumed membership.
 func (h *history) add(i paxos.Instance, data []byte) {
 	ms, err := paxos.DecodeMembers(data)
 	if err != nil {

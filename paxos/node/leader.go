@@ -33,7 +33,7 @@ func (n *Node) LeaseRemaining(id paxos.Group) time.Duration {
 }
 
 // Changed returns a channel that is closed when the leader or the membership of a group next
-// changes. Call Changed before reading that state; otherwise a change between the read and the call
+// changes. Call Changed before calling Leader or Members; otherwise a change between the two calls
 // is missed.
 func (n *Node) Changed(id paxos.Group) <-chan struct{} {
 	if g := n.groups[id]; g != nil {
@@ -55,8 +55,7 @@ func (n *Node) WaitLeader(ctx context.Context, id paxos.Group) (paxos.NodeID, er
 		if v.Leader != 0 && (v.Leader != n.opt.ID || n.LeaseValid(id)) {
 			return v.Leader, nil
 		}
-		// Poll as well, because a lease can become valid without a notification on the change
-		// channel.
+		// Poll as well, because the Changed channel is not closed when a lease becomes valid.
 		poll := time.NewTimer(10 * time.Millisecond)
 		select {
 		case <-changed:
@@ -79,8 +78,8 @@ func (n *Node) Barrier(ctx context.Context, id paxos.Group) error {
 		return fmt.Errorf("barrier: %w", err)
 	}
 	// While its lease is valid, the leader need not contact other members, because it already has
-	// every acknowledged value. It has acknowledged the values of its own term itself. It learned
-	// the values of earlier terms before it became Ready.
+	// every acknowledged value. Values of the current term were acknowledged by this leader. Values
+	// of earlier terms are in its log by the time LeaseValid returns true.
 	term := g.log.Leader().Term
 	if !n.LeaseValid(id) {
 		return fmt.Errorf("barrier of group %d: %w", id, ErrNoLease)

@@ -55,9 +55,9 @@ func (g *group) followMembers() {
 // bootstrap writes the first membership of the group. Only the voter with the lowest ID does this,
 // once all initial members are up and none of them has a membership.
 //
-// If some members already have a membership, the group already exists, and this node waits. Those
-// members then either send it the membership, or refuse it because it originally joined with a
-// different log.
+// If another member already has a membership, the group already exists, and this node waits. The
+// other members then send it the membership. If this node's disk was replaced since it joined, they
+// refuse its connections instead.
 func (g *group) bootstrap() {
 	n := g.node
 	list := n.opt.Members

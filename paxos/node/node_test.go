@@ -458,9 +458,10 @@ func TestGroupFormsIfLowestIDIsWitness(t *testing.T) {
 	newCluster(t, func(c *cluster) { c.witness = 1 }).propose(0, 1, 1)
 }
 
-// The applier must not see a call before its proposer has been asked to apply the value. Otherwise,
-// the request could arrive after the result, and reach the next user of the pooled call.
-func TestApplyRequestPrecedesResult(t *testing.T) {
+// A waiting Propose call may be asked to apply its value itself. That request must be sent before
+// the applier goroutine can see the call. Otherwise the applier could send the result first, and
+// the request would reach the next Propose that reuses the pooled call struct.
+func TestProposerIsAskedToApplyItsValueBeforeItGetsTheResult(t *testing.T) {
 	c := &call{done: make(chan outcome)} // unbuffered, so that advanced stops at the send
 	g := &group{newlyChosen: []chosenCall{{1, c}}}
 	var wg sync.WaitGroup

@@ -17,10 +17,10 @@ import (
 // MaxReference is the maximum size of a snapshot reference, in bytes.
 const MaxReference = 1 << 20
 
-// Snapshotter is a Checkpointer whose state can be copied to another member. A member needs this
-// copy when the log entries that it lacks have been trimmed. This package sends that member only a
-// reference to the snapshot, followed by the log entries after the snapshot. The application
-// transfers the snapshot's data.
+// Snapshotter is a Checkpointer whose state can be copied to another member as a snapshot. A member
+// needs a snapshot when the log entries that it lacks have been trimmed. The application transfers
+// the snapshot's data itself. This package sends only a reference to the snapshot, such as a file
+// name or URL, and then the log entries after the snapshot.
 type Snapshotter interface {
 	Checkpointer
 	// Snapshot identifies a snapshot of the state. It returns the last instance that the snapshot
@@ -71,8 +71,9 @@ func (n *Node) handleSnapshot(_ context.Context, _ paxos.NodeID, payload []byte)
 	return json.Marshal(o)
 }
 
-// offer prepares a snapshot for another member. It gets the snapshot's reference from the state
-// machine, and adds the metadata that the other member's log needs.
+// offer describes this node's snapshot for a member that needs one. It gets the snapshot's
+// reference from the state machine, and adds the membership at the snapshot's instance. If the
+// current snapshot is unusable, offer first takes a new checkpoint.
 func (g *group) offer(s Snapshotter) (offer, error) {
 	g.applyMu.Lock()
 	defer g.applyMu.Unlock()

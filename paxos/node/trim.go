@@ -23,8 +23,8 @@ type announcement struct {
 
 const announceEvery = time.Second
 
-// announce periodically tells the other nodes up to which instance this node's log is durable, so
-// that they know how far they may trim.
+// announce periodically tells the other nodes up to which instance this node has the chosen entries
+// on disk. The other nodes use this to avoid trimming entries that this node still needs.
 func (n *Node) announce() {
 	for range retry.Every(n.ctx, announceEvery) {
 		d := positions{}
