@@ -59,9 +59,9 @@ func (a *acceptor) follow(b Ballot) {
 // lead switches the acceptor to this member's own ballot, when the member becomes the leader.
 func (a *acceptor) lead(b Ballot) { a.ballot, a.held = b, a.log.chosen }
 
-// accept stores the entries of m that this member does not have yet, which are those after instance
-// a.held. The result gap is true if entries before m.First are missing, or if the entries of m are
-// not contiguous. The result fresh is true if at least one entry was stored.
+// accept stores the entries of the MsgAccept m that this member does not have yet. The result gap
+// is true if entries before m.First are missing, or if the entries of m are not contiguous. The
+// result fresh is true if at least one entry was stored.
 func (a *acceptor) accept(m *Message) (gap, fresh bool) {
 	if m.First > a.held+1 {
 		return true, false
@@ -102,8 +102,8 @@ func (a *acceptor) acknowledge(m Message) { a.ack, a.ackDue = m, true }
 // dropAck discards an acknowledgment that was scheduled under another ballot.
 func (a *acceptor) dropAck() { a.ackDue = false }
 
-// sendAck sends the newest acknowledgment to the leader once the acknowledged records are durable.
-// This member also gets a copy, which tells it how much of its own log is durable.
+// sendAck queues the scheduled MsgAccepted, to be sent to the leader after the next sync. It also
+// addresses a copy to this member itself, which is how the Core learns that the sync has completed.
 func (a *acceptor) sendAck() {
 	if !a.ackDue {
 		return
@@ -118,8 +118,8 @@ func (a *acceptor) sendAck() {
 	}
 }
 
-// ackLearned schedules an acknowledgment to the leader for entries that this member has just
-// learned to be chosen.
+// ackLearned schedules a MsgAccepted for entries that this member has just received in a MsgLearn,
+// so that the leader learns of this member's progress.
 func (a *acceptor) ackLearned(leader NodeID, able bool) {
 	if a.ballot.IsZero() || leader == 0 {
 		return
@@ -147,9 +147,10 @@ func (a *acceptor) onDurable(m *Message) bool {
 // noteLeaderChosen records a leader's announcement that everything through i is chosen.
 func (a *acceptor) noteLeaderChosen(i Instance) { a.leaderChosen = max(a.leaderChosen, i) }
 
-// provenChosen returns the last instance that this member may treat as chosen because a leader has
-// announced it. An announcement names only an instance, not its value. It therefore applies only to
-// entries that this member has durably accepted under the announcing leader's ballot.
+// provenChosen returns the last instance that this member may treat as chosen on the leader's word.
+// The leader announces only "chosen through instance i", without the values. A local entry is
+// certain to have the chosen value only if this member accepted it under the same leader's ballot.
+// The entry must also be durable.
 func (a *acceptor) provenChosen() Instance {
 	if a.durableAt != a.ballot {
 		return 0
@@ -161,9 +162,9 @@ func (a *acceptor) provenChosen() Instance {
 // advances a.held past them.
 func (a *acceptor) learned() { a.held = max(a.held, a.log.chosen) }
 
-// preempted reports whether another leader may have superseded this leader's proposals. That is the
-// case if one of the given entries lies after the last instance known to be chosen, and has a
-// higher ballot than this leader's.
+// preempted reports whether es shows that another member has led since this member won its ballot.
+// The evidence is an entry with a higher ballot, at an instance that this member does not know to
+// be chosen.
 func (a *acceptor) preempted(es []Entry) bool {
 	for i := range es {
 		if es[i].Instance > a.log.chosen && a.ballot.Less(es[i].Ballot) {

@@ -67,8 +67,9 @@ func (d *candidate) mayLead() bool {
 	return ok && me.Role == Voter && d.able && !d.abstains
 }
 
-// postpone schedules this member's next election attempt for time t plus a delay. One part of the
-// delay is random. The other part lets better candidates start first.
+// postpone schedules this member's next election attempt for time t plus two delays. A random delay
+// keeps members from campaigning at the same time. The delay set by EventCandidacy lets better
+// candidates start first.
 func (d *candidate) postpone(t Time) {
 	d.at = t.Add(d.delay + time.Duration(d.env.cfg.Rand(int64(d.env.cfg.Spread)+1)))
 }
@@ -76,10 +77,10 @@ func (d *candidate) postpone(t Time) {
 // campaignNow schedules the next campaign for the next tick.
 func (d *candidate) campaignNow() { d.at = d.env.now }
 
-// startTimeout gives the election attempt time to collect responses, and schedules a retry for when
-// that time is up. The timeout grows while attempts get too few responses (see backOff), because
-// the other members may have a high network latency. It is capped at the grace period, normally one
-// lease duration: members that take longer to respond could not renew a leader's lease anyway.
+// startTimeout schedules a retry for the case that the current election attempt gets no result in
+// time. The timeout grows while attempts get too few responses (see backOff), because the network
+// latency may be high. It is normally capped at one lease duration (see grants.grace): members that
+// take longer to respond could not renew a leader's lease anyway.
 func (d *candidate) startTimeout() {
 	least := d.env.cfg.Spread + 2*d.env.cfg.Heartbeat
 	d.timeout = min(max(d.timeout, least), max(d.grants.grace(), least))
@@ -144,10 +145,10 @@ func (d *candidate) request(k MessageKind, to NodeID) Message {
 	return Message{Kind: k, From: d.env.cfg.Self, To: to, Ballot: d.try.ballot, First: d.try.first, Chosen: d.log.chosen, Consent: d.consent}
 }
 
-// recordVote counts a vote and reports whether this member has won the current election stage.
-// Winning requires a majority. In phase 1, the majority must include this member's own promise.
-// This ensures that the ballot is on this member's disk before it leads, so it cannot lead again
-// with the same ballot after a restart.
+// recordVote counts a vote, and reports whether this member now has a majority in the pre-vote or
+// in phase 1. In phase 1, the majority must include this member's own promise. The ballot is then
+// on this member's disk before the member leads, so it cannot use the same ballot again after a
+// restart.
 func (d *candidate) recordVote(from NodeID) bool {
 	if m, ok := d.log.members.Find(from); !ok || !m.Votes() || slices.Contains(d.try.votes, from) {
 		return false
@@ -214,10 +215,10 @@ func (d *candidate) onRejection(m *Message) {
 	}
 }
 
-// retryIfCaughtUp restarts the election if this member was rejected for lacking chosen entries, and
-// has caught up since. Normally the missing entries arrive in a MsgLearn, and Core.onLearn starts
-// the retry. This method also covers a member that had already accepted the entries, and only
-// needed to find out that they are chosen.
+// retryIfCaughtUp restarts the election if a voter answered RejectBehind, and this member has
+// caught up since. Normally the missing entries arrive in a MsgLearn, and Core.onLearn restarts the
+// election. retryIfCaughtUp also covers a member that catches up without a MsgLearn: it had already
+// accepted the entries, and only had to find out that they are chosen.
 func (d *candidate) retryIfCaughtUp() {
 	if d.try.behind != 0 && d.try.behind <= d.log.chosen && !d.try.raising {
 		d.abandon()
@@ -250,7 +251,7 @@ func (d *candidate) finish() attempt {
 	return try
 }
 
-// setConsent records the ballot that the previous leader renounced when it transferred leadership
-// to this member. Election requests carry this ballot, so that voters ignore the leases that they
-// granted under it.
+// setConsent records the ballot of the previous leader, which has transferred leadership to this
+// member. This member sends the ballot in Message.Consent of its election requests. Voters then
+// know that the previous leader has given up its lease, and do not wait for the lease to expire.
 func (d *candidate) setConsent(renounced Ballot) { d.consent = renounced }

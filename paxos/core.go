@@ -66,12 +66,13 @@ func Defaults(self NodeID, rand func(n int64) int64) Config {
 	}
 }
 
-// PendingAck is a message that asserts durability: a promise or an acceptance. The type is opaque
-// so that the message cannot be sent before the sync by accident; AfterSync returns the message.
+// PendingAck is a message that tells its receiver that something is on this member's disk, such as
+// a MsgPromise or MsgAccepted. The type is opaque so that the message cannot be sent before the
+// sync by accident; AfterSync returns the message.
 type PendingAck struct{ m Message }
 
-// AfterSync returns the message. The caller must first sync all records of the Effects that
-// contained this PendingAck, and of all earlier Effects.
+// AfterSync returns the message, which may be sent only after a sync. The caller must first make
+// all Effects.Records durable that Take has returned up to and together with this PendingAck.
 func (a PendingAck) AfterSync() Message { return a.m }
 
 // Vow is the earlier name of PendingAck.
@@ -374,9 +375,9 @@ func (c *Core) onAccept(m *Message) {
 	c.env.send(a)
 }
 
-// follow accepts the sender of m as the leader, and grants it a lease. It returns the lease
-// duration. The caller may report this grant to the leader only after all log records produced so
-// far are durable.
+// follow accepts the sender of m as the leader, grants it a lease, and returns the lease duration.
+// The leader may be told about the lease only after the next sync, because the promised ballot and
+// the lease duration must survive a restart.
 func (c *Core) follow(m *Message) time.Duration {
 	c.stepDown()
 	c.candidate.abandon()
@@ -393,9 +394,9 @@ func (c *Core) grant(m *Message) time.Duration {
 	return length
 }
 
-// onRenew handles the current leader's request to renew its lease. It ignores the request unless
-// this member has already granted a lease under the same ballot. The first grant under a ballot
-// must wait for a sync, so it is sent in a MsgAccepted instead.
+// onRenew handles the current leader's request to renew its lease, and answers without waiting for
+// a sync. It ignores the request until this member has synced its promise to that leader. Until
+// then, the lease is granted only in a MsgAccepted, which waits for the sync.
 func (c *Core) onRenew(m *Message) {
 	a := &c.acceptor
 	if c.lead.active() || m.Ballot != a.ballot || a.durableAt != a.ballot || m.Ballot.Less(a.promised) {
@@ -406,9 +407,9 @@ func (c *Core) onRenew(m *Message) {
 	c.env.send(Message{Kind: MsgRenewed, To: m.From, Ballot: m.Ballot, Able: c.candidate.able, Sent: m.Sent, Lease: length})
 }
 
-// onAccepted handles a member's report of the entries that it has made durable, and counts the
-// report as a vote for those entries. This member also sends such a report to itself when its own
-// sync completes.
+// onAccepted handles a MsgAccepted, in which a member reports the entries that it has made durable.
+// A leader counts the message as a vote for those entries. Every member also sends itself a
+// MsgAccepted when its own sync completes.
 func (c *Core) onAccepted(m *Message) {
 	if m.From == c.env.cfg.Self && c.acceptor.onDurable(m) && !c.lead.active() {
 		c.learnChosen(c.acceptor.provenChosen())
@@ -523,10 +524,10 @@ func (c *Core) stepDown() {
 // transfer gives up leadership immediately, and then names a successor. The successor need not wait
 // for the lease to expire. If the argument is 0, transfer picks the best eligible member.
 //
-// The leader tells the successor which ballot it renounces, so that voters can ignore the leases
-// granted under that ballot. This is always the ballot that the leader last won, even if it is
-// currently running phase 1 for a higher ballot. The higher ballot might not be on disk yet, so
-// this member could use it again after a restart, and would then lead under a renounced ballot.
+// The MsgHandover names the ballot whose lease the leader gives up, so that voters can stop
+// honoring that lease. This is always the ballot that the leader last won, even if phase 1 for a
+// higher ballot is running. The higher ballot might not be on disk yet. After a restart, this
+// member could then win it again, and would rely on a lease that voters ignore.
 func (c *Core) transfer(to NodeID) {
 	if to == 0 {
 		to = c.lead.successor()

@@ -45,8 +45,8 @@ func (e *env) fetch(f Fetch) { e.eff.Fetches = append(e.eff.Fetches, f) }
 
 func (e *env) answerRead(r ReadIndex) { e.eff.Reads = append(e.eff.Reads, r) }
 
-// take returns the accumulated effects and starts a new set, reusing the memory of the previous
-// result.
+// take returns the Effects that have accumulated since the last call. To avoid allocations, the
+// next Effects reuse the slices that the last call returned.
 func (e *env) take() Effects {
 	e.eff.Lazy = len(e.eff.Vows) == 0
 	now := e.eff

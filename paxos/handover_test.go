@@ -15,9 +15,10 @@ import (
 // TestTransferDoesNotWaitForLease rotates leadership among three members whose messages are
 // delayed, but not lost or reordered.
 //
-// The successor's Prepare also announces that the old leader has renounced its lease. A member that
-// is ahead of the successor rejects the Prepare, but must still record the announcement. Otherwise
-// that member would keep honoring the old lease, which would delay a later election.
+// The successor's Prepare also announces that the old leader has given up its lease. A member that
+// has more chosen entries than the successor rejects the Prepare, but must still remember that the
+// lease was given up. Otherwise that member would keep honoring the lease, which would delay a
+// later election.
 func TestTransferDoesNotWaitForLease(t *testing.T) {
 	base, count := testenv.Seed(t, 0), uint64(500)
 	if testing.Short() {

@@ -27,9 +27,9 @@ type peer struct {
 	resetAt    Time // when peer.next was last rewound; responses to messages sent before then do not indicate a new loss
 }
 
-// leadership implements the pipelined phase 2. It tracks a leader's proposals, the progress of each
-// member, the lease, and any membership change that blocks further proposals. The embedded term is
-// zero while this member does not lead.
+// leadership is the leader's side of phase 2, in which many proposals may be in flight at once. It
+// tracks the proposals, the progress of each member, the lease, and any membership change that
+// blocks further proposals. The embedded struct term is zero while this member does not lead.
 type leadership struct {
 	env      *env
 	log      *log
@@ -42,10 +42,10 @@ type leadership struct {
 type term struct {
 	won   Ballot // the ballot with which the term began
 	since Time
-	// start is the instance of the no-op that opens this leader's term. Once the no-op is chosen,
-	// the leader knows the values of all earlier instances. start is 0 until the no-op is proposed,
-	// at the end of phase 1. If phase 1 finds a membership change that is not chosen yet, the no-op
-	// is proposed only after the next phase 1, which follows that change.
+	// start is the instance of the no-op that a new leader proposes at the end of phase 1, or 0
+	// before that. Once the no-op is chosen, the leader knows the values of all earlier instances.
+	// If phase 1 finds a membership change that is not chosen yet, the leader first gets that
+	// change chosen, repeats phase 1, and only then proposes the no-op.
 	start          Instance
 	last           Instance // newest proposal
 	peers          []peer
@@ -93,9 +93,9 @@ func (l *leadership) setPeers() {
 	}
 }
 
-// adopt switches the leader to the ballot that won phase 1, and re-proposes the values that phase 1
-// found. It stops after the first membership entry, because the instances after that entry need
-// another phase 1.
+// adopt starts phase 2 under the ballot that has just won phase 1. It proposes again the values
+// that the voters reported in their promises. It stops after the first membership entry, because
+// later instances need another phase 1 with the new members.
 func (l *leadership) adopt(try *attempt) {
 	l.acceptor.lead(try.ballot)
 	l.restart(try.positions)
@@ -117,9 +117,9 @@ func (l *leadership) adopt(try *attempt) {
 	}
 }
 
-// restart resets the leader's record of each member's progress after phase 1. It discards the
-// acknowledgments of the previous ballot. Replication resumes from the positions that the members
-// reported in their promises.
+// restart resets what the leader knows about each member's progress, after phase 1. Acknowledgments
+// under the previous ballot no longer count. For each member that sent a promise, replication
+// resumes after the chosen instance in that promise.
 func (l *leadership) restart(positions []position) {
 	l.raising, l.barrier, l.last = false, 0, l.log.chosen
 	for i := range l.peers {
@@ -133,8 +133,9 @@ func (l *leadership) restart(positions []position) {
 	}
 }
 
-// raise stops proposals until this leader has completed phase 1 with a higher ballot. It returns
-// true if the caller must start phase 1, and false if phase 1 is already running.
+// raise prepares for this leader to switch to a higher ballot: it blocks new proposals until phase
+// 1 has been repeated. It returns true if the caller must start phase 1, and false if phase 1 is
+// already running.
 func (l *leadership) raise() (begin bool) {
 	begin = !l.raising
 	l.raising = true
@@ -204,9 +205,9 @@ func (l *leadership) proposeMembers() {
 	}
 }
 
-// stillValid reports whether a change is based on the current membership. The argument is the
-// membership from which the change was derived; nil always counts as current. A change based on an
-// outdated membership would undo an intervening change.
+// stillValid reports whether a requested membership change may still be proposed. The parameter was
+// is the membership that the requester saw, and must be nil or equal to the current membership.
+// Otherwise the request would undo another change that was chosen in between.
 func (l *leadership) stillValid(was *Members) bool {
 	return was == nil || slices.Equal(was.List, l.log.members.List)
 }
@@ -231,8 +232,8 @@ func (l *leadership) replicate(force bool) {
 
 // maxWindow is the largest send window, which limits the unacknowledged bytes sent to one member.
 // After messages are lost or reordered, the window shrinks to one message, and then doubles with
-// each acknowledgment. A large window would waste bandwidth on such a link, because everything sent
-// after a gap must be resent.
+// each acknowledgment. On an unreliable link, a large window would waste bandwidth, because
+// everything sent after a lost message must be resent.
 const maxWindow = 16 << 20
 
 // sendEntries sends entries to a member as far as its window allows.
@@ -271,8 +272,8 @@ func (l *leadership) sendAccept(p *peer, es []Entry) {
 	p.chosenSent, p.lastSend = l.log.chosen, l.env.now
 }
 
-// fetched resumes replication to a lagging member. Replication was paused while the Core's caller
-// served a Fetch, that is, read older entries from disk and sent them to that member.
+// fetched handles EventFetched, which reports that older entries were read from disk and sent to a
+// lagging member. It resumes replication to that member, which was paused during the read.
 func (l *leadership) fetched(to NodeID, through Instance) {
 	p := l.peer(to)
 	if p == nil || !p.fetching {
@@ -335,8 +336,9 @@ func (l *leadership) countVotes() Instance {
 	return votes[n-l.log.members.Quorum()]
 }
 
-// passBarrier reports whether the membership change that this leader proposed has been chosen. No
-// other value may be proposed until then, so passBarrier also lifts that restriction (the barrier).
+// passBarrier reports whether this leader's pending membership change has just been chosen. A
+// pending change blocks all other proposals, so passBarrier then also clears l.barrier, which
+// enforces the block.
 func (l *leadership) passBarrier() bool {
 	if l.barrier == 0 || l.log.chosen < l.barrier {
 		return false

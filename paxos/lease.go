@@ -7,15 +7,16 @@ import (
 	"time"
 )
 
-// This file implements both sides of the lease. A member that receives a message from its leader
-// rejects all other candidates for a period, which it states in its response. The leader measures
-// that period from when it sent the message, and subtracts the possible clock error. It holds the
-// lease as long as a majority, including itself, grants it.
+// This file implements the leader's lease, both for the leader and for the members that grant it. A
+// member that receives a message from its leader grants a lease: it rejects all other candidates
+// for a period, and states that period in its response. The leader measures the period from when it
+// sent the message, and subtracts the possible clock error. The leader holds the lease as long as
+// the grants of a majority, including its own, are valid.
 //
-// Members therefore need not agree on a duration, and a member may change its own at any time
-// (EventLease). A grant is never revoked or shortened; only later grants are affected. Grants are
-// kept only in memory, but an upper bound on their duration is on disk (RecordLease), and a
-// restarted member waits that long.
+// Members need not agree on a duration, and a member may change its own at any time (EventLease).
+// The change affects only later grants; a grant is never revoked or shortened. A member forgets its
+// grants when it restarts. It therefore stores the longest duration on disk (RecordLease), and
+// rejects all candidates for that long after a restart.
 
 // MaxLease is the maximum lease duration. A message or record with a longer duration is malformed.
 const MaxLease = time.Hour
@@ -54,9 +55,10 @@ type grants struct {
 	// may still be valid. It is stored in the newest RecordLease, and is 0 if there is no such
 	// record yet.
 	bound time.Duration
-	// durableBound is the shortest bound that this member could find on disk if it crashed now. It
-	// can be lower than bound, because unsynced RecordLease records may be lost. A response that is
-	// sent without waiting for a sync must not grant a lease longer than durableBound.
+	// durableBound is the shortest lease duration that this member could read from disk after a
+	// crash right now. It can be lower than grants.bound, because a crash may lose unsynced
+	// RecordLease records. A response that is sent without waiting for a sync must not grant a
+	// longer lease, or the lease could outlast this member's wait after a restart.
 	durableBound time.Duration
 	records      uint64 // sequence number of the newest RecordLease since the start
 	// longUntil is the time by which all leases that are longer than the current duration have
@@ -111,9 +113,9 @@ func (g *grants) persistBound() {
 	}
 }
 
-// relaxBound lowers the lease duration that is recorded on disk, once all longer leases have
-// expired. A restarted member waits for the recorded duration, so it waits longer than necessary
-// until the new RecordLease is durable.
+// relaxBound shortens the wait after a restart, following a reduction of the lease duration. Once
+// all longer leases have expired, it writes the shorter duration in a new RecordLease. That record
+// needs no sync: if it is lost, the member only waits longer than necessary.
 func (g *grants) relaxBound() {
 	if d := g.longest(); g.bound > d && g.env.now >= g.longUntil {
 		g.recordBound(d)
@@ -127,9 +129,9 @@ func (g *grants) recordBound(d time.Duration) {
 	g.env.record(Record{Kind: RecordLease, Lease: d})
 }
 
-// onBoundDurable is called when a RecordLease has reached the disk, and allows grants of that
-// duration without a sync. It does nothing if a newer RecordLease has been written since, because
-// the newer record could replace that duration with a shorter one.
+// onBoundDurable is called when a RecordLease has been synced. From then on, this member may grant
+// leases of the recorded duration without waiting for a sync. onBoundDurable does nothing if a
+// newer RecordLease has been written since, because the newer record may hold a shorter duration.
 func (g *grants) onBoundDurable(m *Message) {
 	if m.Through == Instance(g.records) {
 		g.durableBound = m.Lease
@@ -158,9 +160,9 @@ func (g *grants) grant(m *Message) time.Duration {
 	return d
 }
 
-// keepEarlier remembers the lease that this member last granted, before it grants a new lease to
-// another member. The earlier lease must be honored until it expires. If several members hold such
-// earlier leases, this member rejects all candidates until the last of those leases expires.
+// keepEarlier is called before this member grants a lease to a different leader. It saves the
+// previous leader's lease, which must be honored until it expires. If several previous leaders
+// still hold leases, this member rejects all candidates until the last of those leases expires.
 func (g *grants) keepEarlier() {
 	if g.env.now >= g.end || isRenounced(g.to, g.renounced) {
 		return
@@ -186,10 +188,10 @@ func leaseBlocks(lease Ballot, m *Message) bool {
 	return lease.Node != m.From && !isRenounced(lease, m.Consent)
 }
 
-// isRenounced reports whether a leader has given up a lease. The parameter lease is the ballot
-// under which the lease was granted. The parameter consent is the ballot that a leader has
-// renounced. By renouncing a ballot, a leader gives up its leases under that ballot and under all
-// its lower ballots.
+// isRenounced reports whether a leader has given up a lease by transferring leadership. The
+// parameter lease is the ballot under which the lease was granted, and consent is the ballot in the
+// leader's MsgHandover. A transfer gives up the same leader's leases under that ballot and under
+// all lower ballots.
 func isRenounced(lease, consent Ballot) bool {
 	return consent.Node != 0 && consent.Node == lease.Node && !consent.Less(lease)
 }
@@ -201,9 +203,9 @@ func (g *grants) renounce(b Ballot) {
 	}
 }
 
-// reserve makes this member reject all candidates except the successor to which it has transferred
-// leadership. The restriction lasts for g.grace(), which gives the successor time to win. The
-// argument b is the ballot under which this member led.
+// reserve is called on a leader that transfers leadership, and gives the successor time to win. For
+// one grace period (grants.grace), this member rejects all other candidates. The argument b is the
+// ballot under which this member led.
 func (g *grants) reserve(b Ballot) { g.to, g.end = b, g.env.now.Add(g.grace()) }
 
 // release ends the lease that this member granted most recently, if the given member holds it.
@@ -278,8 +280,8 @@ func (l *leadership) countGrants() {
 	l.lease = ends[n-l.log.members.Quorum()]
 }
 
-// leaseEnd returns when the leader's lease expires. It returns 0 until the leader has proposed the
-// no-op that opens its term; see term.start.
+// leaseEnd returns when the leader's lease expires. A new leader may not use its lease until it has
+// proposed its initial no-op (see term.start), so the result is 0 until then.
 func (l *leadership) leaseEnd() Time {
 	if l.start == 0 {
 		return 0
@@ -287,8 +289,9 @@ func (l *leadership) leaseEnd() Time {
 	return l.lease
 }
 
-// lapsedForLong reports whether the leader should step down because its lease has been expired for
-// a whole grace period (grants.grace). During that period, the leader may still regain the lease.
+// lapsedForLong reports whether the leader should step down because it has had no valid lease for a
+// whole grace period (grants.grace). The leader does not step down earlier, because late responses
+// may still renew the lease.
 func (l *leadership) lapsedForLong() bool {
 	l.countGrants()
 	if l.env.now < l.lease {

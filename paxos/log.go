@@ -1,7 +1,8 @@
 package paxos
 
-// log implements the learner. It tracks the accepted and learned entries, the chosen prefix and the
-// resulting membership, and sends chosen entries to members that lag.
+// log implements the learner of the Paxos algorithm. It holds the entries in memory, tracks up to
+// which instance they are chosen and which membership is in effect there, and sends chosen entries
+// to members that lag.
 type log struct {
 	env      *env
 	win      window
@@ -45,8 +46,8 @@ func (l *log) setMembers(ms Members) {
 	l.env.changeMembers(&ms)
 }
 
-// learn advances the chosen prefix to instance i, but stops at the next membership entry. It
-// reports whether it reached a membership entry. Everything through i must be stored.
+// learn marks the entries up to instance i as chosen, in order. If it reaches a membership entry,
+// it activates that membership, stops there, and returns true. All entries up to i must be stored.
 func (l *log) learn(i Instance) (newMembers bool) {
 	for l.chosen < i {
 		l.chosen++
@@ -89,8 +90,8 @@ func (l *log) evict(bytes int64) {
 	l.win.drop(cut)
 }
 
-// trim drops the oldest chosen entries from memory, down to KeepBytes. To work in batches, it waits
-// until the entries occupy twice KeepBytes.
+// trim drops the oldest chosen entries from memory, until the rest fit in Config.KeepBytes. It does
+// nothing until the entries occupy twice that size, so that entries are dropped in batches.
 func (l *log) trim() {
 	if l.kept() > 2*l.env.cfg.KeepBytes {
 		l.evict(l.env.cfg.KeepBytes)
@@ -139,8 +140,9 @@ func (l *log) onAsk(m *Message) {
 	l.sendChosen(m.From, m.First)
 }
 
-// onTrimmed records that another member has trimmed entries that this member needs, and asks the
-// remaining members for them. If no member has the entries, the application must supply a snapshot.
+// onTrimmed handles a MsgLearn without entries, which means that the sender has trimmed entries
+// that this member needs. It asks the remaining members for those entries. If no member has them,
+// the application must supply a snapshot.
 func (l *log) onTrimmed(m *Message) {
 	l.lacking = m.First
 	if l.env.now < l.asked.Add(l.env.cfg.Heartbeat) {

@@ -20,15 +20,15 @@ const (
 type Member struct {
 	ID   NodeID `json:"id"`
 	Role Role   `json:"role"`
-	// Log is the ID of the member's log, generated when the log was created. A member that returns
-	// with a different log has lost its promises.
+	// Log is the random ID that was generated when the member's write-ahead log was created. If the
+	// member later presents a different ID, it has lost that log, and with it its promises.
 	Log string `json:"log,omitempty"`
 	// Addr is the address at which peers reach the member. Changing it is a membership change.
 	Addr string `json:"addr,omitempty"`
 	// Name is a human-readable label.
 	Name string `json:"name,omitempty"`
-	// Moves counts how often Addr has changed. If an outdated copy of the member's disk runs at an
-	// earlier address, this count distinguishes the copy from the real member.
+	// Moves counts how often Addr has changed. If a process is started at an earlier address from
+	// an old copy of the member's disk, its lower count distinguishes it from the real member.
 	Moves uint64 `json:"moves,omitempty"`
 	// Recovery identifies the member's latest request to resume voting. A member makes this request
 	// after it has lost its stored promises or votes; see EventAbstain.

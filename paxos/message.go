@@ -32,8 +32,8 @@ const (
 	// ReadIndex.
 	MsgReadIndex MessageKind = 12 // asks the leader for its chosen instance; Sent is the requester's token
 	MsgReadAt    MessageKind = 13 // response to MsgReadIndex: Chosen covers everything acknowledged before the request; Sent is echoed
-	// MsgHistory lets the callers of different Cores compare their logs. The Core itself ignores
-	// it.
+	// MsgHistory carries data with which members check that their logs agree. The code that runs
+	// the Core sends and handles it; the Core itself ignores it.
 	MsgHistory MessageKind = 14 // has a single entry, whose data is the sender's report on its log
 )
 
@@ -44,8 +44,8 @@ const (
 	MsgOpinion = MsgPreVoteResp
 )
 
-// carriesLease reports whether messages of this kind may carry a lease duration. The duration is
-// encoded in the bytes of the Consent field, which these kinds do not use.
+// carriesLease reports whether messages of this kind may carry Message.Lease. On the wire, the
+// lease duration takes the place of Message.Consent, which these message kinds do not use.
 func (k MessageKind) carriesLease() bool {
 	return k == MsgAccept || k == MsgAccepted || k == MsgRenew || k == MsgRenewed
 }

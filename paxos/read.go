@@ -3,12 +3,12 @@ package paxos
 // This file implements the read index, which tells any member how far it must apply the log before
 // a local read is linearizable.
 //
-// The member queries the leader, which responds with its newest chosen instance. The leader
-// responds only if its lease is valid when it handles the query, and if it knows all instances from
-// before its term. No other member can get a value chosen during the lease, so the index covers
-// everything acknowledged to any proposer or reader before the query. The response stays valid
-// however late it arrives, because it refers to the time of the query. Queries and responses change
-// no state and may be lost; the requester retries.
+// The member queries the leader, which responds with its newest chosen instance: the read index.
+// The leader responds only if its lease is valid when it handles the query, and if it knows
+// everything that was chosen before its term. No other member can get a value chosen during the
+// lease, so the read index covers everything acknowledged to any proposer or reader before the
+// query. A late response is still correct, because a read need only see the writes that completed
+// before the query. Queries and responses change no state and may be lost; the requester retries.
 
 // ReadIndex is the result of an EventReadIndex. Once a state machine has applied the log up to
 // ReadIndex.Instance, it reflects all operations acknowledged before the event.

@@ -33,8 +33,9 @@ func (c *Core) tickFollower() {
 			c.prepare(false)
 		}
 	default:
-		// This member hears from no leader, so ask the other members for chosen entries. It may
-		// have missed a membership change, after which none of the members that it knows can lead.
+		// This member hears from no leader and cannot campaign, so ask the other members for chosen
+		// entries. It may have missed a membership change, and the current leader may be a node
+		// that it does not know.
 		c.candidate.postpone(now.Add(c.grants.grace()))
 		c.log.askAll(0)
 	}

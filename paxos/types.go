@@ -15,8 +15,8 @@ type Instance uint64
 // Group names one of the logs that a process replicates.
 type Group uint32
 
-// Ballot orders proposers. A higher ballot fences every lower one. The zero
-// ballot is below every ballot that a proposer can own.
+// Ballot is a Paxos proposal number. A member that has promised a ballot rejects requests with
+// lower ballots. The zero ballot is below every ballot that a proposer can own.
 type Ballot struct {
 	Round uint64
 	Node  NodeID

@@ -2,7 +2,8 @@ package paxos
 
 // window is the in-memory part of the log: the accepted entries after window.base. It holds all
 // entries that are not known to be chosen. It also holds the newest chosen entries, for members
-// that lag slightly. An entry of kind zero is a hole.
+// that lag slightly. An element whose Kind is 0 is a hole, that is, an instance for which this
+// member has no entry.
 type window struct {
 	base Instance
 	ents []Entry
