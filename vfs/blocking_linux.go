@@ -8,7 +8,7 @@ import (
 // The two functions below tell the Go scheduler that a system call will block on the disk, so that
 // other goroutines can run immediately. By default, the scheduler assumes that a system call is
 // short, and leaves the processor (P) with the calling goroutine until the runtime's monitor thread
-// has seen the same call twice. A process with one processor does nothing else meanwhile. Both
+// (sysmon) has seen the same call twice. With GOMAXPROCS=1, no other goroutine runs meanwhile. Both
 // functions are internal to the runtime, which keeps them available for go:linkname.
 
 //go:linkname enterBlocking runtime.entersyscallblock

@@ -34,8 +34,9 @@ type Fault struct {
 	Err error
 	// Short is the number of bytes that a failing OpWrite still writes.
 	Short int
-	// Drop makes a failing OpSync mark the unsynced bytes as clean, as Linux does: reads still see
-	// them, but no later sync writes them. Drop works only if the underlying file system is a Mem.
+	// Drop makes a failing OpSync lose the unsynced writes. Linux does the same after a failed
+	// fsync, by marking the dirty pages as clean: reads still see the data, but no later sync
+	// writes it. Drop works only if the underlying file system is a Mem.
 	Drop bool
 	// Flip lists the bits to invert in the data that a successful OpRead returns. Bits are numbered
 	// from the first byte read, and bits out of range are ignored.

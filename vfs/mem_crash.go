@@ -26,8 +26,9 @@ func (m *Mem) Crash(rng *rand.Rand) {
 	m.invalidateHandles()
 }
 
-// Kill simulates a crash of the process but not of the machine. All written data stays visible, but
-// is no more durable than before. Existing handles and locks become invalid.
+// Kill simulates a crash of the process but not of the machine. Unsynced data stays readable, as it
+// would in the page cache, and a later Crash can still lose it. Existing handles and locks become
+// invalid.
 func (m *Mem) Kill() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
