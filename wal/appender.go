@@ -120,8 +120,8 @@ func (a *appender) seal() {
 	h.put(b.buf, b.seg.seeds, b.off)
 }
 
-// roll starts the next segment. The segment's first batch begins with copies of all state and trim
-// records, so that removing older segments does not lose those records.
+// roll starts the next segment. It first writes every group's current state records and trim point
+// into the new segment, so that they are not lost when older segments are removed.
 func (a *appender) roll() *segment {
 	seg := newSegment(a.id, a.active().number+1)
 	a.addSegment(seg)
@@ -199,10 +199,10 @@ func (a *appender) takeOldest() *segment {
 	return seg
 }
 
-// resume prepares to append to the existing log that Open found. The parameter active is the
-// position, in a.segments, of the segment that holds the last batch. The parameter next is the next
-// batch's sequence number, or 0 if it is unknown. resume returns the unused segments that follow
-// the active segment.
+// resume prepares to append to the existing log that Open found. Appending continues in
+// a.segments[active], the segment that holds the last batch. The parameter next is the next batch's
+// sequence number, or 0 if it is unknown. resume removes the later segments, which are unused, from
+// a.segments and returns them.
 func (a *appender) resume(active int, next uint64) (rest []*segment) {
 	rest = a.segments[active+1:]
 	a.segments = a.segments[:active+1]

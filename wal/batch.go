@@ -12,13 +12,13 @@ const (
 	// limit, callers of Append would stall while a huge buffer grows. Each batch is synced
 	// separately, so a crash can tear only the last batch.
 	maxBatch = 2 << 20
-	// refPayload is the minimum size of an entry's payload that is written directly from the
+	// refPayload is the size from which an entry's payload is written to the file directly from the
 	// caller's memory. Smaller payloads are copied into the batch, which is cheaper. The payloads
-	// of states are always copied, because their memory is reused.
+	// of state records are always copied, because the caller may reuse their memory.
 	refPayload = 8 << 10
 	// keepBuffer and keepBuffers limit the size and the number of batch buffers that are kept for
-	// reuse. Three buffers cover a batch that is being written, a batch that is being filled, and a
-	// batch that waits between them.
+	// reuse. Three buffers are enough for one batch that is being written, one full batch that
+	// waits to be written, and one batch that is being filled.
 	keepBuffer  = maxBatch + maxBatch/2
 	keepBuffers = 3
 )
@@ -95,8 +95,9 @@ func (b *batch) each(f func(piece []byte)) {
 	f(b.buf[from:])
 }
 
-// blanks counts the batch's blank sectors, which are the disk sectors to which the batch writes
-// only zeros. Recovery uses the count to tell a torn write from later damage; see scanner.torn.
+// blanks counts the disk sectors to which the batch writes only zeros (blank sectors). The count is
+// stored in the batch header. If recovery finds more all-zero sectors than this, the write was
+// torn; see scanner.torn.
 func (b *batch) blanks() uint32 {
 	c := blankCounter{off: b.off}
 	b.each(c.add)
@@ -140,11 +141,11 @@ func (c *blankCounter) total() uint32 {
 // cachePage is the unit in which the system caches files: 4 KiB, or up to 64 KiB on arm64.
 var cachePage = int64(os.Getpagesize())
 
-// padding returns how many zeros to write after the batch, so that the write covers the batch's
-// whole last page. For a partial write to an uncached page, the kernel would first read the page
-// from disk, which would delay the commit. The padding does not change the file, which already
-// contains zeros there. The result is 0 if an earlier batch has written to the page, which is then
-// cached.
+// padding returns how many zeros to write after the batch, so that the write ends at a page
+// boundary of the kernel's page cache. For a partial write to an uncached page, the kernel would
+// first read the page from disk, which would delay the commit. The padding does not change the
+// file, which already contains zeros there. The result is 0 if an earlier batch has written to the
+// same page, because the page is then cached.
 func (b *batch) padding() int64 {
 	if page := (b.end() - 1) / cachePage * cachePage; page >= b.off {
 		return min(page+cachePage, b.seg.size) - b.end()

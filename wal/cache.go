@@ -2,10 +2,10 @@ package wal
 
 import "sync/atomic"
 
-// pageCache decides which segments are dropped from the operating system's page cache. Otherwise a
-// write-heavy log would fill the machine's memory with data that is never read again, and push
-// other files out of the cache. Even using free memory is costly on a virtual machine: writing to a
-// page that the host must first allocate costs twenty times as much as copying the data.
+// pageCache decides which segments are dropped from the operating system's page cache. Without
+// this, a write-heavy log would fill the machine's memory with data that is never read again, and
+// push other files out of the cache. Even using free memory is costly on a virtual machine: writing
+// to a page that the hypervisor must first allocate costs twenty times as much as copying the data.
 //
 // All but the newest segments are dropped, with two exceptions:
 //
@@ -32,8 +32,8 @@ func (c *pageCache) noteRead(number, newest uint64) {
 
 // dropRange selects the segments to drop from the page cache, as the range (from, through]. The
 // parameter newest is the last segment with synced batches. The parameter bulk is true if each sync
-// currently writes a lot of data. The range is empty unless bulk is true and no old segment has
-// been read since the previous decision.
+// currently writes a lot of data. The range is empty if bulk is false, or if an old segment has
+// been read since dropRange last considered a range.
 func (c *pageCache) dropRange(newest uint64, bulk bool) (from, through uint64) {
 	if newest <= c.decided+cachedSegments+1 {
 		return 0, 0

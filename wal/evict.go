@@ -6,12 +6,13 @@ import (
 	"sync"
 )
 
-// With Options.Index, a log's memory use barely grows with its length: the locations of the entries
-// in complete segments are evicted, and Read loads them from the index files.
+// With Options.Index, a log's memory use barely grows with its length. Once a segment is full and
+// has an index file, the file offsets of its entries are dropped from memory (evicted). Read loads
+// them from the index file when it needs them.
 
-// evictable lists the pages of the in-memory index whose first entry is stored in one particular
-// segment. Each page is identified by the record header of that entry. The pages can be freed once
-// the segment has an index file.
+// evictable lists the entry locations that can be dropped from memory once a segment has an index
+// file. Locations are dropped in pages of pageSize consecutive entries. Each element is the record
+// header of a page's first entry.
 type evictable []recordHead
 
 func (e *evictable) add(r foundRecord) {
@@ -29,8 +30,8 @@ func (e *evictable) evict(x *groups, seg *segment) {
 }
 
 const (
-	// windowSize is the number of consecutive entry locations (a window) that one read of an index
-	// file loads.
+	// windowSize is the number of consecutive entries whose locations are loaded from an index file
+	// at once, and cached together as a window.
 	windowSize = 16 << 10
 	// maxWindows is the number of cached windows of entry locations. Up to this many readers can
 	// advance through the log without evicting each other's windows. A window takes 192 KiB.
@@ -89,8 +90,8 @@ func (c *locationCache) use(key windowKey) *window {
 var errIncompleteScan = errors.New("the segment is damaged")
 
 // fill loads the window's locations from the segment's index file. If the index file is lost, fill
-// scans the segment instead. Any damage found by that scan is an error, because the damaged record
-// may have superseded an intact record.
+// scans the segment instead. The scan fails on any damage: a damaged record could be the newest
+// version of an entry, and Read would then return an older version.
 func (w *window) fill(opt *Options, seg *segment) error {
 	w.locations = make([]location, windowSize)
 	add := func(r foundRecord) {

@@ -91,7 +91,7 @@ func (m *modelLog) residentPages() (resident, all int) {
 	return resident, all
 }
 
-func TestReadsStayCorrectAfterIndexEviction(t *testing.T) {
+func TestReadsStayCorrectAfterEntryLocationsAreEvictedFromMemory(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	m, evicted := newModelLog(t), 0
 	for step := range 300 {
@@ -141,7 +141,7 @@ func TestEntryLocationsOfCompleteSegmentsAreEvictedFromMemory(t *testing.T) {
 	}
 }
 
-func TestLossOfIndexNeverExposesSupersededEntry(t *testing.T) {
+func TestLossOfIndexFileNeverExposesOlderVersionOfEntry(t *testing.T) {
 	for _, damaged := range []int{0, -recordHeader} { // damage either the payload or the header
 		m := newModelLog(t)
 		m.extend(0, 1000)

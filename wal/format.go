@@ -88,10 +88,10 @@ func (r *Record) whole() []byte {
 //	         24  index u64
 //	         32  payload, then zeros up to a multiple of 8 bytes
 //
-// A position is a file offset divided by 8. A seed is the initial value of a header's checksum: the
-// CRC-32C of the log's identity, the segment number and one letter ('b' for batches, 'r' for
-// records). A header is therefore valid only in the log, in the segment and at the offset for which
-// it was written.
+// The position field is the header's own file offset divided by 8. A seed is the initial value of a
+// header's checksum: the CRC-32C of the log's identity, the segment number and one letter ('b' for
+// batches, 'r' for records). A header is therefore valid only in the log, in the segment and at the
+// offset for which it was written.
 const (
 	formatVersion = 1
 

@@ -31,8 +31,9 @@ func (x *groups) ensure(id Group) (*groupIndex, error) {
 	return g, nil
 }
 
-// admit checks records against all limits of the index, before any record is added. It returns the
-// number of bytes that the records will occupy.
+// admit validates the records of one Append call, before any of them is added. It checks the entry
+// numbers (Record.Index), the payload sizes and the number of groups against their limits. It
+// returns the number of bytes that the records will occupy in the file.
 func (x *groups) admit(recs []Record) (bytes int64, err error) {
 	x.call++
 	states := x.stateBytes
@@ -63,8 +64,8 @@ func (x *groups) admit(recs []Record) (bytes int64, err error) {
 	return bytes, nil
 }
 
-// admitRecovered checks a record that Open found on disk against the limits of the in-memory index.
-// The method admit does the same for new records.
+// admitRecovered validates a record that Open found on disk. It checks the number of groups and,
+// for an entry, that Record.Index is in the allowed range.
 func (x *groups) admitRecovered(r *Record) error {
 	g, err := x.ensure(r.Group)
 	if err != nil || r.Kind != KindEntry {
@@ -74,8 +75,8 @@ func (x *groups) admitRecovered(r *Record) error {
 	return g.plan(x.call, r.Index, recoverGap)
 }
 
-// note adds a record to the in-memory index, and to the data for its segment's index file. The
-// parameter at is the record's location in that segment.
+// note makes a record visible to Read, State and Bounds. It also saves the record's location, given
+// by the parameter at, for the segment's future index file.
 func (x *groups) note(seg *segment, r *Record, at location) {
 	g := x.byID[r.Group]
 	seg.index.addRecord(r, at)

@@ -8,9 +8,9 @@ import (
 // location is the disk address of the latest record of an entry. The zero value means that there is
 // no entry.
 //
-// A location with a segment number and position 0 is incomplete: the real position and length must
-// be read from the segment's index file. No record has position 0, because the segment header is
-// there.
+// If the field segment is set but the field position is 0, the entry exists, but its offset and
+// length were dropped from memory. They must be read from the segment's index file. No real record
+// has position 0, because the segment header is there.
 type location struct {
 	segment  uint32
 	position uint32 // offset in the file divided by 8
@@ -25,11 +25,12 @@ const (
 	pageBits = 8
 	pageSize = 1 << pageBits
 
-	// maxGap limits the distance between a new entry's index and the indexes that its group already
-	// holds. A larger gap indicates a bug in the caller, and would inflate the in-memory index.
+	// maxGap limits how far a new entry's number (Record.Index) may be from the numbers of its
+	// group's existing entries. A larger gap indicates a bug in the caller, and would waste memory
+	// in the table of entry locations.
 	maxGap = 1 << 20
-	// recoverGap replaces maxGap during Open. It is larger because the entries in a gap may have
-	// been trimmed.
+	// recoverGap is the largest gap between entry numbers that Open accepts. It is larger than
+	// maxGap, because the entries in a gap may have been trimmed.
 	recoverGap = 1 << 30
 
 	// maxIndex is the largest index of an entry.
@@ -57,8 +58,9 @@ func (p page) get(index uint64) location {
 	return location{segment: p.evictedTo}
 }
 
-// groupIndex is the index of one group. It stores entry locations in pages, so that growth copies
-// nothing and trimming frees memory.
+// groupIndex is the in-memory lookup table of one group. It maps entry numbers to disk locations,
+// and holds the group's state records. The locations are stored in fixed-size pages, so that growth
+// copies no locations and trimming frees memory.
 type groupIndex struct {
 	first, last uint64 // lowest and highest entry index held; first == last+1 if the group has no entries
 	trim        uint64 // entries below this index are trimmed
@@ -84,9 +86,10 @@ func newGroupIndex() *groupIndex { return &groupIndex{first: 1} }
 
 func (g *groupIndex) empty() bool { return g.first > g.last }
 
-// plan checks whether an entry with the given index may be added to the group. The index must not
-// be trimmed, and must be within the distance gap of the group's other entries. Those include the
-// entries that were checked earlier in the same Append call, which the parameter call identifies.
+// plan checks whether an entry with the given number (index) may be added to the group. The number
+// must not be below the trim point, and must be at most gap away from the group's other entries.
+// Earlier entries of the same Append count as well, although they are not added yet; the parameter
+// call identifies that Append.
 func (g *groupIndex) plan(call, index, gap uint64) error {
 	if g.planCall != call {
 		g.planCall, g.planFirst, g.planLast = call, g.first, g.last
@@ -117,8 +120,8 @@ func (g *groupIndex) get(index uint64) (location, bool) {
 	return at, at != location{}
 }
 
-// set stores the location of an entry. The plan method must already have accepted the entry's
-// index.
+// set stores the disk location of the entry with the given number (index). The caller must have
+// validated the number with g.plan.
 func (g *groupIndex) set(index uint64, at location) {
 	n := index >> pageBits
 	if len(g.pages) == 0 {
@@ -143,7 +146,7 @@ func (g *groupIndex) set(index uint64, at location) {
 	g.first, g.last = min(g.first, index), max(g.last, index)
 }
 
-// evict frees the page of the in-memory index that holds the given entry's location. It does so
+// evict saves memory by freeing the page of locations that includes the given entry. It does so
 // only if all entries of that page are stored in the given segment. That segment must have an index
 // file, from which the locations can be loaded again.
 func (g *groupIndex) evict(index uint64, segment uint32) {

@@ -9,10 +9,10 @@ import (
 	"strings"
 )
 
-// An index file lists the entry and trim records of a complete segment, so that Open need not read
-// the segment. It has no state records, because the next segment begins with copies of them. The
-// index file is written only after those copies are durable, and is not synced. If it is missing or
-// invalid, Open reads the segment.
+// An index file lists the entry and trim records of a full segment, so that Open need not read the
+// segment. It omits the state records, because the next segment begins with copies of them. The
+// index file is therefore written only after the next segment's first batch is durable. The index
+// file itself is not synced: if it is missing or invalid, Open reads the segment.
 //
 //	 0  CRC-32C of the rest, started with the segment's seed for records
 //	 4  magic "idx\n"
@@ -144,9 +144,9 @@ func (r *recovery) fromIndex(seg *segment) (bool, error) {
 	return true, nil
 }
 
-// requireStates returns an error if the state records have been lost. Index files contain no state
-// records. For segments that have an index file, Open relies on the copies of those records in the
-// first batch of the next segment. That batch must therefore exist.
+// requireStates returns an error if Open has missed state records, such as a Paxos promise. Open
+// does not read a segment that has an index file, and index files contain no state records. Open
+// gets them from the copies in the first batch of the next segment, so that batch must exist.
 func (r *recovery) requireStates() error {
 	if r.indexed == 0 || r.indexed < r.appender.active().number && r.appender.segment(uint32(r.indexed+1)).durable {
 		return nil

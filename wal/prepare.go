@@ -13,9 +13,9 @@ import (
 // zeros. An fdatasync of previously written blocks needs no file system journal commit, which
 // nearly doubles the rate of small syncs.
 //
-// The zeros are written at about twice the write rate of the log, not in a burst that would delay a
-// sync. While syncs are large, no zeros are written: disk bandwidth is then the bottleneck, and a
-// journal commit is cheap relative to the data.
+// The zeros are written gradually, at about twice the write rate of the log, because a burst would
+// delay a sync. No zeros are written while each sync writes a lot of data (see bulkSync). Disk
+// bandwidth is then the bottleneck, and a journal commit is cheap by comparison.
 type preparer struct {
 	files
 	kick  chan struct{} // wakes the goroutine when there may be work
@@ -123,9 +123,9 @@ func createSegment(fs vfs.FS, id identity, name string, number uint64, size int6
 	return f, fs.Rename(temp, name)
 }
 
-// synced records that the log was synced up to the given byte position. It wakes the goroutine that
-// prepares the next segment, if enough bytes were written since the last wakeup or if atOnce is
-// set. The caller holds Log.syncMu.
+// synced is called after each sync, with the log's new end as a byte position across all segments.
+// It wakes the goroutine that prepares the next segment, if enough bytes were written since the
+// last wakeup or if atOnce is set. The caller holds Log.syncMu.
 func (p *preparer) synced(end int64, atOnce bool) {
 	p.syncs++
 	if end-p.seen < zeroChunk/2 && !atOnce {
@@ -139,9 +139,9 @@ func (p *preparer) synced(end int64, atOnce bool) {
 	}
 }
 
-// start starts the goroutine that prepares segments. The callback next returns the number of the
-// next segment, and how full the preceding segment is. The callback after runs each time the
-// goroutine has finished its current work.
+// start starts the goroutine that prepares segments. The goroutine calls next() to get the number
+// of the segment to prepare, and how full the preceding segment is. It calls after() each time it
+// runs out of work.
 func (p *preparer) start(position int64, next func() (uint64, float64), after func()) {
 	p.seen = position
 	p.kick, p.stop, p.done = make(chan struct{}, 1), make(chan struct{}), make(chan struct{})

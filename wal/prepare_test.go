@@ -6,8 +6,9 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// TestFirstSyncOfFewBytesKeepsZeroFillingEnabled checks how the first sync after Open is
-// classified. Counting a small sync as large would disable zero-filling of new segments.
+// TestFirstSyncOfFewBytesKeepsZeroFillingEnabled covers the rule that the log stops filling new
+// segments with zeros while each sync writes a lot of data. A small first sync after Open must not
+// be mistaken for a large one.
 func TestFirstSyncOfFewBytesKeepsZeroFillingEnabled(t *testing.T) {
 	fs := vfs.NewMem()
 	for run, size := range []int{100, 100, 2 * zeroChunk} {

@@ -10,9 +10,10 @@ import (
 type Damage struct {
 	CorruptError
 	Length int64 // length of the damaged range, in bytes
-	// Known reports that the extent of the damage is known: only the payload of Record is damaged,
-	// or, if Record.Kind is 0, only a segment header. For a damaged entry, Read returns the
-	// CorruptError until the entry is appended again. A damaged state is treated as missing.
+	// Known is true if Open could identify what is damaged: only the payload of the record in the
+	// field Record or, if Record.Kind is 0, only a segment header. For a damaged entry, Read
+	// returns the CorruptError until the entry is appended again. A damaged state record is treated
+	// as missing.
 	//
 	// If Known is false, any record may be missing. The log may then return an outdated version of
 	// an entry or state, because the latest version is lost.
@@ -39,8 +40,9 @@ type recovery struct {
 	bytes    int64  // bytes read so far, for progress messages
 	indexed  uint64 // number of the last segment that was recovered from its index file; 0 if there is no such segment
 
-	// last is the most recently read batch, which is not applied yet. If a valid batch follows, any
-	// flaws in this batch count as damage. Otherwise the flaws might come from a torn write.
+	// last is the most recently read batch, whose records are not yet in the in-memory index. Its
+	// checksum errors cannot be classified until the scan continues. If a valid batch follows, they
+	// are damage. Otherwise they might come from a torn write.
 	last    *foundBatch
 	lastSeg *segment
 	// lastOff and lastEnd are the start and end offsets, in lastSeg, of the newest applied batch.
@@ -176,8 +178,9 @@ func (r *recovery) segment(seg *segment) error {
 	return nil
 }
 
-// batch processes the next batch that the scan has found. A batch is written only after its
-// predecessor was synced, so the previous batch cannot be torn and is now applied.
+// batch processes the next batch that the scan has found. The log writes a batch only after the
+// previous one is synced, so finding b proves that the previous batch is not a torn write. The
+// previous batch is therefore added to the in-memory index now, and b is held back in its place.
 func (r *recovery) batch(seg *segment, b *foundBatch) error {
 	if err := r.accept(); err != nil {
 		return err
@@ -232,9 +235,9 @@ func (r *recovery) accept() error {
 	return nil
 }
 
-// applyDamaged applies a record whose payload is damaged. A damaged entry is added to the index, so
-// that Read reports the damage. A damaged state is removed, so that no older version of that state
-// is used.
+// applyDamaged handles a record whose payload is damaged, so that no older version of the record is
+// used. A damaged entry is added to the in-memory index, and Read then reports the damage. A
+// damaged state record removes the value stored under its key.
 func (r *recovery) applyDamaged(seg *segment, f flaw) {
 	if !f.known {
 		return
@@ -310,8 +313,8 @@ func (r *recovery) finish() error {
 	return r.useSpare(r.appender.resume(active, r.expect))
 }
 
-// classifyLastBatch decides whether the flaws of the last batch are damage or a torn write. A torn
-// batch is truncated.
+// classifyLastBatch decides whether checksum errors in the last batch come from a torn write or
+// from later damage. A torn batch is truncated.
 func (r *recovery) classifyLastBatch() error {
 	b, seg := r.last, r.lastSeg
 	if b == nil {
@@ -421,8 +424,8 @@ func rewrite(seg *segment, from, end int64) error {
 }
 
 // cleanTail fills the space after the last batch of a segment with zeros, so that no record of a
-// truncated batch can reappear. It then syncs the segment, because the segment's data might be only
-// in the page cache.
+// truncated batch can reappear. It then syncs the segment, because the previous process may have
+// left data only in the page cache.
 //
 // If the log was not closed cleanly, cleanTail writes zeros over the next maxBatch bytes even if
 // they already read as zeros. An earlier Open might have written those zeros and failed to sync
@@ -449,9 +452,9 @@ func (r *recovery) cleanTail(seg *segment, clean bool) error {
 	return seg.file.Sync()
 }
 
-// useSpare processes the unused segments after the active segment. The first unused segment becomes
-// the spare segment. The rest are removed from last to first, so that the segment numbers never
-// have a gap.
+// useSpare handles the empty segments that Open found after the end of the log. It keeps the first
+// one as the next segment to be written. It removes the rest from last to first, so that the
+// segment numbers have no gap even after a crash.
 func (r *recovery) useSpare(rest []*segment) error {
 	for len(rest) > 1 {
 		s := rest[len(rest)-1]

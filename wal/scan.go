@@ -88,9 +88,9 @@ func (s *scanner) bytes(off int64, n int) ([]byte, error) {
 	return s.buf[:n], nil
 }
 
-// readAround fills the scanner's buffer block by block, after a read error. Unreadable blocks are
-// filled with 0xff bytes, so that they match no checksum and do not look like sectors that were
-// never written.
+// readAround recovers as much data as possible after a read error, by reading the same range again
+// block by block. Unreadable blocks are filled with 0xff bytes, so that they match no checksum and
+// are not mistaken for the zeros of a torn write.
 func (s *scanner) readAround(err error) {
 	s.unreadable = err
 	for at := 0; at < len(s.buf); at += readBlock {
@@ -275,10 +275,10 @@ func (s *scanner) findRecord(off, end int64) (int64, error) {
 	return end, nil
 }
 
-// torn reports whether the flaws of the last batch come from an incomplete write. An incomplete
-// write leaves whole sectors unwritten, and those sectors still hold zeros. A torn batch therefore
-// has more blank (all-zero) sectors than its header states. If the batch was written completely and
-// damaged later, the number of blank sectors matches the header.
+// torn reports whether the checksum errors in the last batch come from a torn write. A torn write
+// leaves whole sectors unwritten, and those sectors still hold zeros. The batch header records how
+// many all-zero sectors the batch should have, so a torn batch has more than that. A batch that was
+// written completely and damaged later has the recorded number.
 func (s *scanner) torn(b *foundBatch) (bool, error) {
 	blanks, counted := b.head.blanks()
 	for _, f := range b.flaws {

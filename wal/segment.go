@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// segment is one file of the log. Log.mu guards its fields. The file-related fields change only
-// while Log.syncMu is also held.
+// segment is one file of the log. Log.mu guards its fields. The fields file, size and durable
+// change only while Log.syncMu is also held.
 type segment struct {
 	number   uint64
 	seeds    seeds

@@ -139,8 +139,9 @@ func (l *Log) Close() error {
 }
 
 // markClosed writes an empty batch at the end of the log, to mark it as cleanly closed. A batch is
-// written only after the previous batch was synced. The marker therefore proves to Open that the
-// last records were written completely, so Open never mistakes damage to them for a torn write.
+// written only after the previous batch was synced, so the empty batch proves that the last records
+// were written completely. If those records are damaged later, Open reports the damage instead of
+// truncating them as a torn write.
 func (l *Log) markClosed() error {
 	l.mu.Lock()
 	if err := l.usable(); err != nil {
