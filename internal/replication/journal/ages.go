@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Ages maps positions in the retained log to commit times. To avoid scanning the log, it reads and
-// caches only the commit time of the first transaction after each checkpoint of the journal's
-// index. It is not safe for concurrent use.
+// Ages tells how old the parts of the retained log are, for trimming by age. To avoid scanning the
+// log, it reads and caches only one commit time per checkpoint: that of the first transaction after
+// the checkpoint. It is not safe for concurrent use.
 type Ages struct {
 	j     *Journal
 	cache map[paxos.Instance]firstCommit // the first commit of each section, by the section's first instance
@@ -40,8 +40,8 @@ func (a *Ages) Bytes() uint64 {
 	return 0
 }
 
-// Before returns an instance such that every commit up to that instance is no later than time t. It
-// returns 0 if there is no such instance.
+// Before returns a log position up to which all transactions were committed at or before time t. It
+// returns 0 if it finds no such position.
 func (a *Ages) Before(t time.Time) (through paxos.Instance, err error) {
 	all := sections(a.j)
 	later := sort.Search(len(all), func(n int) bool {

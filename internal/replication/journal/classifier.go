@@ -29,8 +29,9 @@ const (
 	settingsChange                   // a settings change, which the Journal validates
 )
 
-// classifier is the state needed to classify the next log value as valid or void. The state results
-// from applying all earlier values in order. A classifier is small, so it is cheap to copy.
+// classifier decides whether each log value is valid or void (ignored). For this, it tracks the
+// current epoch and any transaction whose last chunk is still to come. A classifier is small, so it
+// is cheap to copy.
 type classifier struct {
 	epoch Epoch
 

@@ -142,7 +142,7 @@ func journalState(j *Journal) string {
 	return fmt.Sprintf("epoch %d of node %d at %d, executed %q, open chunk %v\n", e.Number, e.Node, e.Instance, text, j.classifier.open)
 }
 
-func TestIndexFindsNewestCheckpointForGTIDSet(t *testing.T) {
+func TestReplicaResumesAtNewestCheckpointThatItHasReached(t *testing.T) {
 	l := memlog.New(t)
 	j := New(l, Base{}, quiet())
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
@@ -170,7 +170,7 @@ func TestIndexFindsNewestCheckpointForGTIDSet(t *testing.T) {
 	}
 }
 
-func TestIndexIsBounded(t *testing.T) {
+func TestMemoryOfCheckpointsIsBounded(t *testing.T) {
 	var x index
 	holes := &gtid.Set{}
 	for n := int64(1); n < 20000; n += 2 {
@@ -188,7 +188,7 @@ func TestIndexIsBounded(t *testing.T) {
 	}
 }
 
-func TestStartReportsTrimmedLog(t *testing.T) {
+func TestReplicaCannotResumeFromTrimmedLog(t *testing.T) {
 	l := memlog.New(t)
 	j := New(l, Base{}, quiet())
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})

@@ -16,8 +16,8 @@ import (
 type Commit struct {
 	Instance paxos.Instance
 	GTID     gtid.GTID
-	// Thread is the ID of that connection on the master. Known is false if the transaction's events
-	// do not reveal the ID, as with a compressed transaction.
+	// Thread is the CONNECTION_ID() of the committing session on the master. Known is false if the
+	// transaction's events do not reveal the ID, as with a compressed transaction.
 	Thread uint32
 	Known  bool
 }
@@ -54,7 +54,7 @@ func (e epochs) end(i paxos.Instance) (paxos.Instance, bool) {
 }
 
 // EpochEnd waits until the epoch containing instance i has ended, and returns the instance at which
-// the next epoch begins. Any later value of the ended epoch is void.
+// the next epoch begins. Any value of the old master that is chosen after that instance is void.
 func EpochEnd(ctx context.Context, j *Journal, i paxos.Instance) (paxos.Instance, error) {
 	for {
 		if err := j.Advance(ctx); err != nil {
@@ -80,8 +80,9 @@ func EpochEnd(ctx context.Context, j *Journal, i paxos.Instance) (paxos.Instance
 // between the two given instances. It omits void transactions, and transactions whose GTID has
 // another server's UUID. The journal must already have processed the log up to the higher instance.
 //
-// The scan starts at a checkpoint, so the list may also include transactions before the lower
-// instance. The first result is the instance at which the scan started.
+// Commits scans the log from the nearest earlier checkpoint, so the list may also include
+// transactions that precede the requested range. The result from is the instance at which the scan
+// started.
 func Commits(ctx context.Context, j *Journal, after, before paxos.Instance) (from paxos.Instance, list []Commit, err error) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -116,8 +117,8 @@ func Commits(ctx context.Context, j *Journal, after, before paxos.Instance) (fro
 	return from, list, nil
 }
 
-// maxBefore limits how many events are scanned to find the connection ID. The ID is not always at a
-// fixed place, because events that set variables can come first.
+// maxBefore limits how many events of a transaction threadOf reads to find the query event, which
+// holds the connection ID. Events that set variables can precede the query event.
 const maxBefore = 16
 
 // threadOf returns the ID of the connection that committed a transaction. The ID is in the

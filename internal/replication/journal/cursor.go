@@ -30,7 +30,8 @@ type Point struct {
 }
 
 // Resume returns a cursor positioned at or before the first transaction that is missing from a
-// replica's executed set. It returns a *TrimmedError if the log no longer has what the replica needs.
+// replica's gtid_executed. It returns a *TrimmedError if the replica needs transactions that have
+// been trimmed from the log.
 func Resume(j *Journal, executed *gtid.Set) (*Cursor, error) {
 	at, forgotten, ordered, err := j.start(executed)
 	if err != nil {
@@ -42,9 +43,9 @@ func Resume(j *Journal, executed *gtid.Set) (*Cursor, error) {
 	}, nil
 }
 
-// LostGTIDs returns the GTIDs that are missing from the replica's GTID set because of a crash,
-// although the replica had executed their transactions. The result includes only transactions that
-// have since been trimmed from the log.
+// LostGTIDs returns the GTIDs that a crash has removed from the replica's gtid_executed, although
+// the replica had executed the transactions. The result includes only transactions that have since
+// been trimmed from the log.
 func (c *Cursor) LostGTIDs() *gtid.Set { return c.forgotten }
 
 // Next returns the instance that the next call of Read will consume.
@@ -100,10 +101,11 @@ func (c *Cursor) Pass(g gtid.GTID) (has bool) { return c.gaps.has(g) }
 // count as later transactions, because a replica can have them out of order.
 func (c *Cursor) InGap() bool { return c.gaps.within() }
 
-// Undecided returns the GTIDs of the XA PREPAREs that must be sent to the replica again. It
-// considers the XA PREPAREs that the replica lacks although it has later transactions, as happens
-// after a restart. Such an XA PREPARE is returned only if the replica also lacks the matching XA
-// COMMIT or XA ROLLBACK. Otherwise the XA transaction is complete, and must not be sent again.
+// Undecided returns the GTIDs of the XA PREPAREs that must be sent to the replica again. At a
+// restart, a replica loses the GTIDs of its XA PREPAREs, and rolls back the transactions that are
+// still prepared. An XA PREPARE in a gap of the replica's GTID set is therefore returned, unless
+// the replica has executed the matching XA COMMIT or XA ROLLBACK. A completed XA transaction must
+// not be sent again.
 func (c *Cursor) Undecided() (*gtid.Set, error) {
 	return findUndecided(c.log, c.start, c.gaps.have, c.gaps.ordered, Voided(c.journal))
 }

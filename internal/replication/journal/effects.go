@@ -17,8 +17,9 @@ type effects struct {
 	empty  []gtid.GTID              // the empty transactions
 }
 
-// examine returns the effects of a log value that the journal has not applied yet. It may read the
-// log, so the caller must hold j.advancing, and must not hold j.mu.
+// examine inspects the transactions of a log value before the journal applies the value. It finds
+// XA statements, changes to scheduled events and empty transactions. It may read the log, so the
+// caller must hold j.advancing, and must not hold j.mu.
 func (j *Journal) examine(i paxos.Instance, v *entry.Value) (e effects) {
 	if v.Kind == entry.Chunk && v.Offset == 0 {
 		j.largeXA, j.large = queryevent.MayBeXA(v.Events), nil

@@ -36,8 +36,8 @@ type Statement struct {
 	Began, Committed time.Time
 }
 
-// statementOf decodes the events of a whole transaction. It returns false if the transaction is not
-// a statement.
+// statementOf decodes the events of a whole transaction. It returns false unless the transaction is
+// logged as SQL text, as DDL is.
 func statementOf(g gtid.GTID, events []byte) (Statement, bool) {
 	if !queryevent.IsStatement(events) {
 		return Statement{}, false

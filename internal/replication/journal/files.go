@@ -21,18 +21,18 @@ import (
 // fileSize is the size at which a file is rotated.
 const fileSize = 128 << 20
 
-// FilesKey is a replicated setting that starts a new file in the cluster's binary log. It lets a
-// member serve that binary log again if the member does not know the current file and position (see
-// Files), or lacks the beginning of the current file. The value is the new file's number. A value
-// has no effect unless it exceeds the current file's number.
+// FilesKey is a replicated setting that rotates the cluster's binary log, like FLUSH BINARY LOGS. A
+// member cannot serve the current file if it lacks the file's beginning, or does not know the
+// binary log coordinates (see Files). After a rotation, the member can serve the new file. The
+// value is the new file's number, and has no effect unless it exceeds the current file's number.
 const FilesKey Key[uint64] = "binlog.file"
 
 // FileName returns the name under which clients see a file.
 func FileName(number uint64) string { return fmt.Sprintf("binlog.%06d", number) }
 
-// Files holds the binary log coordinates at one log position. The zero value means that the
-// coordinates are unknown, because the log was trimmed by an earlier release that did not track
-// them. A Files value is immutable.
+// Files holds the current file and position of the cluster's binary log, as of one instance of the
+// replicated log. The zero value means that these coordinates are unknown, because the replicated
+// log was trimmed by an earlier release that did not track them. A Files value is immutable.
 type Files struct {
 	Number   uint64    // number of the current file, from 1
 	End      uint64    // position after the current file's last transaction
@@ -48,9 +48,8 @@ func newFile(number, epoch uint64, previous *gtid.Set) Files {
 	return Files{Number: number, End: uint64(start), Epoch: epoch, Previous: previous, start: uint64(start)}
 }
 
-// FileHead appends the events that precede a file's first transaction: the format description
-// event, and the event that lists the GTIDs of earlier files. Their size does not depend on the
-// time.
+// FileHead appends the two events that begin a binary log file: the format description event and
+// the Previous_gtids event. Their size does not depend on the timestamp argument.
 func FileHead(b []byte, serverVersion string, serverID uint32, at time.Time, previous *gtid.Set) []byte {
 	start := len(b)
 	b = binlog.AppendFormatDescription(b, serverVersion, serverID, at, time.Time{}, uint32(binlog.MagicSize), 0)

@@ -178,8 +178,8 @@ func TestReaderFailsWhenLogIsTrimmed(t *testing.T) {
 	}
 }
 
-// After FilesKey is set, members that started without file coordinates have the same coordinates as
-// all other members.
+// A member may not know the current binary log file and position. After the setting FilesKey starts
+// a new file, that member must report the same files and positions as all other members.
 func TestStartingNewBinlogFileGivesAllMembersSamePositions(t *testing.T) {
 	l := failoverLog(t)
 	old := New(l, Base{}, quiet())

@@ -16,8 +16,10 @@ import "github.com/phxsql/phxsql/internal/mysql/gtid"
 // that lacks the GTID also lacks the rows; see relay.ErrSkipped. The rules for XA transactions are
 // in prepared.go.
 
-// gaps detects the gaps in a replica's GTID set while the log is sent to that replica. The log
-// reader is in a gap if the replica has already executed a transaction that comes later in the log.
+// gaps detects the gaps in a replica's GTID set while the log is read in order for that replica.
+// The reader is in a gap if the replica has already executed a transaction that comes later in the
+// log. For example, for a replica with the GTIDs 1-3:7, the reader is in a gap at transactions 4 to
+// 6.
 type gaps struct {
 	have    *gtid.Set // the replica's executed set
 	ordered *gtid.Set // the executed transactions that show how far the replica has applied the log; see Journal.orderedGTIDs
@@ -26,9 +28,9 @@ type gaps struct {
 }
 
 // newGaps returns a tracker for the gaps in a replica's GTID set. The parameter have is the
-// replica's executed set. The parameter ordered is the subset that shows how far the replica has
-// executed the log; see Journal.orderedGTIDs. The parameter before holds the transactions that
-// precede the position at which reading starts.
+// replica's gtid_executed, and ordered is the same set without empty and errant transactions; see
+// Journal.orderedGTIDs. The parameter before holds the transactions that precede the log position
+// at which reading starts.
 func newGaps(have, ordered, before *gtid.Set) gaps {
 	later := ordered.Minus(before)
 	return gaps{have: have, ordered: ordered, passed: before.Clone(), left: later.Count()}

@@ -10,8 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// An errant transaction must not make a replica appear to have executed the trimmed part of the
-// log.
+// A replica can have an errant transaction whose GTID later enters the log as an empty transaction.
+// That GTID must not be taken as proof that the replica has executed the earlier, trimmed part of
+// the log.
 func TestErrantTransactionDoesNotAdvanceReplicaPosition(t *testing.T) {
 	l := memlog.New(t)
 	j := New(l, Base{}, quiet())

@@ -12,8 +12,9 @@ import (
 // Limits of the index.
 const (
 	// checkpointBytes and checkpointInstances are the initial distance between checkpoints, in
-	// bytes and in instances. The distance grows when the index reaches maxIndexCost. A replica
-	// resumes at a checkpoint, so the distance limits how much of the log is read again.
+	// bytes and in instances. The distance doubles when the checkpoints reach their memory limit,
+	// maxIndexCost. A replica resumes at a checkpoint, so the distance limits how much of the log
+	// is read again.
 	checkpointBytes     = 4 << 20
 	checkpointInstances = 4096
 	// maxIndexCost limits the memory of the index. The cost of an index is the number of intervals
@@ -105,22 +106,22 @@ func (x *index) forget(first paxos.Instance) {
 }
 
 // within returns the number of checkpoints that a server with the given GTID set has reached. A
-// server has reached a checkpoint if it has all transactions before that checkpoint. These
-// checkpoints are always at the start of the list.
+// server has reached a checkpoint if it has all transactions before that checkpoint. The reached
+// checkpoints always form a prefix of x.list.
 func (x *index) within(set *gtid.Set) int {
 	return sort.Search(len(x.list), func(i int) bool { return !set.ContainsSet(x.list[i].executed) })
 }
 
 // find returns the checkpoint at which a replica starts reading: the newest untrimmed checkpoint
-// whose transactions are all in the replica's GTID set. The parameter ordered holds those of the
-// replica's GTIDs that show how far it has applied the log; see Journal.orderedGTIDs.
+// whose transactions are all in the replica's GTID set. The parameter ordered is the replica's GTID
+// set without empty and errant transactions; see Journal.orderedGTIDs.
 //
-// If there is no such checkpoint, the replica lacks the GTIDs of some trimmed transactions. If it
-// also has a later transaction, it must have executed the trimmed transactions, and lost only their
-// GTIDs; see the types gaps and undecided. In that case, find returns the oldest readable
-// checkpoint and the lost GTIDs. The lost GTIDs never belong to XA transactions that are still
-// prepared, because those are never trimmed. If the replica has no later transaction, or a lost
-// GTID is tagged, find returns a *TrimmedError.
+// If no checkpoint qualifies, the replica lacks the GTIDs of some trimmed transactions. There are
+// two cases. A replica that has a later transaction must have executed the trimmed ones, and lost
+// only their GTIDs in a crash; see gaps.go and prepared.go. For this replica, find returns the
+// oldest untrimmed checkpoint and the lost GTIDs. None of them belongs to an XA transaction that is
+// still prepared, because prepared transactions are never trimmed. For a replica without a later
+// transaction, or if a lost GTID is tagged, find returns a *TrimmedError.
 func (x *index) find(set, ordered *gtid.Set, first paxos.Instance) (at checkpoint, forgotten *gtid.Set, err error) {
 	n := x.within(set)
 	if n > 0 && x.list[n-1].next >= first {

@@ -15,9 +15,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// ErrSuperseded means that the log contains a newer epoch than the caller's. The caller is no
-// longer the master. Any of its proposals that were chosen after the newer epoch began are never
-// applied.
+// ErrSuperseded means that the log contains a newer epoch than the caller's, so the caller is no
+// longer the master. Values that the caller proposed are ignored if they were chosen after the
+// newer epoch began.
 var ErrSuperseded = errors.New("the log contains a newer epoch")
 
 // Counts holds a journal's counters since its creation.
@@ -33,8 +33,8 @@ type Counts struct {
 }
 
 // Journal reads the chosen log entries in order, and derives state from them, such as the executed
-// GTIDs and the settings. It is safe for concurrent use. Its memory use does not grow with the log,
-// because its index of checkpoints has a size limit.
+// GTIDs and the settings. It is safe for concurrent use. It keeps checkpoints of its state at
+// earlier log positions. Their total size is limited, so its memory use does not grow with the log.
 type Journal struct {
 	Statements StatementFeed
 	Snapshots  Snapshots
@@ -115,9 +115,9 @@ func (j *Journal) AwaitTransaction(f func(gtid.GTID)) {
 	j.await = f
 }
 
-// OnStatement arranges for f to be called for each statement that takes effect in the log from now
-// on. Statements that span several log entries are not reported. f must not block or call the
-// journal.
+// OnStatement arranges for f to be called from now on for each valid transaction that is logged as
+// SQL text, such as DDL. Statements that span several log entries are not reported. f must not
+// block or call the journal.
 func (j *Journal) OnStatement(f func(Statement)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -128,9 +128,9 @@ func (j *Journal) OnStatement(f func(Statement)) {
 // The parameter instance is the log position at which the transaction ends. The parameter statement
 // is true if the transaction might be a statement, such as DDL.
 //
-// The events are nil in two cases: if the transaction spans several entries, and if the journal has
-// skipped log positions. In the second case, one call represents all skipped transactions, and
-// statement is true if any of them might be a statement.
+// The events are nil if the transaction spans several log entries. They are also nil in a call that
+// stands for a whole range of skipped transactions, as after Rebase. In that call, statement is
+// true if any skipped transaction might be a statement.
 //
 // A Recorder must not block, call the journal or retain the events.
 type Recorder func(instance uint64, events []byte, statement bool)
@@ -175,9 +175,9 @@ func (j *Journal) addCheckpoint() {
 	})
 }
 
-// Rebase makes the journal skip ahead to the state b, which lies beyond its current log position.
-// It first calls install, which must make the log start at the position of b. The journal does not
-// read the log during that call.
+// Rebase makes the journal skip ahead to the state b, without reading the log entries in between.
+// It first calls install, which must make the log start at the instance b.Next. The journal does
+// not read the log while install runs.
 func (j *Journal) Rebase(b Base, install func() error) error {
 	j.advancing.Lock()
 	defer j.advancing.Unlock()
@@ -414,9 +414,9 @@ func (j *Journal) Err() error {
 }
 
 // start returns the checkpoint at which a replica with the given GTID set starts reading. The
-// result forgotten holds the GTIDs of transactions that the replica has executed, but whose GTIDs
-// it lost in a crash. The result ordered holds those of the replica's GTIDs that show how far it has
-// applied the log; see Journal.orderedGTIDs.
+// result forgotten holds the trimmed transactions that the replica has executed, but whose GTIDs it
+// lost in a crash. The result ordered is the replica's GTID set without empty and errant
+// transactions; see Journal.orderedGTIDs.
 func (j *Journal) start(set *gtid.Set) (at checkpoint, forgotten, ordered *gtid.Set, err error) {
 	first := j.log.First()
 	j.mu.Lock()

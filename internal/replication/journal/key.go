@@ -15,9 +15,9 @@ import (
 // Journal.Settings.
 type WatchFunc = func() (*Settings, <-chan struct{})
 
-// ChangeFunc changes the replicated settings. It calls its callback to compute a change from the
-// current settings, proposes that change, and returns the new settings once the change has taken
-// effect. An empty change is not proposed. A ChangeFunc works only on the leader.
+// ChangeFunc changes the replicated settings. It passes the current settings to compute, proposes
+// the change that compute returns, and waits until the change has taken effect. It returns the new
+// settings. An empty change is not proposed. A ChangeFunc works only on the leader.
 type ChangeFunc = func(ctx context.Context, compute func(now *Settings) (entry.Change, error)) (*Settings, error)
 
 // Key is the name of a setting whose value has the type T. A string is stored as it is, and any other

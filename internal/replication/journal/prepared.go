@@ -22,10 +22,10 @@ import (
 // On a master, both the XA PREPARE and the decision survive a restart with their GTIDs, so a master
 // never lacks an XA PREPARE in this way.
 
-// undecided finds the XA transactions that must be sent to a replica again. These transactions
-// precede the replica's last transaction, but the replica has neither their XA PREPARE nor their
-// commit or rollback. Memory use grows with the number of these transactions, not with the length
-// of the log.
+// undecided is the state of a log scan that finds the prepared XA transactions that a replica has
+// lost at a restart. The replica has later transactions, but neither the XA PREPARE nor the XA
+// COMMIT or XA ROLLBACK. Memory use grows with the number of lost XA transactions, not with the
+// length of the log.
 type undecided struct {
 	gaps gaps
 	xa   queryevent.XAReader
@@ -34,9 +34,9 @@ type undecided struct {
 	set  *gtid.Set
 }
 
-// findUndecided returns the XA PREPAREs that must be sent to a replica. These are the ones that the
-// replica lacks, unless it has already executed their XA COMMIT or XA ROLLBACK. It scans the log
-// from the given checkpoint to the replica's last transaction. The replica must have executed all
+// findUndecided returns the GTIDs of the XA PREPAREs that must be sent to a replica again, because
+// the replica has neither the XA PREPARE nor its XA COMMIT or XA ROLLBACK. It scans the log from
+// the given checkpoint to the replica's last transaction. The replica must have executed all
 // transactions before that checkpoint.
 func findUndecided(log Log, at checkpoint, have, ordered, voided *gtid.Set) (*gtid.Set, error) {
 	u := undecided{
@@ -94,8 +94,8 @@ type openXA struct {
 	open map[string]paxos.Instance // first instance of each undecided XA transaction, by XID
 }
 
-// decide updates the set of prepared XA transactions. Each mark is an XA PREPARE, XA COMMIT or XA
-// ROLLBACK that Journal.examine has found.
+// decide updates the set of prepared XA transactions. An XA PREPARE in the list adds its XID to the
+// set, and an XA COMMIT or XA ROLLBACK removes its XID.
 func (x *openXA) decide(marks []xaMark) {
 	for _, m := range marks {
 		if m.kind == queryevent.XAPrepared {

@@ -47,11 +47,10 @@ func Prepared(ctx context.Context, j *Journal, have *gtid.Set) (map[string]gtid.
 	return open, nil
 }
 
-// beforeUndecided returns the checkpoint at which Prepared starts to scan the log, for a server
-// with the given GTID set. The checkpoint precedes the server's last transaction, and the XA
-// PREPARE of every XA transaction that the server has not committed or rolled back yet. The second
-// result holds those of the server's GTIDs that show how far it has applied the log; see
-// Journal.orderedGTIDs.
+// beforeUndecided returns a checkpoint from which a log scan finds every XA transaction that is
+// prepared on a server with the given GTID set. The checkpoint precedes the XA PREPARE of each of
+// these transactions, and also the server's last transaction. The second result is the server's
+// GTID set without empty and errant transactions; see Journal.orderedGTIDs.
 func beforeUndecided(j *Journal, have *gtid.Set) (checkpoint, *gtid.Set) {
 	first := j.log.First()
 	j.mu.Lock()

@@ -87,9 +87,8 @@ func ReadFor(j *Journal, set *gtid.Set) (*Reader, error) {
 	})
 }
 
-// readFrom returns a reader that starts at the newest usable checkpoint. The given function says
-// whether a checkpoint is usable. If it accepts a checkpoint, it must also accept all earlier
-// checkpoints.
+// readFrom returns a reader that starts at the newest checkpoint for which usable returns true. If
+// usable returns true for a checkpoint, it must also return true for all earlier checkpoints.
 func (j *Journal) readFrom(usable func(*checkpoint) bool) (*Reader, error) {
 	first := j.log.First()
 	j.mu.Lock()

@@ -9,8 +9,7 @@ import (
 // is the GTID set that the server has durably executed.
 //
 // The result is exact if the server has executed all transactions that the journal has processed.
-// Otherwise it comes from the journal's sparse index, and can be too low by up to the distance
-// between two index checkpoints.
+// Otherwise it is rounded down to the newest checkpoint that the server has reached.
 //
 // The result precedes every XA transaction that is prepared but not yet committed or rolled back. A
 // killed replica rolls such transactions back, and must receive them again.
@@ -66,9 +65,10 @@ func (j *Journal) TrimPoint(through paxos.Instance, keep uint64) (Base, bool) {
 // replication, even if the server is killed first. It returns the journal's state at that position.
 // The log after that position has not been trimmed.
 //
-// If possible, Locate chooses a position that precedes at least one transaction that the server has
-// executed. A crash can make the server lose earlier GTIDs. That later transaction then proves that
-// the server has executed the earlier ones; see index.find.
+// If possible, Locate chooses a position before the server's last executed transaction, so that
+// this transaction stays in the retained log. If a crash later makes the server lose the GTIDs of
+// trimmed transactions, the retained transaction proves that the server has executed them; see
+// index.find.
 func (j *Journal) Locate(set *gtid.Set) (Base, error) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -91,11 +91,11 @@ func (j *Journal) Locate(set *gtid.Set) (Base, error) {
 	return x.list[n-1].base(), nil
 }
 
-// Distance measures a server's position in the log, given the server's GTID set. The result left is
-// the size in bytes of the log values after the position at which the server starts reading, and so
-// approximates its backlog. The result passed is the size of the values before that position,
-// counted from the journal's start. Distance returns a *TrimmedError if the position has been
-// trimmed.
+// Distance measures a server's replication progress in bytes, given the server's GTID set. It
+// splits the log at the checkpoint at which the server would resume reading. The result left is the
+// size of the log values after the checkpoint, which approximates the server's backlog. The result
+// passed is the size of the values before the checkpoint, counted from the journal's start.
+// Distance returns a *TrimmedError if the server needs a trimmed part of the log.
 func (j *Journal) Distance(set *gtid.Set) (left, passed uint64, err error) {
 	first := j.log.First()
 	j.mu.Lock()

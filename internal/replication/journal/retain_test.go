@@ -79,8 +79,8 @@ func TestTrimPointRespectsPositionAndSizeLimits(t *testing.T) {
 	}
 }
 
-// A journal that starts at the base of a trimmed log must have the same state as a journal that has
-// processed the whole log. It must also resume replicas at the same positions.
+// A journal that starts from the saved state (Base) of a trimmed log must reach the same state as a
+// journal that has processed the whole log. It must also resume replicas at the same positions.
 func TestJournalOfTrimmedLogMatchesJournalOfFullLog(t *testing.T) {
 	l, whole := retained(t, 5)
 	base, ok := whole.TrimPoint(5, 0)

@@ -17,23 +17,23 @@ import (
 // the two steps, the statement counts as executed, but the grants remain. Those grants would apply
 // to the next routine of the same name.
 //
-// The leftover grants must be found after a crash. A grant on a nonexistent routine is not always
-// such a leftover, because DROP DATABASE also leaves grants behind, on every member. The journal
-// therefore consults the log. A grant is stale if the last statement that the server executed for
-// the routine was a DROP. The grant cannot be newer than that DROP, because privileges can be
-// granted only on an existing routine.
+// The leftover grants must be found after a crash. A grant on a nonexistent routine is not
+// necessarily a leftover, because DROP DATABASE also leaves grants behind, on every member. The
+// journal therefore consults the log. A grant is a leftover if the last statement that the server
+// executed for the routine was a DROP. The grant cannot be newer than that DROP, because privileges
+// can be granted only on an existing routine.
 //
-// DROP IF EXISTS of a missing routine does not count, because it has no effect, even on grants.
-// Such a statement can be recognized in the log, because its query event has no XID of a storage
-// engine transaction.
+// DROP IF EXISTS of a missing routine does not count, because it has no effect, even on grants. The
+// journal recognizes this case by the query event, which then lacks the XID status variable of
+// atomic DDL.
 
 const (
-	// maxRoutineScan is the number of log bytes, counted back from the server's position, that are
-	// scanned for dropped routines. A crash interrupts only the last few seconds of work, so older
-	// statements need no check.
+	// maxRoutineScan is the number of log bytes before the server's last executed transaction that
+	// are scanned for dropped routines. A crash interrupts only the last few seconds of work, so
+	// older statements need no check.
 	maxRoutineScan = 256 << 20
-	// maxRoutineHead is the length of the transaction prefix that is examined. It covers the GTID
-	// and the names in the statement.
+	// maxRoutineHead is the number of bytes that are examined at the start of each transaction.
+	// They cover the GTID event and the routine's name in the statement.
 	maxRoutineHead = 64 << 10
 )
 

@@ -21,8 +21,8 @@ type DisabledEvents struct {
 	names map[queryevent.EventName]bool
 }
 
-// Has reports whether an event is disabled. Schema names match case-insensitively, because their
-// case sensitivity depends on a server setting.
+// Has reports whether a scheduled event is disabled. Schema names match case-insensitively, because
+// their case sensitivity depends on lower_case_table_names.
 func (d *DisabledEvents) Has(schema, name string) bool {
 	if d == nil {
 		return false

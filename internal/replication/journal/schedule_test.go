@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// The statements in the log determine which events are disabled, regardless of the definer and the
-// spelling of names.
+// The statements in the log determine which scheduled events are disabled, regardless of the
+// DEFINER clause and of the case, quoting and character set of names.
 func TestJournalTracksDisabledScheduledEvents(t *testing.T) {
 	j := logOf(t, []logged{
 		{sql: "CREATE DEFINER=`r`@`%` EVENT off ON SCHEDULE EVERY 1 HOUR DISABLE DO SELECT 1"},

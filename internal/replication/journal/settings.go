@@ -20,8 +20,8 @@ import (
 const maxHistory = 100
 
 // MarkKey is the setting that records how far the cluster has replicated from an external server;
-// see package upstream. It changes often, so the settings history keeps only the last of several
-// consecutive changes that set nothing else.
+// see package upstream. It changes often. So that it does not fill Settings.History, consecutive
+// changes that set only this key are collapsed into the last one.
 const MarkKey = "follow.at"
 
 func onlyMarks(set map[string]string, unset []string) bool {
@@ -60,8 +60,8 @@ type SettingsChange struct {
 }
 
 // with returns the settings that result from change c at instance i. A change works like a
-// compare-and-swap: it takes effect only if c.After equals s.At, the instance of the previous
-// change. Otherwise the result is s itself.
+// compare-and-swap: c.After names the previous change by its instance, and c takes effect only if
+// that is still the latest change (s.At). Otherwise the result is s itself.
 func (s *Settings) with(i paxos.Instance, c entry.Change) *Settings {
 	if paxos.Instance(c.After) != s.At {
 		return s

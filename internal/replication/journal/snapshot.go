@@ -11,17 +11,18 @@ import (
 )
 
 const (
-	// snapshotBytes is the amount of log between two snapshots of the journal's state. Only the
-	// older of the latest two snapshots is stored. After a restart, the journal therefore always
-	// rereads at least this much of the log, and passes it to its callbacks again.
+	// snapshotBytes is the number of log bytes between two snapshots of the journal's state. Only
+	// the older of the latest two snapshots is persisted. After a restart, the journal therefore
+	// always rereads at least this many bytes, and reports their contents to its observers again.
 	snapshotBytes = 256 << 20
 	// snapshotCheckpoints is the number of newest checkpoints that a snapshot keeps. It also keeps
 	// about as many older checkpoints, evenly spaced.
 	snapshotCheckpoints = 128
 )
 
-// Snapshot is the state that a journal has derived from the log up to an instance. Unlike a Base,
-// it includes the index of the earlier log, so a restart need not read the earlier log again. A
+// Snapshot is the state that a journal has derived from the log up to an instance. It lets a
+// restarted node continue from that instance instead of rereading the whole retained log. It
+// includes checkpoints at earlier positions, so that lagging replicas can still resume there. A
 // Snapshot is immutable.
 type Snapshot struct {
 	Checkpoints []Checkpoint // ascending; the last one is the position of the snapshot
@@ -83,8 +84,9 @@ func (x *Snapshots) add(s *Snapshot) {
 }
 
 // FromSnapshot is like New, but resumes from a snapshot of the journal's state instead of reading
-// the log from the base. The snapshot must come from the same log. It is ignored if it is nil, if
-// the base lies outside its range of checkpoints, or if it is ahead of the chosen log.
+// the log from base.Next. The snapshot must come from the same log. FromSnapshot ignores a snapshot
+// that is nil or ahead of the chosen log. It also ignores the snapshot unless base.Next lies
+// between the snapshot's first and last checkpoints.
 func FromSnapshot(log Log, base Base, s *Snapshot, logger *slog.Logger) *Journal {
 	atBase := New(log, base, logger)
 	if s == nil {

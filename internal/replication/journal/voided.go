@@ -14,10 +14,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// VoidKey is the setting that holds the GTID set of voided transactions. A voided transaction is
-// still in the log, but every reader of the log gets an empty transaction in its place.
-// Transactions are voided during an import from an external server: if no member can apply a
-// transaction, the import voids it and the transactions that follow it in the log.
+// VoidKey is the setting that holds the GTID set of voided (canceled) transactions. A voided
+// transaction is still in the log, but every reader of the log gets an empty transaction in its
+// place. Transactions are voided during an import from an external server: if no member can apply a
+// transaction, the import voids that transaction and the ones that follow it in the log.
 //
 // The change of this setting always comes later in the log than the transactions that it voids. The
 // set only grows.
@@ -48,10 +48,11 @@ func Voided(j *Journal) *gtid.Set {
 // Voided reports whether a transaction is voided.
 func (c *Cursor) Voided(g gtid.GTID) bool { return Voided(c.journal).Contains(g) }
 
-// undoVoided removes the effects of newly voided transactions from the disabled events and the
-// prepared XA transactions, both in the current state and in the checkpoints. It reads the affected
-// part of the log again, with a second journal that ignores these transactions. The argument holds
-// all voided transactions. The caller holds j.advancing, but not j.mu.
+// undoVoided corrects the journal's state after an import has canceled transactions that the
+// journal has already processed; see VoidKey. It recomputes the disabled scheduled events and the
+// prepared XA transactions, both in the current state and in the checkpoints. For this, a second
+// journal rereads the affected part of the log and ignores the canceled transactions. The argument
+// holds all transactions canceled so far. The caller holds j.advancing, but not j.mu.
 func (j *Journal) undoVoided(voided *gtid.Set) error {
 	if j.ignored.ContainsSet(voided) {
 		return nil
@@ -82,10 +83,11 @@ func (j *Journal) undoVoided(voided *gtid.Set) error {
 	return nil
 }
 
-// checkpointsToReplay returns the checkpoints from the one at which undoVoided must start. As far
-// as the log reaches back, that checkpoint precedes the given transactions, and also the XA
-// transactions that were undecided before them. The second result is the index of the first later
-// checkpoint that includes one of the given transactions, or the length of the list.
+// checkpointsToReplay returns the checkpoints of the part of the log that must be reread after the
+// given transactions were voided. The first checkpoint precedes the voided transactions, and also
+// the XA PREPAREs that were still undecided before them. If the log is trimmed beyond that point,
+// the first checkpoint is the oldest untrimmed one. The checkpoints in list[affected:] come after a
+// voided transaction, and must be corrected.
 func (j *Journal) checkpointsToReplay(voided *gtid.Set) (list []checkpoint, affected int) {
 	first := j.log.First()
 	j.mu.Lock()

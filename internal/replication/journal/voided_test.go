@@ -80,8 +80,9 @@ func TestVoidedTransactionIsEmptyUnlessAlreadyRead(t *testing.T) {
 	}
 }
 
-// No server applies a voided transaction, so it has no effect on what the journal derives from the
-// log: the disabled events, the prepared XA transactions and the dropped routines.
+// No server applies a voided transaction, so it must have no effect on what the journal derives
+// from the log: the disabled scheduled events, the prepared XA transactions and the dropped
+// routines.
 func TestVoidedTransactionsHaveNoEffect(t *testing.T) {
 	const kept, canceled = "X'61',X'',1", "X'62',X'',1"
 	l := memlog.New(t)

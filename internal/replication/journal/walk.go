@@ -46,8 +46,8 @@ func (w *walk) step(i paxos.Instance, pass func(gtid.GTID, io.Reader) error) err
 	return nil
 }
 
-// visit calls pass for one transaction. Like a server, pass gets an empty transaction in place of a
-// voided one.
+// visit calls pass for one transaction. If the transaction is voided, pass gets an empty
+// transaction instead, as a replica does.
 func (w *walk) visit(g gtid.GTID, events io.Reader, pass func(gtid.GTID, io.Reader) error) error {
 	if !w.voided.Contains(g) {
 		return pass(g, events)
