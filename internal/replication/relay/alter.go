@@ -15,9 +15,9 @@ import (
 // see package alter.
 //
 // A Source calls these methods in log order. Whenever the replica reconnects, the calls start again
-// from an earlier log position. The GTID set named "given" holds the transactions that the replica
-// has executed or has been sent. Arguments are valid only during a call. Only the method Applied
-// may block.
+// from an earlier log position. The parameter named given holds the GTIDs that the replica has
+// executed or has been sent. Arguments are valid only during a call. Only the method Applied may
+// block.
 type Alters interface {
 	// Notice delivers the text of a log entry of kind entry.Alter. Such an entry holds no
 	// transaction; it informs followers about an ALTER TABLE that they run concurrently with the
@@ -34,8 +34,9 @@ type Alters interface {
 	Applied(ctx context.Context, g gtid.GTID) (bool, error)
 }
 
-// appliedEarly reports whether the replica has already executed a transaction's statement. This
-// happens if Alters has run the statement on the replica concurrently with the master.
+// appliedEarly reports whether the replica has already executed a transaction's statement. This is
+// the case for an ALTER TABLE that the replica ran concurrently with the master. If the replica is
+// still running the statement, appliedEarly waits for it.
 func (d *dump) appliedEarly(t *entry.Txn, events []byte) (bool, error) {
 	if d.s.o.Alters == nil || !queryevent.IsStatement(events) {
 		return false, nil

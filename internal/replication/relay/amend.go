@@ -28,16 +28,16 @@ type Amendment struct {
 	Events []byte
 	// Growth is the number of bytes by which the whole transaction grows.
 	Growth int
-	// Rest applies to a transaction that is split into chunks. If set, it rewrites each chunk
-	// except the first. The returned bytes are valid until the next call.
+	// Rest, if set, rewrites the remaining chunks of a transaction of which Amend received only the
+	// first chunk. The returned bytes are valid until the next call.
 	Rest func(part []byte) ([]byte, error)
 	// Observe, if set, inspects a transaction that is split into chunks. It receives each chunk
 	// except the first, before any rewriting. An error rejects the transaction.
 	Observe func(part []byte, last bool) error
 }
 
-// amend lets the Amender add information to the current transaction. It passes the events that have
-// been collected in s.bl so far. The parameter whole is false if more events follow.
+// amend lets the Amender add information to the current transaction. It passes the transaction's
+// events that have been read so far. The parameter whole is false if more events follow.
 func (s *stream) amend(whole bool) error {
 	s.amendment = Amendment{}
 	if s.t.o.Amender == nil {

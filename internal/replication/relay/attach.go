@@ -22,8 +22,9 @@ import (
 // considered unreachable.
 const loginTimeout = 10 * time.Second
 
-// heartbeatPeriod is the interval between the heartbeats of an idle server, in nanoseconds. The
-// tail does not need heartbeats to detect failures, because a Unix socket does not fail silently.
+// heartbeatPeriod is the interval, in nanoseconds, at which an idle master sends heartbeat events
+// to the Tail. The Tail does not need them to detect failures, because a Unix socket does not fail
+// silently.
 const heartbeatPeriod = 10_000_000_000
 
 // attach connects to the master and reads its binary log until the connection ends. It reports
@@ -111,9 +112,9 @@ func (t *Tail) checkSameProcess(conn *net.UnixConn) error {
 }
 
 // settings lists the values that a master's system variables must have, each with a hint for the
-// operator. As an exception, semi-sync may be off while the server is read-only. Semi-sync can then
-// be turned on after the Tail has connected, in which case the server receives the Tail's
-// acknowledgements without delay.
+// operator. As an exception, rpl_semi_sync_source_enabled may be OFF while super_read_only is ON.
+// This lets the node turn semi-sync on after the Tail has connected, so that mysqld receives the
+// Tail's acknowledgements without delay.
 var settings = []struct{ variable, or, want, hint string }{
 	{"gtid_mode", "", "ON", "every transaction needs a GTID"},
 	{"binlog_checksum", "", "CRC32", "events are stored and served with their checksums"},
@@ -126,8 +127,9 @@ var settings = []struct{ variable, or, want, hint string }{
 // inspect checks the server and returns its gtid_executed. It rejects the server if the server's
 // settings could lose commits, or if the server has transactions that are not in the log.
 //
-// The returned set contains only transactions that were acknowledged earlier, and are therefore
-// chosen. A dump request with this set makes the server send all pending commits.
+// A transaction enters gtid_executed only after it has been acknowledged, and therefore chosen. A
+// dump request with the returned set thus makes the server send every commit that is still waiting
+// for an acknowledgement.
 func (t *Tail) inspect(ctx context.Context, c *client.Conn) (*gtid.Set, error) {
 	sql := "SELECT @@GLOBAL.gtid_executed"
 	for _, s := range settings {

@@ -24,8 +24,8 @@ const (
 	// least idleBurst transactions.
 	idleSpacing = 5 * time.Millisecond
 	idleBurst   = 64
-	// renewAfter is the number of batches after which the replica's replication is restarted. The
-	// restart discards state that the replica accumulates for each batch.
+	// renewAfter is the number of batches after which replication is restarted on the replica. Each
+	// batch leaves a gap in the replica's Retrieved_Gtid_Set, and the restart clears that set.
 	renewAfter = 2000
 )
 
@@ -35,11 +35,11 @@ const (
 type Batches interface {
 	Ledger() *batch.Ledger
 	// Attach begins a stream of batches for a replica, given the GTID set from the replica's dump
-	// request. That set may contain only one GTID for each batch that the replica has executed or
-	// received. Attach adds the other GTIDs of those batches to the set.
+	// request. For a batch that the replica has executed or received, the request may list only the
+	// one GTID under which the batch was sent. Attach adds the batch's other GTIDs to the set.
 	Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error)
 	// ResetRetrievedSet waits until the replica has executed the given GTID set. It then restarts
-	// replication, to discard the state that the replica accumulates for each batch.
+	// replication to clear Retrieved_Gtid_Set, which gains a gap with each batch.
 	ResetRetrievedSet(ctx context.Context, executed string) error
 	// Run keeps the replica's gtid_executed complete, until ctx is done. The replica records only
 	// one GTID for each batch of merged transactions, so Run adds the batch's other GTIDs.
@@ -68,7 +68,8 @@ func (d *dump) gather(events []byte) bool {
 
 // gatherMore pauses sending to the replica under heavy load, so that transactions accumulate and
 // can be merged into one batch. The pause lasts for gatherTime, and is extended up to maxGatherTime
-// while the CPUs are saturated. It ends as soon as any caller waits for the replica to catch up.
+// while the CPUs are saturated. It ends as soon as another goroutine starts to wait for the replica
+// to catch up.
 func (d *dump) gatherMore() {
 	if time.Until(d.batcher.due) < idleBurst*idleSpacing {
 		return

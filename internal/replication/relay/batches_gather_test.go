@@ -15,7 +15,7 @@ type ledgerOnly struct {
 
 func (b *ledgerOnly) Ledger() *batch.Ledger { return &b.ledger }
 
-func TestSourceGathersLongerOnSaturatedCPUsUnlessACallerWaits(t *testing.T) {
+func TestBatchingDelayGrowsOnSaturatedCPUsUnlessACallerWaits(t *testing.T) {
 	const never = time.Hour
 	for name, c := range map[string]struct {
 		busy                         bool

@@ -313,9 +313,9 @@ func (b *batchRig) checkBounds() {
 	}
 }
 
-// checkRenewalUnderLocks calls Batches.ResetRetrievedSet, which restarts the follower's
-// replication, while a client holds the locks that backup tools take. The call may fail, but
-// replication must keep running.
+// checkRenewalUnderLocks restarts the follower's replication, as the Source does periodically,
+// while a client holds the locks that backup tools take. The restart may fail, but replication must
+// keep running.
 func (b *batchRig) checkRenewalUnderLocks() {
 	for _, statement := range []string{"LOCK INSTANCE FOR BACKUP", "FLUSH TABLES WITH READ LOCK"} {
 		release := b.lock(statement)

@@ -43,9 +43,9 @@ func (s *stream) beginTxn(h binlog.Header) error {
 	}
 	sent := s.t.begin()
 	if s.mode != skipping {
-		// Correct the stream's binary log position after a reconnect, when it can lag behind. A new
-		// transaction always lies after the last one that was proposed or skipped, even if that one
-		// arrived on an earlier connection.
+		// After a reconnect, s.pos can lag behind the real position in the master's binary log.
+		// Correct it from the end of the last transaction that was proposed or skipped, possibly on
+		// an earlier connection. A new transaction always lies after that position.
 		if sent.File == s.file && s.pos < sent.Pos {
 			s.pos = sent.Pos
 			s.moveTo(h.LogPos)
@@ -68,10 +68,10 @@ func (s *stream) beginChunks() error {
 	return nil
 }
 
-// joinGroup reserves space for a transaction in the log value that is being built. The arguments
-// are the transaction's size and the number of its bytes that were already read. If the rest has
-// not arrived yet, or the transaction does not fit, joinGroup first proposes the transactions
-// collected so far, and starts a new value.
+// joinGroup reserves space for a transaction in the log value that is being built. The parameter
+// size is the transaction's size, and have is the number of its bytes that were already read. If
+// the transaction has not fully arrived yet, or does not fit, joinGroup first proposes the
+// transactions collected so far, and starts a new value.
 func (s *stream) joinGroup(size, have int) error {
 	arrived := s.br.Buffered() >= size-have
 	if s.bl.Started() && (!arrived || s.bl.Len()+size > s.t.o.GroupSize) {
@@ -130,8 +130,8 @@ func (s *stream) readTxnEvent(h binlog.Header) error {
 	return s.advance(int(h.Size))
 }
 
-// readRepaired reads an event into a buffer of the event's size. If it is a statement that the
-// server has logged in the wrong character set, readRepaired corrects it.
+// readRepaired reads an event into a buffer of the event's size. If the event is a query event that
+// the master has logged in the wrong character set, readRepaired corrects the event.
 func (s *stream) readRepaired(h binlog.Header, event []byte) error {
 	if err := s.read(event); err != nil {
 		return err

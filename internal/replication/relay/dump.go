@@ -22,8 +22,9 @@ import (
 // sendBuffer is the size of the write buffer for a replica, in bytes.
 const sendBuffer = 128 << 10
 
-// maxFilePos is the position after which the dump rotates to a new synthetic file name, at the next
-// transaction boundary. It keeps positions within the 32 bits that all replica versions support.
+// maxFilePos keeps the binary log positions that a replica sees within 32 bits, which all replica
+// versions support. Beyond this position, the dump rotates to a new synthetic file name at the next
+// transaction boundary.
 const maxFilePos = 1 << 30
 
 // dump is the state of one binary log dump, which streams transactions to one replica.
@@ -207,8 +208,8 @@ func (d *dump) heartbeat() error {
 }
 
 // send reads the next log entry, and sends the replica any transactions that end in this entry. An
-// entry may instead announce a consistency check or a concurrent ALTER TABLE. Such an entry is
-// passed to the responsible callback.
+// entry may instead announce a consistency check, which send passes to SourceOptions.HoldForAudit,
+// or a concurrent ALTER TABLE, which it passes to SourceOptions.Alters.
 func (d *dump) send() error {
 	v, err := d.cursor.Read()
 	if err != nil || v == nil {

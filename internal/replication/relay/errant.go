@@ -16,9 +16,10 @@ import (
 // GTID that no other server has. To make the GTID sets of all servers equal again, an empty
 // transaction with that GTID is added to the log.
 //
-// The server that ran the statement has that GTID before the empty transaction enters the log, and
-// may still lack transactions that precede it there. Having the GTID of an empty transaction
-// therefore does not prove that a server has executed the earlier log; see journal.Cursor.
+// The server that ran the statement has the errant GTID before the empty transaction enters the
+// log, and may still lack transactions that come earlier in the log. Having the GTID of an empty
+// transaction therefore does not prove that a server has executed all earlier transactions; see
+// journal.Cursor.
 
 // ErrantFunc receives a server's errant transactions: the transactions that the server has
 // executed, but that are not in the log. It returns the subset that is known to change no data.

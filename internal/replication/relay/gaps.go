@@ -10,10 +10,10 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// shouldSendEmpty is called for a transaction that the replica lacks although it has later
-// transactions. It reports whether an empty transaction must be sent instead. This is necessary in
-// two cases: the replica has executed the transaction and lost only the GTID, or an operator has
-// accepted the loss of the transaction.
+// shouldSendEmpty decides how to fill a gap in the replica's GTID set: the replica lacks
+// transaction t, but has later transactions. It reports whether an empty transaction must be sent
+// in place of t. This is necessary in two cases: the replica has executed t and lost only the GTID,
+// or an operator has accepted the loss of t.
 //
 // The reader r supplies all of the transaction's events. The slice first holds at least the first
 // two events.

@@ -10,9 +10,9 @@ import (
 )
 
 // variableColumns returns a table's generated columns that depend on the time zone. A replica must
-// not use these columns to find the row that an event changes; see rowevent.ColumnOmitter. If an
-// earlier transaction may have changed the table's definition, variableColumns first waits for the
-// replica to apply that transaction.
+// not use these columns to find the row that a row event changes; see rowevent.ColumnOmitter. The
+// columns are looked up on the replica, so variableColumns first waits until the replica has
+// applied all DDL that was sent to it.
 func (d *dump) variableColumns(t *rowevent.Table) (columns []string, err error) {
 	if d.s.o.VariableColumns == nil {
 		return nil, nil
@@ -27,9 +27,9 @@ func (d *dump) variableColumns(t *rowevent.Table) (columns []string, err error) 
 	return columns, failed
 }
 
-// Settled reports whether the replica has no DDL or XA transaction left to apply. That requires
-// that the whole log has been sent to the replica, and that the replica has executed all statements
-// and XA transactions in it. The argument is the replica's executed GTID set.
+// Settled reports whether the replica has no DDL or XA transaction left to apply, given its
+// gtid_executed. The result is true if the whole log has been sent to the replica, and the replica
+// has executed all DDL and XA transactions in the log.
 func (s *Source) Settled(executed *gtid.Set) bool {
 	sent := paxos.Instance(s.through.Load()) >= s.log.Chosen()
 	defined := s.sentThroughDDL.Load()

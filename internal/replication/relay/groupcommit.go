@@ -6,9 +6,9 @@ import (
 )
 
 const (
-	// groupSpacing limits how long commits wait for other commits, with which they would share one
-	// log value. The wait ends when the time since the previous proposal reaches groupSpacing
-	// divided by the number of CPUs.
+	// groupSpacing limits how long commits wait to share a log value with later commits. The wait
+	// ends at the latest when groupSpacing divided by the number of CPUs has passed since the
+	// previous proposal. With 8 CPUs, for example, the limit is 8 ms.
 	groupSpacing = 64 * time.Millisecond
 	// With more than manyWriters writing sessions, the maximum group commit delay grows in
 	// proportion to the number of sessions. On saturated CPUs, the latency of a transaction grows
@@ -19,7 +19,8 @@ const (
 	// groupRecheck is how often a waiting group checks whether the CPUs are still saturated.
 	groupRecheck = time.Millisecond
 	// groupSample is the period over which the writing sessions are counted. A session is counted
-	// only if it commits within the period, so the period must exceed the latency under load.
+	// only if it commits within the period, so the period must exceed the latency of a transaction
+	// under load.
 	groupSample = 400 * time.Millisecond
 	// largeGroup is the number of commits from which a round of consensus costs little per commit.
 	largeGroup = 32
@@ -35,9 +36,9 @@ const (
 // if the CPUs are the bottleneck. In all other cases, waiting only adds latency. Commits therefore
 // wait only while threads are queued for the CPUs, and stop waiting as soon as the queue is empty.
 //
-// The run queue is a better signal than the average CPU load. mysqld commits sessions in groups of
-// its own, so a few waiting commits can block nearly all sessions. The CPUs then become idle long
-// before the average load shows it.
+// The kernel's run queue is a better signal than the average CPU load. Because of mysqld's binary
+// log group commit, a few delayed commits can block nearly all sessions. The CPUs then become idle
+// long before the average load shows it.
 //
 // The CPUs can also be busy because of other processes. Commits therefore wait only if two more
 // conditions hold. First, fewer than half of the writing sessions may be waiting. Second, further
@@ -71,10 +72,11 @@ func (g *groupCommit) waits(now time.Time, size int) bool {
 	return true
 }
 
-// fullSize returns the number of commits at which a group stops waiting. It is half of the writing
-// sessions, or a third if the group is large even then. mysqld often releases the sessions of one
-// group only together with those of the next group. Two groups of a third leave sessions that keep
-// the CPUs busy during the round trip.
+// fullSize returns the number of commits at which a group stops waiting. This is normally half of
+// the writing sessions. With many sessions it is largeGroup or a third of them, whichever is more.
+// The reason for a third is that mysqld often releases the sessions of one group only together with
+// those of the next group. While two groups are blocked, the last third of the sessions keeps the
+// CPUs busy.
 func (g *groupCommit) fullSize() int {
 	writers := g.writers.estimate()
 	return max(min(writers/2, largeGroup), writers/3)

@@ -275,8 +275,8 @@ func (k *keylessRig) generatedTable(t *testing.T, g *tablegen.Table) {
 	}
 	g.Create(t, k.from, "t")
 	defer g.Drop(t, k.from, "t")
-	// Drop the keys, including the SPATIAL index. The replica cannot find rows through that index,
-	// and this test's Source has no SpatialIndexes option with which to hide it.
+	// Drop the keys, including the SPATIAL index. The replica cannot find rows through a SPATIAL
+	// index, and the Source in this test is not configured to make the index invisible.
 	for _, key := range []string{"PRIMARY KEY", "KEY place"} {
 		_, _ = k.from.ExecContext(t.Context(), "ALTER TABLE "+g.Quoted("t")+" DROP "+key) // ignore errors: the key may be absent, or may be required
 	}

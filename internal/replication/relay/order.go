@@ -19,8 +19,8 @@ import (
 var ErrSkipped = errors.New("the server has skipped a transaction that changed rows, and has applied later ones")
 
 // CheckOrder verifies that a replica has applied the log's row changes without skipping any, and
-// returns ErrSkipped otherwise. The check starts at the newest journal checkpoint that the replica
-// has reached.
+// returns ErrSkipped otherwise. It reads the log from the position at which the replica would
+// resume replication.
 func (s *Source) CheckOrder(ctx context.Context, executed *gtid.Set) error {
 	if s.o.omitsSkipped() {
 		return nil

@@ -2,9 +2,10 @@ package relay
 
 import "github.com/phxsql/phxsql/internal/mysql/binlog"
 
-// maxPacked is the size in bytes of the largest transaction that is packed. Packing combines a
-// transaction's events, to reduce the replica's overhead per event. It gains little for a larger
-// transaction, because applying the contents costs more than that overhead.
+// maxPacked is the size in bytes of the largest transaction that is packed. Packing wraps a
+// transaction's events in one Transaction_payload event, to reduce the replica's overhead per
+// event. It gains little for a larger transaction, because applying the rows costs more than that
+// overhead.
 const maxPacked = 32 << 10
 
 // writeTxn writes the first events of a transaction, starting with its GTID event. It adjusts the
@@ -12,14 +13,14 @@ const maxPacked = 32 << 10
 //
 // First, it keeps the replica's coordinator thread from spinning. While all workers are busy, the
 // coordinator spins on sched_yield (Mts_submode_logical_clock::get_least_occupied_worker), which
-// takes half of the CPU time of a loaded replica. It sleeps, however, while it waits for a
-// dependency. With N workers (SourceOptions.Workers), writeTxn therefore makes each transaction
-// depend on the transaction N positions earlier. A worker is then free when the coordinator wakes
-// up.
+// takes half of the CPU time of a loaded replica. The coordinator sleeps, however, while it waits
+// for a transaction's dependency (last_committed). With N workers (SourceOptions.Workers), writeTxn
+// therefore makes each transaction depend on the Nth transaction before it. A worker is then free
+// when the coordinator wakes up.
 //
-// Second, it makes a transaction run alone if the transaction scans a table without a key. Such a
-// transaction could deadlock with other workers. MySQL ignores a deadlock error within a scan, so
-// the transaction would be rolled back but not retried.
+// Second, it makes a transaction run alone if the transaction scans a table without a key. The scan
+// could otherwise deadlock with other workers. MySQL ignores a deadlock error within a scan, so the
+// transaction would be rolled back but not retried.
 //
 // Third, it packs a small transaction (see maxPacked), which saves a tenth of the replica's CPU
 // time.

@@ -4,8 +4,8 @@ import "github.com/phxsql/phxsql/internal/mysql/binlog"
 
 // maxRewriteSize limits the size, in bytes, of a transaction whose foreign key cascades are
 // rewritten for the replica. Rewriting needs the whole transaction in memory, even if it spans
-// several log entries. A larger transaction is streamed, and gets only the corrections of event
-// flags that rowevent.DeleteMarker makes.
+// several log entries. A larger transaction is streamed, and only the flags of its row events are
+// corrected; see rowevent.DeleteMarker.
 const maxRewriteSize = 16 << 20
 
 // rewriteCascades rewrites the foreign key cascades of a complete transaction so that a replica can

@@ -11,14 +11,14 @@ import (
 const (
 	// policyEvery is the interval at which the server's scheduling policy is reconsidered.
 	policyEvery = 250 * time.Millisecond
-	// The server is switched to SCHED_BATCH when at least batchWriters sessions write while the
-	// CPUs are saturated. It keeps that policy until fewer than normalWriters sessions write, or
-	// idleChecks consecutive checks have found the CPUs not saturated.
+	// mysqld is switched to SCHED_BATCH when at least batchWriters sessions write while the CPUs
+	// are saturated. It is switched back when fewer than normalWriters sessions write, or when the
+	// CPUs were not saturated at idleChecks consecutive checks.
 	batchWriters, normalWriters, idleChecks = 32, 24, 4
 )
 
-// adaptPolicy gives the server the scheduling policy SCHED_BATCH under heavy write load, until ctx
-// is done.
+// adaptPolicy gives mysqld the Linux CPU scheduling policy SCHED_BATCH whenever the write load is
+// heavy. It runs until ctx is done.
 //
 // The proxy wakes a mysqld thread by forwarding a statement to it. With the default policy, that
 // thread often preempts the proxy at once, although the proxy still has statements of other

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestServerHasBatchPolicyOnlyUnderHeavyWriteLoad(t *testing.T) {
+func TestServerUsesSchedBatchOnlyUnderHeavyWriteLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var saturated, batch atomic.Bool
 		tail := NewTail(nil, nil, TailOptions{Saturated: saturated.Load, UseBatchPolicy: func() (func() error, error) {

@@ -62,9 +62,9 @@ type SourceOptions struct {
 	// the source forms larger batches.
 	Saturated func() bool
 
-	// CaughtUp returns the log position at which this node's copy of the log is up to date, or
-	// false if that position is not known yet. The source reports a replica as diverged only after
-	// the journal has reached that position.
+	// CaughtUp returns the instance that this node's log must reach to be up to date with the
+	// cluster, or false if that instance is not known yet. The source reports a replica as diverged
+	// only after the journal has reached that instance.
 	CaughtUp func() (paxos.Instance, bool)
 	// Errant, if set, identifies the errant transactions that the replica is allowed to have.
 	Errant ErrantFunc
@@ -80,9 +80,9 @@ type SourceOptions struct {
 	OmitSkipped func() bool
 
 	// HoldForAudit, if set, is called for each log entry that announces a round of a consistency
-	// check. It receives the entry's text. At the time of the call, the replica has been sent
-	// exactly the transactions before that entry. The function must return within seconds, because
-	// sending is paused meanwhile.
+	// check, and receives the announcement's text. At the time of the call, the replica has been
+	// sent exactly the transactions before that entry. The source sends nothing more until the
+	// function returns, so the function must return within seconds.
 	HoldForAudit func(ctx context.Context, text []byte)
 	// Alters, if set, can run an ALTER TABLE on the replica before the source sends that statement.
 	Alters Alters
@@ -315,8 +315,9 @@ func parseHeartbeatPeriod(sql string) (time.Duration, bool) {
 	return time.Duration(n), true
 }
 
-// checkDivergence returns nil if all of the replica's transactions are chosen or harmless. It
-// reports divergence only after the journal has caught up.
+// checkDivergence returns a *DivergenceError if the replica has transactions that are not in the
+// log, other than harmless errant transactions. This node's log may be lagging, so checkDivergence
+// reports divergence only after the log has caught up with the cluster.
 func (s *Source) checkDivergence(ctx context.Context, set *gtid.Set) error {
 	ctx, cancel := context.WithTimeout(ctx, divergenceCheckTimeout)
 	defer cancel()

@@ -44,7 +44,7 @@ func unpack(t testing.TB, b []byte) []byte {
 	return events
 }
 
-func TestEventWriterAcceptsChunksOfAnySize(t *testing.T) {
+func TestEventsSplitAtAnyByteAreSentIntact(t *testing.T) {
 	testenv.NotShort(t)
 	f := newFakeServer()
 	f.txn(true, 100, 31)

@@ -11,9 +11,10 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// SpatialIndexes keeps a replica from using a SPATIAL index to find the row that an event changes.
-// Such a search never finds the row; see sqladmin.SpatialIndexes. The methods Hide and Show first
-// wait until the replica has executed the given GTID set.
+// SpatialIndexes keeps a replica from using a SPATIAL index to find the row that a row event
+// updates or deletes. A search through a SPATIAL index never finds the row; see
+// sqladmin.SpatialIndexes. The methods Hide and Show first wait until the replica has executed the
+// given GTID set.
 type SpatialIndexes interface {
 	// Hide makes the SPATIAL indexes of the given tables invisible, if the replica would otherwise
 	// use those indexes to find rows.
@@ -24,18 +25,18 @@ type SpatialIndexes interface {
 	Hidden() bool
 }
 
-// spatialGuard remembers the tables whose SPATIAL indexes the replica can no longer use to find
-// rows. Row changes for these tables can be sent at once. The indexes stay invisible across
-// consecutive row changes, so they are hidden only once for a whole backlog.
+// spatialGuard remembers the tables whose SPATIAL indexes have already been made invisible on the
+// replica, where necessary. Row changes for these tables can be sent at once. The indexes stay
+// invisible across consecutive row changes, so they are hidden only once for a whole backlog.
 type spatialGuard struct {
 	ctx    context.Context // canceled when the dump ends, or when a newer dump begins
 	finder *rowevent.GeometryFinder
 	ready  map[table.Name]bool // tables for which Hide has already been called
 }
 
-// guardSpatialIndexes makes this connection to the replica the only one that may hide or show
-// SPATIAL indexes. It cancels any such work for the previous connection, whose goroutine can still
-// be running after the replica has disconnected.
+// guardSpatialIndexes makes this dump the only one that may hide or show the replica's SPATIAL
+// indexes. The previous dump's goroutine can still be running after the replica has reconnected, so
+// guardSpatialIndexes cancels its pending calls of Hide and Show.
 func (d *dump) guardSpatialIndexes() (end func()) {
 	ctx, cancel := context.WithCancel(d.ctx)
 	if previous := d.s.endGuard.Swap(&cancel); previous != nil {
@@ -74,7 +75,7 @@ func (d *dump) prepareIndexes(first []byte, open func() io.Reader) error {
 	}
 	// Do not hide indexes for an XA PREPARE, because they could not be made visible again. A
 	// prepared XA transaction keeps its metadata locks, even across a promotion, and those locks
-	// would block the change.
+	// would block the ALTER TABLE that makes the indexes visible.
 	if _, kind, err := d.xa.Read(open()); err != nil {
 		return err
 	} else if kind == queryevent.XAPrepared {

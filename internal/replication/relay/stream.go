@@ -238,8 +238,9 @@ func (s *stream) endEvent(h binlog.Header) error {
 	return nil
 }
 
-// moveTo sets the stream's 64-bit binary log position from the low 32 bits that an event header
-// stores. The high bits can be inferred, because positions only increase within a file.
+// moveTo updates the 64-bit binary log position from an event header's end_log_pos, which holds
+// only the low 32 bits. The high bits can be inferred, because positions only increase within a
+// file.
 func (s *stream) moveTo(low uint32) {
 	pos := s.pos&^0xffffffff | uint64(low)
 	if pos < s.pos {

@@ -140,7 +140,7 @@ func concatEvents(t *testing.T, values []entry.Value) []byte {
 	return all
 }
 
-func TestStreamPreservesBinlogEventsExactly(t *testing.T) {
+func TestBinlogEventsAreProposedUnchanged(t *testing.T) {
 	f := newFakeServer()
 	f.txn(false, 100, 31)
 	f.txn(true, 70, 31)
@@ -229,7 +229,7 @@ func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 // A transaction that was already proposed is not proposed again. Its end position is acknowledged
 // only after the preceding transactions are chosen.
-func TestStreamSkipsAlreadyProposedTransactions(t *testing.T) {
+func TestResentTransactionIsNotProposedAgain(t *testing.T) {
 	f := newFakeServer()
 	f.txn(true, 100, 31)
 	first := f.pos
@@ -254,10 +254,10 @@ func TestStreamSkipsAlreadyProposedTransactions(t *testing.T) {
 	}
 }
 
-// If a server lacks a transaction that is in the log, the server assigns the same GTID to a new
+// A master that lacks a transaction from the log can assign that transaction's GTID to a new
 // transaction. The Tail must reject the new transaction instead of skipping it as a duplicate.
 // Otherwise the Tail would acknowledge a transaction that is not in the log.
-func TestStreamRejectsReusedGTID(t *testing.T) {
+func TestTransactionWithReusedGTIDIsRejected(t *testing.T) {
 	f := newFakeServer()
 	f.txn(true, 100, 31)
 	f.txn(true, 100, 31)
@@ -288,7 +288,7 @@ func TestBinlogPositionsBeyond32BitsAreTracked(t *testing.T) {
 	}
 }
 
-func TestStreamRejectsInvalidBinlogEvents(t *testing.T) {
+func TestInvalidBinlogEventsFromMasterAreRejected(t *testing.T) {
 	for name, build := range map[string]func(f *fakeServer){
 		"anonymous transaction": func(f *fakeServer) {
 			f.send(binlog.AppendEvent(nil, binlog.Header{Type: binlog.AnonymousGTID}, make([]byte, 60), f.pos), false)

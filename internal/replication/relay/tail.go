@@ -22,8 +22,9 @@ import (
 
 // Errors that end a Tail, other than the cancellation of its context.
 var (
-	// ErrNotChosen means that a value was rejected or its outcome is unknown, because this node is
-	// no longer the leader. Pending commits stay blocked.
+	// ErrNotChosen means that a value that the Tail proposed was rejected or has an unknown
+	// outcome, because this node is no longer the leader. The commits that wait for an
+	// acknowledgement stay blocked in mysqld.
 	ErrNotChosen = errors.New("the value is not known to be chosen")
 	// ErrServerGone means that the server process is unreachable or has been replaced. Its pending
 	// commits are not acknowledged.
@@ -85,8 +86,9 @@ type TailOptions struct {
 	// Saturated, if set, reports whether threads are queued for the CPUs. While it returns true,
 	// commits wait briefly for each other; see groupCommit.
 	Saturated func() bool
-	// Grouped, if set, is called whenever a wait for further commits has enlarged a group. This
-	// shows that the CPUs limit the throughput, so the proposer should save CPU time too.
+	// Grouped, if set, is called whenever the group commit delay has let more commits share a log
+	// value. Commits are delayed only while the CPUs limit the throughput, so the call tells the
+	// Proposer to save CPU time too.
 	Grouped func()
 	// UseBatchPolicy, if set together with Saturated, gives mysqld the CPU scheduling policy
 	// SCHED_BATCH until the returned function is called; see Tail.adaptPolicy.
@@ -142,7 +144,7 @@ type Tail struct {
 	changed   notify.Broadcast // wakes the callers of waitFor
 }
 
-// NewTail returns a Tail that proposes to p. The ledger must have processed the log up to and
+// NewTail returns a Tail that proposes to p. The Validator must have processed the log up to and
 // including the entry that begins the Tail's epoch.
 func NewTail(p Proposer, ledger Validator, o TailOptions) *Tail {
 	if o.GroupSize <= 0 {
@@ -246,8 +248,8 @@ func (t *Tail) done(i paxos.Instance, err error) {
 	t.ackable.Send()
 }
 
-// requestEmptyAck makes the Tail send one empty acknowledgement, if it is connected. This wakes
-// mysqld's acknowledgement receiver thread.
+// requestEmptyAck makes the Tail, if it is connected, send a semi-sync acknowledgement with a zero
+// position. The packet acknowledges nothing, but wakes mysqld's acknowledgement receiver thread.
 func (t *Tail) requestEmptyAck() { t.emptyAcks.Send() }
 
 // skipped records that the server resent a transaction that was already proposed.

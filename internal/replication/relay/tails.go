@@ -14,8 +14,9 @@ import (
 // errDetached stops a tail that is no longer needed.
 var errDetached = errors.New("detached")
 
-// emptyAckInterval is the interval at which Detach sends empty acknowledgements to mysqld while it
-// disables semi-sync. They wake mysqld's acknowledgement receiver thread, so that it stops sooner.
+// emptyAckInterval is the interval at which Detach sends empty acknowledgements to mysqld while
+// semi-sync is being disabled. The packets wake mysqld's acknowledgement receiver thread, so that
+// the thread stops sooner.
 const emptyAckInterval = 2 * time.Millisecond
 
 // Tails runs at most one Tail at a time.

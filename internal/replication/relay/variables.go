@@ -46,8 +46,8 @@ func (d *dump) setVariables(events []byte) error {
 }
 
 // endPartialRevokes turns partial_revokes off on the replica at the same point in the log as on the
-// master. A marker statement records that point; see rewrite.RecordsConversion. For any other
-// transaction, endPartialRevokes does nothing.
+// master. The master records that point by logging a special statement; see
+// rewrite.RecordsConversion. For any other transaction, endPartialRevokes does nothing.
 func (d *dump) endPartialRevokes(events []byte) error {
 	if d.s.o.EndPartialRevokes == nil || !d.isDDL {
 		return nil
@@ -70,9 +70,9 @@ type ServerOptions interface {
 	Change(ctx context.Context, executed string, at journal.Point) error
 }
 
-// changeOptions checks whether the given transactions need different server options than the
-// replica has. If so, it requests a restart of the replica, and returns an error that ends the
-// dump. It does nothing if the replica already has all of the transactions.
+// changeOptions checks whether the given transactions need different mysqld startup options than
+// the replica has. If so, it requests a restart of the replica's mysqld, and returns an error that
+// ends the dump. It does nothing if the replica already has all of the transactions.
 func (d *dump) changeOptions(txns []entry.Txn) error {
 	options, at := d.s.o.Options, d.cursor.Point()
 	if options == nil || !slices.ContainsFunc(txns, func(t entry.Txn) bool { return !d.sent.Contains(t.GTID) }) {

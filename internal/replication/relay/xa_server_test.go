@@ -104,8 +104,9 @@ func xaServers(t *testing.T) (r *rig, f *server, addr net.Addr) {
 	return r, f, addr
 }
 
-// A killed replica loses the GTIDs of all XA PREPAREs. It also loses the rows of XA transactions
-// that are not yet committed or rolled back. A killed master loses nothing.
+// Prepared XA transactions must be the same on both servers after either is killed. A killed
+// replica loses the GTIDs of all XA PREPAREs, and the rows of XA transactions that are still
+// prepared, so the Source must send those transactions again. A killed master loses nothing.
 func TestXATransactionsSurviveKills(t *testing.T) {
 	r, f, addr := xaServers(t)
 	m := r.master
