@@ -60,8 +60,9 @@ func (l Layout) MySQLPath() string { return l.path("mysql") }
 
 func (l Layout) statePath() string { return l.path("demo.json") }
 
-// Addresses returns the listen addresses of a node. The splitting port listens on 127.0.0.2. On
-// 127.0.0.1, it could conflict with a port of another demo whose base port differs by 4 or 6.
+// Addresses returns the listen addresses of a node. The read/write splitting port listens on
+// 127.0.0.2, because on 127.0.0.1 it could conflict with a port of another demo whose base port
+// differs by 4 or 6.
 func (l Layout) Addresses(i int) config.Addresses {
 	const host = "127.0.0.1"
 	rw := l.RWPort(i)

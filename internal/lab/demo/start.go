@@ -59,7 +59,7 @@ func Prepare(ctx context.Context, o Options) error {
 }
 
 // claim takes the lock of the demo's directory. For a new demo, it first checks that the directory
-// is empty and the ports are free, so that a refused demo creates and changes no file.
+// is empty and the ports are free, so that no file is created or changed if the demo cannot start.
 func (o Options) claim() (*lock, error) {
 	if !Exists(o.Layout.Dir) {
 		if err := o.Layout.mustBeEmpty(); err != nil {
@@ -72,9 +72,9 @@ func (o Options) claim() (*lock, error) {
 	return o.Layout.takeLock()
 }
 
-// readyFile is the file that the background process writes when it has finished starting the demo.
-// The file holds the link to the console. Detach waits for this file rather than for the nodes,
-// because the nodes start serving before the client account exists.
+// readyFile is the file that the process that runs the demo writes when startup is complete. The
+// file holds the URL of the web console. Detach waits for this file rather than for the nodes,
+// because the nodes start serving before the demo's MySQL account exists.
 const readyFile = "runner.ready"
 
 func prepare(ctx context.Context, o Options) error {
