@@ -8,12 +8,13 @@ import (
 	"strings"
 )
 
-// formerAlarms lists alarm messages in the wording of earlier releases, because a drill can run
-// those releases too.
+// formerAlarms lists the log messages with which earlier releases reported a violated guarantee. A
+// drill can run those releases too.
 var formerAlarms = []string{"transactions taken back that may have been acknowledged", "rows taken from the master"}
 
-// alarms are the log messages with which an agent reports a violated guarantee. The agent may have
-// repaired the damage itself, so the final state does not always show it.
+// alarms are the log messages with which an agent reports a violated guarantee. The drill searches
+// the agents' log files for them, because an agent may repair the damage before the drill compares
+// the nodes' data.
 var alarms = []string{
 	"rolled back transactions that may have been acknowledged",
 	"the server holds transactions that the log does not",
@@ -52,8 +53,8 @@ var crashPrefixes = []string{"panic: ", "fatal error: "}
 // maxAlarmLine is the maximum length of a log line in bytes.
 const maxAlarmLine = 1 << 20
 
-// findAlarms scans an agent's log for crashes, and for alarms that the injected faults do not
-// explain. It returns the first log line of each kind of crash and of each such alarm.
+// findAlarms scans an agent's log file for Go crashes, and for alarm messages that the injected
+// faults do not explain. It returns only the first line for each kind of crash and each message.
 func findAlarms(path string, explained func(alarm string) bool) ([]string, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -411,10 +411,9 @@ func (c *Cluster) Exec(ctx context.Context, statements ...string) error {
 	return errors.New("execute: no node is running")
 }
 
-// Eventually calls f until it succeeds. If the context ends first, it returns the last error of f.
-// After a call that takes longer than pollInterval, such as a run of the program, it pauses for
-// twice as long as the call took, up to maxPollPause. This keeps polling from occupying a
-// processor.
+// Eventually calls f until f succeeds. If the context ends first, it returns the last error of f.
+// Calls are normally pollInterval apart. To keep a slow f, such as a phxsql command, from occupying
+// a CPU, the pause after a slow call is twice the call's duration, up to maxPollPause.
 func Eventually(ctx context.Context, f func() error) error {
 	t := time.NewTicker(pollInterval)
 	defer t.Stop()

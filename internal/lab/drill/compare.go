@@ -32,9 +32,9 @@ func (c *Cluster) Compare(ctx context.Context) error {
 	}
 }
 
-// compareOnce compares the data of all nodes once. The first result is true if the nodes were not
-// at the same GTID set throughout. In that case, a reported difference may be due to replication
-// lag.
+// compareOnce compares the data of all nodes once. The result moving is true if gtid_executed
+// differed between nodes, or changed during the comparison. In that case, a reported difference may
+// be due to replication lag.
 func compareOnce(ctx context.Context, c *Cluster) (moving bool, err error) {
 	first, executed := "", ""
 	for _, n := range c.Nodes.withData() {
@@ -130,8 +130,8 @@ func checksums(ctx context.Context, db *sql.DB, which string) (string, error) {
 	return out.String(), nil
 }
 
-// columnHash returns an SQL expression that hashes the value of a column. For some types, different
-// values have the same text, so the expression converts them first.
+// columnHash returns an SQL expression that hashes the value of a column. It first converts types
+// in which different values can print as the same text, such as FLOAT.
 func columnHash(column, dataType string) string {
 	switch dataType {
 	case "float", "double":

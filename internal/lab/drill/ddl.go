@@ -147,8 +147,8 @@ func (d *ddl) statement(conn *sql.Conn, q string) (Outcome, error) {
 }
 
 // classifyStatement returns the outcome of a statement that can fail for many reasons, such as a
-// missing table. It returns Refused for most server errors, whereas the function classify does so
-// only for a few known error codes.
+// missing table. It extends the function classify: any server error whose outcome would be Unknown
+// counts as Refused, except for ER_SERVER_SHUTDOWN and ER_QUERY_INTERRUPTED.
 func classifyStatement(err error) Outcome {
 	o := classify(err)
 	var serverErr *mysql.MySQLError

@@ -221,8 +221,8 @@ func (r *run) auditFindsNothing(ctx context.Context) error {
 	if !slices.ContainsFunc(r.loads, func(l Load) bool { _, ok := l.(*sqlLoad); return ok }) {
 		return nil
 	}
-	// Set AcceptMaster so that the result also reports a master whose data differs from that of the
-	// majority.
+	// Set AcceptMaster so that the audit also reports a difference if the followers agree with each
+	// other, and only the master's data differs.
 	res, err := api.RunAudit.Call(ctx, r.c.API(), api.AuditRequest{AcceptMaster: []string{api.AllTables}})
 	if err != nil {
 		return fmt.Errorf("audit: %w", err)

@@ -48,8 +48,8 @@ var (
 		Repair: func(_ context.Context, _ *Cluster, m *Node) error { return m.Resume() },
 		Hold:   10 * time.Second,
 	}
-	// PauseMasterBriefly repeatedly pauses the master's agent for about the lease duration, so that
-	// responses are in flight when the lease expires.
+	// PauseMasterBriefly repeatedly pauses the master's agent for about the duration of the
+	// master's lease, so that responses to clients are in flight when the lease expires.
 	PauseMasterBriefly = Fault{
 		Name: "pause the master's agent for about a lease, five times",
 		Inject: func(ctx context.Context, _ *Cluster, m *Node) error {

@@ -7,10 +7,10 @@ import (
 )
 
 // These constants control the idle clients, which detect stale reads from a deposed master. A read
-// is stale only if it is sent after the new master has acknowledged a newer write. Active clients
-// cannot send such a read: while the old master is paused, they are blocked on commands from before
-// the failover, which may return old values. An idle client keeps its connection to the old master
-// unused until that newer write is acknowledged.
+// is provably stale only if it is sent after the new master has acknowledged a newer write. Active
+// clients cannot send a read at that time: while the old master is paused, they are still waiting
+// for statements from before the failover, which may legitimately return old values. An idle client
+// leaves its connection to the old master unused until the newer write is acknowledged.
 const (
 	idlePause  = 4 * time.Second        // maximum time between two operations of an idle client, which only check that its connection works
 	silentFor  = 500 * time.Millisecond // a port counts as silent after this long without a response

@@ -12,9 +12,9 @@ import (
 
 // Kind is a kind of fault that a drill can schedule. To add a kind, append it to Kinds in an init
 // function; see kinds_*.go for examples. Node.Heal and Cluster.Heal must be able to undo every
-// fault, so extend them as needed. If a fault's Inject returns an error, the drill reports a
-// violated guarantee. To avoid that when the cluster merely refuses an operation, pass the error
-// through the function refusal.
+// fault, so extend them as needed. The drill reports any error from a fault's Inject function as a
+// violated guarantee. If the cluster merely refuses an operation, such as a switchover, Inject
+// should therefore return refusal(err).
 type Kind struct {
 	// Name identifies this kind, and Family identifies the group of kinds that it belongs to. A
 	// drill can select kinds by either value.
@@ -28,9 +28,9 @@ type Kind struct {
 	Unsupported func(o Options) string
 	// Prepare, if not nil, adjusts the cluster options for this kind.
 	Prepare func(o *Options)
-	// ViolatedAssumption names the assumption of the failure model that this kind of fault
-	// violates, if any. If it is set, the kind runs only when requested by name, and the drill
-	// reports stale reads as notes instead of violations.
+	// ViolatedAssumption is set if this kind of fault is outside the cluster's failure model. It
+	// names the broken assumption, such as the limit on clock drift. The kind then runs only when
+	// requested by name, and the drill reports stale reads as notes instead of violations.
 	ViolatedAssumption string
 	// OnRequest excludes the kind from the defaults: it runs only when requested by name or family.
 	OnRequest bool

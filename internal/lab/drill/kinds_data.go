@@ -55,8 +55,9 @@ func loseData(name string, at victimSelector) func(*rand.Rand) Fault {
 // maxFloodConnections limits the connections that a connection flood opens.
 const maxFloodConnections = 400
 
-// connectionsPerNode is multiplied by the number of nodes to give max_connections in drills with
-// connection floods. It exceeds the number of clients that the drill itself runs per node.
+// connectionsPerNode determines max_connections in drills that exhaust the master's connections:
+// the limit is this value times the number of nodes. The value exceeds the number of workload
+// clients per node.
 const connectionsPerNode = 50
 
 // connectionFlood opens connections to the master until max_connections is reached, and keeps them

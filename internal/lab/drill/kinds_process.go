@@ -134,8 +134,8 @@ func stutter(rng *rand.Rand) Fault {
 }
 
 // crawl pauses the master's agent until another node has taken over, and then lets the agent run
-// only in very short bursts. This creates a race in the agent between processing the queued client
-// commands and learning that the node is deposed.
+// only in very short bursts. This provokes a race: the agent may process the client commands that
+// queued up during the pause before it learns that it is deposed.
 func crawl(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "pause the master's agent until another takes over, then resume it slowly",

@@ -86,8 +86,8 @@ func (c *Cluster) healAndSettle(ctx context.Context) error {
 }
 
 // diskFault is the state of a fault that reverts a node's disk to an earlier snapshot. It holds the
-// node and the saved snapshots. A snapshot is used only after all members have seen a newer state
-// of the node, so that they can detect the revert.
+// affected node and the directories of the saved snapshots. The disk is reverted only after all
+// members have seen the node run with newer data, so that they can detect the revert.
 type diskFault struct {
 	c      *Cluster
 	victim *Node
@@ -124,10 +124,10 @@ func (f *diskFault) revertToMinority(ctx context.Context, rng *rand.Rand, snapsh
 	return awaitRestart(ctx, func() error { return f.abstains(ctx, behind) })
 }
 
-// abstains returns nil once the node whose disk was reverted has detected that it has lost state,
-// and therefore does not vote. It also requires that mysqld is running on that node and on the
-// given nodes, which have missed writes. The drill checks that none of these nodes becomes the
-// master. That check would prove nothing while their mysqld is down.
+// abstains returns nil once the node whose disk was reverted reports the problem lost_state, which
+// means that it does not vote. It also requires that mysqld is running on that node and on the
+// given nodes, which have missed writes. None of these nodes may become the master, but a node
+// without a running mysqld could not become the master anyway, so the drill would prove nothing.
 func (f *diskFault) abstains(ctx context.Context, behind Nodes) error {
 	for _, n := range append(Nodes{f.victim}, behind...) {
 		switch m, err := n.Self(ctx); {

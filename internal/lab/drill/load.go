@@ -220,10 +220,10 @@ func discard(conn *sql.Conn) {
 	_ = conn.Raw(func(any) error { return driver.ErrBadConn })
 }
 
-// transaction calls the given function between START TRANSACTION and COMMIT. If anything fails
-// before COMMIT is sent, the transaction has certainly not committed. If the function fails and the
-// ROLLBACK succeeds, the result is Refused without an error. An error tells the client to
-// reconnect.
+// transaction calls the function do between START TRANSACTION and COMMIT, and returns the outcome.
+// Any failure before COMMIT is sent gives the outcome Refused, because the transaction cannot have
+// committed. A returned error makes the client reconnect. If the function fails but the ROLLBACK
+// succeeds, the connection is still usable, so no error is returned.
 func transaction(conn *sql.Conn, do func(ctx context.Context) error) (Outcome, error) {
 	return transactionWithin(writeTimeout, conn, do)
 }

@@ -28,9 +28,10 @@ type Phase struct {
 // admits clients, and ends with the first acknowledged write.
 const firstCommit = "first_commit"
 
-// addFirstCommits adds the firstCommit phase to each failover. The failovers must be in
-// chronological order. Acknowledgment times are in nanoseconds since the given start time. The
-// phase is omitted if the next failover occurred before any write was acknowledged.
+// addFirstCommits adds a last phase to each failover: the time from when the new master admitted
+// clients until the first acknowledged write. It omits the phase if the next failover occurred
+// before any write was acknowledged. The failovers must be in chronological order. The
+// acknowledgment times are in nanoseconds since the given start time.
 func addFirstCommits(fs []Failover, begun time.Time, acks []int64) {
 	acks = slices.Sorted(slices.Values(acks))
 	for i := range fs {

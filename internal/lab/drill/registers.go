@@ -27,10 +27,10 @@ const (
 	registersSchema  = "registers"
 )
 
-// Registers is a workload that reads and writes single rows through all read-write and splitting
-// ports, and records the start, end and result of each operation. Clients keep their connections as
-// long as possible, in order to test that neither a deposed master nor a partitioned follower serves
-// stale reads to its remaining clients.
+// Registers is a workload that checks linearizability. It reads and writes single rows (registers)
+// through all read-write and splitting ports, and records the start, end and result of each
+// operation. Clients keep their connections as long as possible, to test that neither a deposed
+// master nor a partitioned follower serves stale reads to clients that are still connected.
 type Registers struct {
 	*clientGroup
 	target      Target

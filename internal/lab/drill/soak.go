@@ -14,8 +14,8 @@ import (
 )
 
 // Soak is a long drill that is divided into shorter drills, called chunks. Each chunk runs on a
-// fresh cluster. Progress is saved in a file, so that a later run resumes where the previous run
-// stopped.
+// fresh cluster. Progress is saved in a file, so that a later call of Run resumes where the
+// previous call stopped.
 type Soak struct {
 	Dir    string
 	Faults int           // total number of faults, over all calls of Run
@@ -60,9 +60,9 @@ const (
 	summaryFile = "summary.md"
 )
 
-// Run continues the soak until all faults have been injected, the time is up, a guarantee is
-// violated, or the context ends. A soak is a series of short drills; one that is interrupted is still
-// checked and counted. The returned state records the progress.
+// Run continues the soak until all faults have been injected, the duration Soak.For has passed, a
+// guarantee is violated, or the context ends. If one of the soak's short drills is interrupted, its
+// completed part is still checked and counted. The returned state records the progress.
 func (s Soak) Run(ctx context.Context, seed uint64) (SoakState, error) {
 	if err := os.MkdirAll(s.Dir, 0o755); err != nil {
 		return SoakState{}, fmt.Errorf("create soak directory: %w", err)

@@ -64,8 +64,8 @@ func (r *run) checkSplitting() {
 
 // checkFollowerFaults checks that a fault of a single follower has caused no error on the splitting
 // port of another node. It skips a fault if the master was affected too, as can happen on a busy
-// machine. The master counts as affected if its state has changed, or if its read-write port has
-// returned an error.
+// machine. The master counts as affected if it has reported another state, such as demoting, or if
+// its read-write port has returned an error.
 func checkFollowerFaults(faults []FaultRecord, changes []Change, failed []clientError) (checked int, violations []string) {
 	lastChange := func(node int, until int64) (at int64) {
 		for _, c := range changes {
@@ -78,8 +78,8 @@ func checkFollowerFaults(faults []FaultRecord, changes []Change, failed []client
 	var repaired int64 // the end of the previous fault
 	for _, f := range faults {
 		// Keep only the errors that this fault can have caused. Ignore the error of a client that
-		// had not used its connection since an earlier fault or state change, because that event
-		// may have broken the connection.
+		// had been idle since an earlier fault, or since a node changed its state. The client's
+		// connection may already have been broken then.
 		during := slices.DeleteFunc(slices.Clone(failed), func(e clientError) bool {
 			return e.at < f.InjectedAt || e.at > f.HealthyAt ||
 				e.previous < max(repaired, lastChange(f.Master, f.InjectedAt), lastChange(e.node, f.InjectedAt))

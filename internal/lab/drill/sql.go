@@ -22,8 +22,8 @@ const (
 )
 
 // sqlLoad is a workload that sends generated SQL statements to every port. It ignores server
-// errors, because only the resulting state of the cluster matters. The drill checks that state once
-// for all workloads.
+// errors, because the statements are allowed to fail. What matters is that all members end up with
+// the same data, which the drill checks once for all workloads.
 type sqlLoad struct {
 	*clientGroup
 	env Env

@@ -94,8 +94,9 @@ func interpolate(s statements.Step) string {
 // session at a time.
 var generatedName = regexp.MustCompile(`[a-z]+\d+_\d+_\d+`)
 
-// relatedTo finds the generated object names in the given texts, and returns the statements that
-// use those objects, oldest first. If the texts contain no generated name, it returns the most
+// relatedTo returns the statements that may have caused the given violations, oldest first. It
+// looks for generated object names, such as t2_1_4, in the violations' texts, and selects the
+// statements that use those names. If the texts contain no generated name, it returns the most
 // recent statements.
 func (l *statementLog) relatedTo(texts []string) []string {
 	names := generatedName.FindAllString(strings.Join(texts, "\n"), -1)

@@ -225,9 +225,10 @@ func (s *Stage) serverAt(ctx context.Context, addr string) (string, error) {
 	return lines[0], nil
 }
 
-// ownServers returns a map from each server's UUID to the index of its node. It also returns the
-// errors of the nodes that do not respond. The map is nil while a read-only port forwards to
-// another node, because the drill cannot then tell the nodes apart.
+// ownServers asks each node's read-only port for its server UUID, and returns a map from the UUID
+// to the node's index in s.Nodes. It also returns the errors of the nodes that do not respond. The
+// map is nil while a read-only port forwards to another node, because the drill cannot then tell
+// the nodes apart.
 func (s *Stage) ownServers(ctx context.Context) (map[string]int, error) {
 	var errs []error
 	own := map[string]int{}

@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// This file defines the state that must be equal on all members. Tests also use this definition to
-// verify PhxSQL's own consistency checks, so the file shares no code with those checks.
+// This file defines the accounts, object definitions and rows that must be equal on all members.
+// Tests also use this definition to verify PhxSQL's own consistency checks, so the file shares no
+// code with those checks.
 
 // stateQuery selects a part of a server's state. The order of the rows is irrelevant.
 type stateQuery struct {
@@ -74,7 +75,7 @@ func definitions(view, condition string, columns ...string) stateQuery {
 }
 
 // definitionQueries read the definitions of schema objects. They omit counters, statistics,
-// timestamps, and whether an event is enabled.
+// timestamps, and whether a scheduled event is enabled.
 var definitionQueries = []stateQuery{
 	definitions("schemata", "TRUE", "schema_name, default_collation_name, default_encryption"),
 	definitions("schemata_extensions", "options <> ''", "schema_name, options"),
@@ -100,8 +101,8 @@ var definitionQueries = []stateQuery{
 		unquoted("partition_expression"), unquoted("subpartition_expression")),
 	definitions("views", "TRUE", "table_schema, table_name, view_definition, check_option, definer, security_type, collation_connection"),
 	definitions("events", "TRUE", "event_schema, event_name, event_definition"),
-	// Compare only events that are preserved or never expire, because a server drops expired events
-	// at startup.
+	// Compare only scheduled events that have ON COMPLETION PRESERVE or never expire, because a
+	// server drops other expired events at startup.
 	definitions("events", "(on_completion = 'PRESERVE' OR execute_at IS NULL AND ends IS NULL)", "event_schema, event_name, definer, time_zone",
 		"execute_at, interval_value, interval_field, starts, ends, on_completion, event_comment, collation_connection", sqlMode),
 	definitions("routines", "TRUE", "routine_schema, routine_name, routine_type, dtd_identifier, collation_name, definer, security_type",

@@ -12,10 +12,10 @@ import (
 	"time"
 )
 
-// timeline holds the write history of the set, bank, xa and ddl workloads. It determines what a
-// database must contain at a point in time, using only what clients observed. A write that was
-// acknowledged before that time must be present. A write that was refused, or began after that
-// time, must be absent. Any other write may be present or absent.
+// timeline determines what a restored database must contain at a point in time, using only what the
+// clients of the set, bank, xa and ddl workloads observed. A write that was acknowledged before
+// that time must be present. A write that was refused, or began after that time, must be absent.
+// Any other write may be present or absent.
 type timeline struct {
 	begun  time.Time
 	writes map[string][]record // by workload
@@ -49,8 +49,8 @@ type pastWrite struct {
 	outcome Outcome
 }
 
-// number returns a numeric field of the write's recorded description. If the description is a plain
-// number, it returns that number.
+// number returns a numeric field, such as "id", of the JSON value that the workload recorded for
+// the write. If that value is itself a number, the field name is ignored.
 func (w pastWrite) number(field string) (int64, bool) {
 	value := w.what
 	if fields, ok := value.(map[string]any); ok {

@@ -207,9 +207,9 @@ func (w *Workload) Pause(since time.Time) time.Duration {
 	return max(longest, time.Since(last))
 }
 
-// WaitAck waits for the acknowledgment of a write that was sent after the given time. Earlier
-// writes do not prove that the cluster is available, because their acknowledgments can still be in
-// transit after the master has died.
+// WaitAck waits for the acknowledgment of a write that was sent after the given time. The
+// acknowledgment of an earlier write would not prove that the cluster is available, because it can
+// still be in transit after the master has died.
 func (w *Workload) WaitAck(ctx context.Context, after time.Time) error {
 	return Eventually(ctx, func() error {
 		w.mu.Lock()

@@ -17,15 +17,16 @@ import (
 const (
 	// Schema is the schema for all objects that must be identical on all members.
 	Schema = "plain"
-	// NonASCIISchema is the schema for views, routines, triggers and events with non-ASCII names.
-	// If a client creates such objects in a character set other than UTF-8, MySQL gives them
-	// different names on different members. A drill therefore does not compare the individual
-	// objects; it only checks that the whole schema can be dropped.
+	// NonASCIISchema is the schema for views, routines, triggers and scheduled events with
+	// non-ASCII names. If a client creates these objects in a character set other than UTF-8, MySQL
+	// gives them different names on different members. A drill therefore does not compare the
+	// individual objects; it only checks that the whole schema can be dropped.
 	NonASCIISchema = "letters"
 )
 
-// Evaluated is the name prefix of tables whose column values each server computes itself. A replica
-// of a stock MySQL server can get different values.
+// Evaluated is the name prefix of tables to which ALTER TABLE adds columns whose values each server
+// computes itself, such as generated columns. With stock MySQL replication, a replica can compute
+// different values than its source.
 const Evaluated = "evaluated"
 
 // Accounts is the name prefix of all accounts and roles.
