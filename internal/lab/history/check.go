@@ -107,9 +107,9 @@ func (b *analysis) lostUpdates() {
 	}
 }
 
-// maxTries limits the attempts to find a cycle of one class in one strongly connected component, so
-// that a history with many cycles is still checked quickly. The limit never hides a component that
-// has a cycle, but the component may be reported as a less severe anomaly.
+// maxTries limits the attempts to find one kind of cycle in one strongly connected component, so
+// that a history with many cycles is still checked quickly. Every component that has a cycle is
+// still reported, but possibly as a less severe anomaly.
 const maxTries = 200
 
 // class describes a kind of cycle in the dependency graph by the kind of its first edge, and the

@@ -91,9 +91,9 @@ func (b *analysis) index() {
 	}
 }
 
-// orders determines the order of each list's values: from the final list if it was read, and
-// otherwise from the longest read of that list. It also marks a transaction with an unknown outcome
-// as committed if one of its values is in that order.
+// orders determines the order in which the values of each list were written. It uses the list's
+// final contents if they were read, and otherwise the longest read of the list. If a list contains
+// a value from a transaction with an unknown outcome, orders marks that transaction as committed.
 func (b *analysis) orders() {
 	longer := func(k Key, l []Value) {
 		if len(l) > len(b.order[k]) {
