@@ -20,9 +20,9 @@ type Command struct {
 	// ParentDeath is the signal that the child process receives if the calling process dies. The
 	// default is SIGKILL, which also ends a paused process.
 	ParentDeath syscall.Signal
-	// Redirect, if not nil, intercepts the process's output. It returns the file to which the
-	// process writes instead of the log, and a cleanup function that is called after the process
-	// has exited.
+	// Redirect, if not nil, intercepts the process's output. It receives the opened LogFile. It
+	// returns the file to which the process writes instead, and a cleanup function that is called
+	// after the process has exited.
 	Redirect func(log io.Writer) (output *os.File, finish func(), err error)
 	// Within, if not nil, wraps the start of the process, for example to enter a network namespace.
 	// It must call its argument on the current thread.
