@@ -7,9 +7,10 @@ import (
 	"sync"
 )
 
-// Loopback returns a loopback address that is unique to this process. A server that listens on it
-// can always get its port back after a restart. On 127.0.0.1, an outgoing loopback connection could
-// take the port meanwhile, because such connections use 127.0.0.1 as their source address.
+// Loopback returns a loopback address that is unique to this process, so that a restarted server
+// can always listen on its former port again. On 127.0.0.1, the kernel could meanwhile give that
+// port to an outgoing connection, because loopback connections use 127.0.0.1 as their source
+// address.
 func Loopback() string {
 	pid := os.Getpid()
 	return fmt.Sprintf("127.%d.%d.%d", 1+pid>>16&0x3f, pid>>8&0xff, pid&0xff)
