@@ -21,8 +21,8 @@ import (
 // fuseDevice is the kernel's FUSE interface.
 const fuseDevice = "/dev/fuse"
 
-// fsName is the file system subtype that identifies these disks in the mount table. The source
-// field of each such mount holds the ID of the process that serves it.
+// fsName is the file system subtype that identifies simulated disks in /proc/self/mounts. In the
+// same line, the device field holds the ID of the process that serves the disk.
 const fsName = "powerloss"
 
 // Options configure a Disk.
@@ -73,8 +73,9 @@ func Mount(opt Options) (*Disk, error) {
 func (d *Disk) mount() error {
 	d.dirs, d.frozen, d.cutting = map[uint64][]fuse.DirEntry{}, false, false
 	// Child processes must not inherit the FUSE descriptor, so prevent forks until it is marked
-	// close-on-exec. An inherited descriptor would make the disk hang instead of fail if this
-	// process died. Processes that use the disk could then not be killed, even with SIGKILL.
+	// close-on-exec. If a child held the descriptor when this process died, requests to the disk
+	// would hang instead of failing. Processes that use the disk could then not be killed, even
+	// with SIGKILL.
 	syscall.ForkLock.RLock()
 	s, err := fuse.NewServer(&device{fuse.NewDefaultRawFileSystem(), d}, d.opt.Dir, &fuse.MountOptions{
 		DirectMountStrict: true, FsName: strconv.Itoa(os.Getpid()), Name: fsName, MaxWrite: 1 << 20, MaxBackground: 512,
@@ -93,8 +94,8 @@ func (d *Disk) mount() error {
 	return nil
 }
 
-// closeOnExec sets close-on-exec on all FUSE descriptors of this process. The library opens them
-// without that flag, and does not expose them.
+// closeOnExec sets close-on-exec on all FUSE descriptors of this process. The go-fuse library opens
+// the descriptors without that flag, and does not expose them.
 func closeOnExec() error {
 	const dir = "/proc/self/fd"
 	entries, err := os.ReadDir(dir)

@@ -130,8 +130,8 @@ func TestPowerCutDiscardsUnsyncedChanges(t *testing.T) {
 	}
 }
 
-// With a journal, any sync makes earlier directory changes durable, but not the contents of other
-// files.
+// On a disk that simulates a journaling file system, any sync makes earlier directory changes
+// durable, but not the contents of other files.
 func TestSyncOnJournaledDiskPersistsEarlierDirectoryChanges(t *testing.T) {
 	d, dir := mountDisk(t, true)
 	at := func(name string) string { return filepath.Join(dir, name) }
@@ -366,8 +366,9 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// writeLog appends to a write-ahead log until its process is killed. It first prints the last index
-// that the log had when it was opened, and then prints the index of each record after syncing it.
+// writeLog appends records to a write-ahead log until its process is killed. It first prints the
+// sequence number of the last existing record. It then prints the number of each new record after
+// syncing the record.
 func writeLog(dir string) error {
 	l, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: dir, SegmentSize: 64 << 10})
 	if err != nil {

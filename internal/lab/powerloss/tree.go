@@ -123,9 +123,9 @@ func (t *tree) apply(c change) {
 	}
 }
 
-// undoes reports whether a directory change removes a name whose only pending change is its
-// creation, as with a short-lived temporary file. The two changes cancel out, so undoes discards
-// the pending creation.
+// undoes reports whether a directory change removes a file whose creation is not durable yet and is
+// the only pending change of that name. This is typical of a short-lived temporary file. The
+// creation and the removal cancel out, so undoes also discards the pending creation.
 func (t *tree) undoes(c change) bool {
 	if len(c) != 1 || c[0].node != nil || c[0].dir.durable[c[0].name] != nil {
 		return false
