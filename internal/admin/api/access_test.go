@@ -5,7 +5,7 @@ import "testing"
 // The node that receives a token request must convert the role's display name ("viewer") to its
 // stored name ("look"). A leader of an earlier release does not know the display name, and would
 // store a token without any access.
-func TestTokenRequestUsesStoredRole(t *testing.T) {
+func TestTokenRequestConvertsRoleToLegacyName(t *testing.T) {
 	for role, want := range map[string]string{
 		"viewer": "look", "operator": "operate", "admin": "members", "look": "look", "operate": "operate", "members": "members",
 		"": "", "voter": "voter", "open": "open",

@@ -77,7 +77,7 @@ func TestAddressWithoutPortUsesTheAdminPort(t *testing.T) {
 	}
 }
 
-func TestClientWaitsLongerThanEachHandlerMayRun(t *testing.T) {
+func TestClientTimeoutExceedsHandlerTimeout(t *testing.T) {
 	c := NewClient(nil, nil)
 	for _, r := range Routes() {
 		if limit := c.headerTimeout(r.Method, r.Path, nil); limit != 0 && limit <= r.Timeout {
