@@ -122,7 +122,7 @@ func (s *Server) Handler() http.Handler { return s.mux }
 
 // GET /v1/caller reports the role's stored name ("look") and not its display name ("viewer"),
 // because existing programs depend on the stored name.
-func TestCallerReportsStoredRole(t *testing.T) {
+func TestCallerRouteReportsLegacyRoleName(t *testing.T) {
 	body := requestWithToken(newServer(&fakeNode{}, Options{}), "GET /v1/caller", "viewer", true).Body.String()
 	if !strings.Contains(body, `"look"`) {
 		t.Error(body)

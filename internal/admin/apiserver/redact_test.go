@@ -124,7 +124,8 @@ func TestReadOnlyRoleSeesNoRowData(t *testing.T) {
 	}
 }
 
-func TestRedactionDoesNotHideFailuresOrRequestErrors(t *testing.T) {
+// A viewer still sees that a test restore failed, and why a request was refused.
+func TestFailuresRemainVisibleAfterRedaction(t *testing.T) {
 	n := &fakeNode{}
 	n.status = api.Status{Members: []api.MemberStatus{{Alive: true, Backup: &api.Backup{Trial: &api.BackupTrial{Defect: "id = 7"}}}}}
 	st, _ := visibleTo(context.WithValue(t.Context(), callerKey{}, api.Caller{Role: api.AccessViewer}), n.status).(api.Status)
