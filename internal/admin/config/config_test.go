@@ -27,7 +27,7 @@ func TestSampleEqualsDefaults(t *testing.T) {
 	}
 }
 
-func TestSampleHasEveryKey(t *testing.T) {
+func TestSampleConfigHasEveryKey(t *testing.T) {
 	for _, key := range allKeys() {
 		short := key[strings.LastIndex(key, ".")+1:]
 		if !strings.Contains(Sample, "\n"+short+" = ") && !strings.Contains(Sample, "\n["+key+"]") {

@@ -45,7 +45,7 @@ func machine(t *testing.T) (Config, string) {
 	return c, dir
 }
 
-func TestCheckMachinePassesWithoutSideEffects(t *testing.T) {
+func TestMachineCheckLeavesNoFilesBehind(t *testing.T) {
 	c, dir := machine(t)
 	if err := c.CheckMachine(); err != nil {
 		t.Error(err)
@@ -58,7 +58,7 @@ func TestCheckMachinePassesWithoutSideEffects(t *testing.T) {
 
 // During a rotation of the cluster secret, a node has a second secret file. The configuration check
 // before a restart must detect if that file is invalid, because the node would not start.
-func TestSecondSecretIsRejectedIfTooShort(t *testing.T) {
+func TestShortSecretIsRejectedDuringRotation(t *testing.T) {
 	c, _ := machine(t)
 	if err := os.WriteFile(c.Cluster.SecretFile+identity.SecondSuffix, []byte("short"), 0o600); err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestSecondSecretIsRejectedIfTooShort(t *testing.T) {
 	}
 }
 
-func TestCheckMachineReportsAllProblems(t *testing.T) {
+func TestMachineCheckReportsAllProblems(t *testing.T) {
 	c, dir := machine(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

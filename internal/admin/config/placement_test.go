@@ -18,7 +18,7 @@ func TestVirtualIPMustBeUnicastAddress(t *testing.T) {
 	}
 }
 
-func TestListedMembersRankBeforePreferredZone(t *testing.T) {
+func TestPreferredMembersOutrankPreferredZone(t *testing.T) {
 	for _, c := range []struct {
 		s    Switchover
 		want [3]int // the ranks of members 1 to 3, which are in the zones a, b and none

@@ -39,7 +39,7 @@ func TestRunningNodeIsDetectedByLockFile(t *testing.T) {
 	}
 }
 
-func TestPerformanceSchemaAcceptsLeanOrBoolean(t *testing.T) {
+func TestParsePerformanceSchemaSetting(t *testing.T) {
 	for line, want := range map[string]mysqld.PerformanceSchema{
 		"":                            mysqld.PerformanceSchemaLean,
 		`performance_schema = "lean"`: mysqld.PerformanceSchemaLean,

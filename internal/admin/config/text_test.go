@@ -9,7 +9,7 @@ import (
 
 // Configuration files come from various editors, documents and operating systems. Each encoding or
 // notation must be either accepted, or rejected with a hint.
-func TestConfigFileVariantsAreAcceptedOrRejectedWithHint(t *testing.T) {
+func TestConfigFileEncodingsAndSyntaxHints(t *testing.T) {
 	const file = "[node]\nid = 3\nname = \"db3\"\n"
 	wide := func(mark string, order binary.AppendByteOrder) string {
 		b := []byte(mark)
