@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-func TestApplierWithoutProgressIsCheckedForStall(t *testing.T) {
+func TestStalledApplierIsCheckedPeriodically(t *testing.T) {
 	set := func(text string) *gtid.Set {
 		s, err := gtid.ParseSet(text)
 		if err != nil {

@@ -24,7 +24,7 @@ func newTestConnectionLog(t *testing.T) *connectionLog {
 
 // If clients connect faster than lines can be written, lines are dropped without blocking, and the
 // file records how many. Client-supplied text cannot break the line format.
-func TestConnectionLogToleratesOverloadAndUnsafeText(t *testing.T) {
+func TestConnectionLogDropsLinesUnderOverload(t *testing.T) {
 	l := newTestConnectionLog(t)
 	v := proxy.ConnectionEvent{
 		Kind: proxy.LoginRefused, At: time.Now(), Client: netip.MustParseAddrPort("10.1.2.3:50412"),

@@ -23,7 +23,7 @@ func (unconnected) Handle(string, transport.CallHandler) {}
 
 // A promotion restarts a server that has prepared XA transactions, which discards its binary log.
 // An errant transaction that changed no data must not make the server look diverged afterward.
-func TestErrantTransactionStaysHarmlessAfterRestartForPromotion(t *testing.T) {
+func TestPromotionToleratesErrantTransactionThatChangedNoData(t *testing.T) {
 	t.Parallel()
 	ctx, logger := t.Context(), slog.New(slog.DiscardHandler)
 	s := managed.Open(t, mysqld.Config{MaxConnections: 20})

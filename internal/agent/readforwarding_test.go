@@ -7,7 +7,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestReadTargetsAreOrderedByTierWithCurrentTargetFirst(t *testing.T) {
+// Other followers come next, and then the master. Among equally suitable members, the one that
+// already receives the reads comes first.
+func TestForwardedReadsPreferFollowersInSameZone(t *testing.T) {
 	const self = 3
 	for current, want := range map[paxos.NodeID][]paxos.NodeID{
 		0: {7, 5, 1, 2, 4, 6},

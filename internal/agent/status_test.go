@@ -8,7 +8,7 @@ import (
 
 // A follower that waits for disk space must not report a lag of 0. Otherwise load balancers would
 // keep sending clients to it.
-func TestStatusFallsBackToObservedLag(t *testing.T) {
+func TestStatusShowsLagEvenIfMySQLReportsNone(t *testing.T) {
 	for _, c := range []struct{ reported, observed, want time.Duration }{
 		{0, time.Minute, time.Minute},
 		{0, time.Second, 0},
