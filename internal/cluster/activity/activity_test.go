@@ -208,7 +208,8 @@ func TestMemoryUseIsBoundedInWorstCase(t *testing.T) {
 	}
 }
 
-func TestSessionOutcomesAreAggregatedIntoFewEvents(t *testing.T) {
+// The counts take only a few records in the cluster's event history.
+func TestFailoverReportCountsMigratedAndClosedSessions(t *testing.T) {
 	var o sessionOutcomes
 	var stats proxy.PortStats
 	list := []events.Event{{ID: "a", Kind: events.MasterStarted, Epoch: 1, Node: 1}, {ID: "b", Kind: events.MasterStarted, Epoch: 2, Node: 2, Peer: 1}}

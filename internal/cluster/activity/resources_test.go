@@ -59,7 +59,8 @@ func readReference(t *testing.T, db *sql.DB, pid int) (r reference) {
 	return r
 }
 
-func TestResourceUsageMatchesIndependentMeasurementsOrIsUnknown(t *testing.T) {
+// Values that cannot be measured, for example while mysqld hangs, are reported as unknown.
+func TestResourceUsageMatchesIndependentMeasurements(t *testing.T) {
 	testenv.NotShort(t)
 	disk, err := os.MkdirTemp("/var/tmp", "phxsql-") // not TMPDIR, because files on tmpfs cause no disk I/O
 	if err != nil {
@@ -138,7 +139,7 @@ func TestResourceUsageMatchesIndependentMeasurementsOrIsUnknown(t *testing.T) {
 	}
 }
 
-func TestHistoryAveragesOnlyKnownResources(t *testing.T) {
+func TestResourceAveragesIgnoreMissingSamples(t *testing.T) {
 	var h history
 	at := time.Unix(6000, 0)
 	for i, r := range []*api.Resources{nil, {CPUs: new(1.0), DiskRead: new(0.0)}, {Memory: new(8.0)}, {CPUs: new(2.0)}} {
@@ -156,7 +157,7 @@ func TestHistoryAveragesOnlyKnownResources(t *testing.T) {
 	}
 }
 
-func TestHistoryOfNineMembersFitsIntoOneCall(t *testing.T) {
+func TestLoadHistoryOfNineMembersFitsInOneMessage(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	members := make([]api.MemberLoad, 9)
 	for i := range members {

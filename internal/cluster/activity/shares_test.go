@@ -34,7 +34,8 @@ func TestRecentReadsCoverTheLastMinute(t *testing.T) {
 	}
 }
 
-func TestReadSharesSumTheReadsOfReachableMembers(t *testing.T) {
+// Only the counts that reachable members report are included.
+func TestDistributionOfReadsAcrossMembers(t *testing.T) {
 	members := []api.MemberStatus{
 		{ID: 1, Role: "voter", Alive: true, Split: &api.SplitReads{Recent: map[paxos.NodeID]uint64{2: 20, 3: 10, 9: 5}}},
 		{ID: 2, Role: "voter", Alive: true, Split: &api.SplitReads{Recent: map[paxos.NodeID]uint64{2: 10}}},

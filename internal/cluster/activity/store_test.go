@@ -179,7 +179,7 @@ func TestPercentilesCoverOnlyTheTimeRange(t *testing.T) {
 	}
 }
 
-func TestCopiedStatisticsAreUsedWhenFormerMasterIsDown(t *testing.T) {
+func TestRecentStatementStatisticsSurviveLossOfMaster(t *testing.T) {
 	var c masterCopies
 	one := []stats{{StatementStats: api.StatementStats{Statement: api.Statement{Digest: "abcd"}, StatementTotals: api.StatementTotals{Executions: 1}}}}
 	now := start
