@@ -13,7 +13,7 @@ import (
 // A follower commits a concurrent ALTER TABLE under a GTID of its own, and crashes. After the
 // restart, it again reads the log entry that announced the statement, and must not run the
 // statement a second time. The test provides no server, so starting the statement would panic.
-func TestStatementIsNotRepeatedAfterCrash(t *testing.T) {
+func TestAlterIsNotRepeatedAfterFollowerCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir, statement, executed := t.TempDir(), gtidOf(1), &gtid.Set{}
 		before, err := openMarkers(dir)
