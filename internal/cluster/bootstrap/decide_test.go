@@ -92,7 +92,7 @@ func TestRiskySettingsAreReported(t *testing.T) {
 	}
 }
 
-func TestNodeIgnoresIDsRetiredByOtherClusters(t *testing.T) {
+func TestNodeKeepsIDThatAnotherClusterRemoved(t *testing.T) {
 	self := api.Discovery{Host: "a", Hosts: allHosts, ID: 1, Cluster: "X"}
 	for cluster, want := range map[string]bool{"X": true, "Y": false} {
 		now := reports{"b": {Hosts: allHosts, Cluster: cluster, Leader: &api.Membership{Retired: []paxos.NodeID{1}}}}
