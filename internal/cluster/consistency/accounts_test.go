@@ -101,7 +101,7 @@ func TestChecksumComparisonReturnsOnlyDifferingNames(t *testing.T) {
 
 // Differences in grants on stored routines are advisory: they are reported, but cause no repair or
 // rebuild. They are reported only if two successive comparisons both find them.
-func TestDifferencesInGrantsOnRoutinesAreAdvisory(t *testing.T) {
+func TestDifferingRoutinePrivilegesAreOnlyReported(t *testing.T) {
 	chunks := []Chunk{{Table: Table{"mysql", "procs_priv"}, Rule: accountRule}, {Table: Table{"mysql", "user"}, Rule: accountRule},
 		{Table: Table{"mysql", "procs_priv"}}}
 	compare := func(sums ...string) []Difference {

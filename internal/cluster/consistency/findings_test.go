@@ -27,7 +27,7 @@ func auditorWith(path string) *Auditor {
 
 // A recorded difference survives a restart. It is cleared only after the table has been compared
 // again without any difference.
-func TestFindingsPersistUntilRecheckFindsNoDifference(t *testing.T) {
+func TestDataDifferencePersistsUntilRecheckPasses(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "differences.json")
 	found := finding{Table: Table{"s", "T"}, Reason: "rows"}
 	if err := auditorWith(path).Eligibility.withdraw(t.Context(), found); err != nil {
@@ -57,7 +57,9 @@ func TestFindingsPersistUntilRecheckFindsNoDifference(t *testing.T) {
 	}
 }
 
-func TestFollowersThatAgreeAgainstMasterAreRepairedOnlyIfCauseIsKnown(t *testing.T) {
+// If the followers agree with each other but differ from the master, the difference is only
+// reported. They are repaired if DDL explains the difference, or if an operator accepts it.
+func TestRepairIsWithheldIfFollowersOutvoteMaster(t *testing.T) {
 	items := Table{"s", "items"}
 	chunks := []Chunk{{Table: items}}
 	both := []Difference{{Wrong: []paxos.NodeID{2, 3}, Outvoted: true}}

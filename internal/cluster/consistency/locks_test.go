@@ -225,7 +225,7 @@ func swapIsNoticed(t *testing.T, h testDatabase) {
 	}
 }
 
-func TestGhostTablesAreNotCompared(t *testing.T) {
+func TestCheckSkipsTablesCreatedByGhOst(t *testing.T) {
 	p := pass{tables: []Table{{"s", "_t_del"}, {"s", "_t_gho"}}, rate: 5000} // the pass has no session, so any read would panic
 	chunks, err := (&roundBuilder{pass: &p, maxWork: firstWork}).build(t.Context())
 	if err != nil || chunks != nil || !p.res.Incomplete || !strings.Contains(fmt.Sprint(p.res.Skipped), "s._t_gho") {

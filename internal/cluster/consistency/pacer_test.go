@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 )
 
-func TestPacerAdaptsRateToCommitLatencyAndLag(t *testing.T) {
+func TestCheckRateAdaptsToCommitLatencyAndLag(t *testing.T) {
 	c, now := config.Default().Audit, time.Unix(100, 0)
 	var p pacer
 	expect := func(what string, seconds int, commit time.Duration, lagging bool, want int) {
@@ -38,7 +38,7 @@ func TestPacerAdaptsRateToCommitLatencyAndLag(t *testing.T) {
 }
 
 // The duration of rounds converges to about roundTime, however fast or slow the members are.
-func TestSizeOfRoundAdaptsToSpeedOfMembers(t *testing.T) {
+func TestChecksumBatchSizeAdaptsToSpeedOfMembers(t *testing.T) {
 	var p pacer
 	now := time.Now()
 	for _, perSecond := range []int{10_000_000, 2000, 300_000} {

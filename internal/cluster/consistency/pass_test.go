@@ -10,7 +10,7 @@ import (
 
 // The result of a consistency check lists advisory differences, which cause no repair. It also
 // lists the members whose accounts could not be compared, once per member and reason.
-func TestSkippedAccountsAndAdvisoryDifferencesAreReported(t *testing.T) {
+func TestCheckResultListsSkippedAccountsAndWarnings(t *testing.T) {
 	chunks := []Chunk{
 		{Table: Table{Schema: "mysql", Name: "user"}, Rule: "accounts/1"}, {Table: Table{Schema: "mysql", Name: "db"}, Rule: "accounts/1"},
 		{Table: Table{Schema: "shop", Name: "t"}},
@@ -94,7 +94,7 @@ func TestOnlyChunksWithUnknownChecksumAreRetried(t *testing.T) {
 }
 
 // A round starts only once, and fails if the log does not reach its position.
-func TestRoundFailsIfLogPositionIsNeverReached(t *testing.T) {
+func TestComparisonTimesOutWaitingForLogPosition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var m roundTracker
 		local := m.register(t.Context(), request{ID: "x"})

@@ -50,7 +50,7 @@ func loopbackAuditor(t *testing.T) *Auditor {
 	})
 }
 
-func TestRoundUsesNewestChecksumThatAllMembersSupport(t *testing.T) {
+func TestComparisonUsesNewestCommonChecksumVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := loopbackAuditor(t)
 		for i, want := range []table.Checksum{table.LatestChecksum, table.ChecksumCRC32} {

@@ -7,7 +7,7 @@ import (
 
 // A Recording keeps the checksums of ordinary comparisons, up to its size limit. It ignores the
 // checksums from repairs, and from comparisons that only confirm an earlier difference.
-func TestRecordingExcludesRepeatedComparisonsAndRepairs(t *testing.T) {
+func TestChecksumsAreRecordedOnlyFromFirstComparison(t *testing.T) {
 	r := &Recording{rounds: map[string]recorded{}}
 	chunks := []Chunk{{Table: Table{"shop", "orders"}}}
 	sums := []Sum{{Rows: 3}}
