@@ -81,7 +81,7 @@ func TestRestartingServerIsNotReportedAsHung(t *testing.T) {
 
 // A node that has recovered from a problem that kept it from leading reports that it is on
 // probation: for a while, it has a lower priority in elections.
-func TestRecoveredNodeIsOnProbation(t *testing.T) {
+func TestRecoveredNodeReportsLowerElectionPriority(t *testing.T) {
 	h, now := &healthState{}, time.Now()
 	see := func(ps ...decide.Problem) string {
 		h.list = ps

@@ -356,7 +356,7 @@ func TestSoleVoterIsPromotedWithoutVerification(t *testing.T) {
 
 // During a switchover, the control loop must stop admitting clients as soon as all open
 // transactions have ended. It must not wait for its next tick, because clients are waiting.
-func TestGateClosesImmediatelyAfterSessionsDrain(t *testing.T) {
+func TestSwitchoverProceedsAsSoonAsTransactionsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)
 		w.elect(1)

@@ -14,7 +14,7 @@ import (
 
 // A crash that is not caused by the data, for example by a full disk, must not mark the data as
 // damaged.
-func TestOnlyCrashesCausedByDataMarkItAsDamaged(t *testing.T) {
+func TestCrashIsClassifiedAsDataCorruptionByErrorMessage(t *testing.T) {
 	causes := map[error]bool{
 		fmt.Errorf("start mysqld: %w", HarmlessError{errors.New("no progress")}): false,
 	}
@@ -43,7 +43,7 @@ func TestOnlyCrashesCausedByDataMarkItAsDamaged(t *testing.T) {
 
 // The agent kills a server that has lost prepared XA transactions. The loop restarts that server
 // without counting a crash.
-func TestRestartForPreparedTransactionsIsNotCrash(t *testing.T) {
+func TestDeliberateRestartIsNotCountedAsCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)
 		settle()
