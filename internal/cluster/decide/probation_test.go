@@ -5,7 +5,9 @@ import (
 	"time"
 )
 
-func TestProbationPeriodDoublesAndResets(t *testing.T) {
+// A member that has recovered has a lower election priority for a probation period. That period
+// returns to its initial length after a long time without failures.
+func TestElectionPenaltyDoublesWithRepeatedFailures(t *testing.T) {
 	var p Probation
 	now := time.Minute
 	if left := p.Note(now, true); left != 0 {

@@ -71,7 +71,7 @@ func anyView(t *rapid.T) View {
 }
 
 // Decisions satisfy the invariants for any view.
-func TestInvariantsHoldForAnyView(t *testing.T) {
+func TestDecisionsKeepInvariantsInAnyState(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		v := anyView(t)
 		acts := Decide(v)
