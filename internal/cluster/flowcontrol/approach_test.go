@@ -106,7 +106,7 @@ func TestSwitchoverTargetCatchesUpUnderLoad(t *testing.T) {
 
 // AwaitCatchUp waits for the target of a switchover to catch up. After a timeout, it reports
 // failure only if the target has not even applied the backlog that it had at the start.
-func TestCatchUpTimeoutFailsOnlyIfInitialBacklogRemains(t *testing.T) {
+func TestSwitchoverTargetMustApplyInitialBacklogInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if near, took, _, _ := approached(t, 2e6, 1e6, time.Second); near || took != time.Second {
 			t.Errorf("near %v after %v", near, took)
