@@ -21,7 +21,7 @@ func (w *waitingCommits) Committing(context.Context) (int, error) {
 	return 1, nil
 }
 
-func TestSessionsAreQueriedOnlyWhileNoTransactionArrives(t *testing.T) {
+func TestCommitStallCheckQueriesServerOnlyWhenCommitsStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c Checks
 		var master waitingCommits

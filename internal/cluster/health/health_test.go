@@ -95,7 +95,7 @@ func TestDiskProblemsAreDetected(t *testing.T) {
 	}
 }
 
-func TestWatchedFSTracksWritesAndSyncs(t *testing.T) {
+func TestFileWritesAndSyncsAreMonitored(t *testing.T) {
 	var w watch
 	fs := watchedFS{vfs.NewMem(), &w}
 	if err := fs.MkdirAll("d"); err != nil {
