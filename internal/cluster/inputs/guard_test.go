@@ -6,7 +6,9 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-func TestSessionIsWatchedOnlyIfPinnedVariableMayDifferFromGlobal(t *testing.T) {
+// After a session may have set a variable such as div_precision_increment to a non-global value,
+// each of its statements is checked.
+func TestSessionIsMonitoredAfterOverridingUnreplicatedVariable(t *testing.T) {
 	for text, want := range map[string]bool{
 		"SET sql_mode = '', div_precision_increment = DEFAULT, lc_time_names = DEFAULT":    false,
 		"SET div_precision_increment = DEFAULT, lc_time_names = 'de_DE'":                   true,

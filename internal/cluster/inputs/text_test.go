@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestStatementsThatMayHaveUnloggedInputsAreDetected(t *testing.T) {
+func TestPotentiallyReplicationUnsafeStatementsAreDetected(t *testing.T) {
 	var m Master
 	for text, want := range map[string]bool{
 		"SELECT created_at, serial FROM calls":          false,
@@ -29,7 +29,7 @@ func TestStatementsThatMayHaveUnloggedInputsAreDetected(t *testing.T) {
 	}
 }
 
-func TestAutoIncrementAndStoredExpressionsAreFoundInCommands(t *testing.T) {
+func TestAutoIncrementAndStoredExpressionsAreDetectedInDDL(t *testing.T) {
 	for text, want := range map[string]string{
 		"USE a; /*!40101 ALTER TABLE `t` ADD i SERIAL */; ALTER TABLE b.u CHANGE x y INT AUTO_INCREMENT": "a.t i b.u x ",
 		"ALTER TABLE t AUTO_INCREMENT = 5; CREATE TABLE u (i SERIAL)":                                    "",
@@ -60,7 +60,7 @@ func TestAutoIncrementAndStoredExpressionsAreFoundInCommands(t *testing.T) {
 }
 
 // Every value with which a statement of a command can run is compared with the global value, 4.
-func TestAllValuesOfPinnedVariableInCommandAreChecked(t *testing.T) {
+func TestSessionVariableIsTrackedThroughMultiStatementQuery(t *testing.T) {
 	const insert = "INSERT INTO t (a) VALUES (1)"
 	for _, c := range []struct {
 		text                 string // $ stands for the variable
