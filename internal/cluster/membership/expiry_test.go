@@ -7,7 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-func TestAdminTokenWithoutExpiryStaysValidUnlessRevoked(t *testing.T) {
+// A token without an expiry time stays valid until it is revoked.
+func TestAdminTokenExpiryIsOptional(t *testing.T) {
 	now := time.Now()
 	for want, r := range map[string]tokenRecord{
 		api.TokenValid:   {Role: "look"},

@@ -28,7 +28,7 @@ func (g *readyLeader) Leader() host.View {
 
 // A removal consists of a settings change and a membership change. If either fails at first, the
 // log must still record the removed member and the secret that it knows.
-func TestRemovalIsRecordedAfterFailure(t *testing.T) {
+func TestMemberRemovalIsRecordedDespiteFailedAttempt(t *testing.T) {
 	var settings testSettings
 	var refusal error
 	group := &readyLeader{members: paxos.Members{List: []paxos.Member{{ID: 1}, {ID: 2}, {ID: 3}}}}

@@ -8,7 +8,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestRoleChangeRejectsWitnessesAndDemotionOfLeader(t *testing.T) {
+// A witness cannot change its role, and the leader cannot become a learner.
+func TestInvalidRoleChangesAreRejected(t *testing.T) {
 	list := []paxos.Member{{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter}, {ID: 3, Role: paxos.Learner}, {ID: 4, Role: paxos.Witness}}
 	for _, c := range []struct {
 		id         paxos.NodeID
