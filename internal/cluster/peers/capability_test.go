@@ -14,7 +14,7 @@ type memberList []paxos.Member
 
 func (l memberList) Leader() host.View { return host.View{Members: paxos.Members{List: l}} }
 
-func TestRequireRefusesMembersThatLackCapability(t *testing.T) {
+func TestFeatureIsRefusedIfAnyMemberLacksSupport(t *testing.T) {
 	const unknown = -1
 	for _, c := range []struct {
 		name    string

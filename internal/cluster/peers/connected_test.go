@@ -9,7 +9,7 @@ import (
 
 // A node's last announcement no longer counts once all connections to it have been lost. Otherwise
 // a master that was killed and has reconnected would still be shown as the master.
-func TestAnnouncementIsOutdatedAfterAllConnectionsAreLost(t *testing.T) {
+func TestPeerStatusIsStaleAfterAllConnectionsAreLost(t *testing.T) {
 	announced := time.Now()
 	before, after := announced.Add(-time.Second), announced.Add(time.Second)
 	for _, c := range []struct {

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-func TestElectionDelayIsAnnouncedOrDefaultsToOneLease(t *testing.T) {
+// A peer can announce a different delay.
+func TestElectionDelayOfPeerDefaultsToLeaseDuration(t *testing.T) {
 	const lease = 10 * time.Second
 	table, now := NewTable(), time.Unix(0, 0)
 	for i, c := range []struct {
