@@ -36,7 +36,8 @@ func TestZoneIsReportedIfItsLossWouldBreakQuorum(t *testing.T) {
 	}
 }
 
-func TestProblemIsReportedIfNoPreferredMemberIsVoter(t *testing.T) {
+// Otherwise the status reports a problem.
+func TestPreferredMembersMustIncludeVoter(t *testing.T) {
 	members := []api.MemberStatus{{ID: 1, Role: "voter"}, {ID: 2, Role: "learner"}, {ID: 3, Role: "witness"}}
 	for prefer, want := range map[string]bool{"": false, "1": false, "9,1": false, "9": true, "2,3": true} {
 		if got := PreferredMemberProblems(members, &config.Switchover{Prefer: prefer}); (got != nil) != want {
@@ -45,7 +46,8 @@ func TestProblemIsReportedIfNoPreferredMemberIsVoter(t *testing.T) {
 	}
 }
 
-func TestProblemIsReportedIfPreferredZoneHasNoVoter(t *testing.T) {
+// Otherwise the status reports a problem.
+func TestPreferredZoneMustContainVoter(t *testing.T) {
 	members := statusOf("a b c:witness")
 	for zone, want := range map[string]bool{"": false, "a": false, "c": true, "x": true} {
 		if got := PreferenceProblems(members, zone); (got != nil) != want {
@@ -108,7 +110,7 @@ func TestOnlyHealthyFollowerWithLowLagCanTakeOver(t *testing.T) {
 	}
 }
 
-func TestChangingPreferenceUnpinsMaster(t *testing.T) {
+func TestNewPreferenceOverridesManuallyChosenMaster(t *testing.T) {
 	s := &journal.Settings{Values: map[string]journal.Setting{string(pinKey): {Value: "2", Instance: 10}, config.ReturnAfterKey: {Instance: 5}}}
 	if got := pinned(s); got != 2 {
 		t.Errorf("pinned to %d, want 2", got)
