@@ -48,7 +48,7 @@ func reads(id uint32, through paxos.Instance) binlogserver.Reader {
 // A reader's position is tracked as the reader reconnects to different members. The newest
 // connection determines the position, even if that connection starts at an earlier position. A
 // connection that a dead client has left behind is ignored.
-func TestNewestConnectionDeterminesPositionOfReader(t *testing.T) {
+func TestNewestConnectionDeterminesPositionOfBinlogReader(t *testing.T) {
 	a, b, c := newMember(1, "cdc"), newMember(2, "cdc"), newMember(3, "cdc")
 	want := func(what string, through paxos.Instance) {
 		t.Helper()
@@ -80,7 +80,7 @@ func TestNewestConnectionDeterminesPositionOfReader(t *testing.T) {
 	want("the other one has gone", 101)
 }
 
-func TestReaderIsMatchedToRegisteredName(t *testing.T) {
+func TestBinlogReaderIsMatchedToRegisteredName(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		r    binlogserver.Reader
@@ -101,7 +101,7 @@ func TestReaderIsMatchedToRegisteredName(t *testing.T) {
 }
 
 // An unregistered reader is dropped, even if other members still announce it.
-func TestUnregisteredReaderIsDropped(t *testing.T) {
+func TestUnregisteredBinlogReaderIsForgotten(t *testing.T) {
 	a, b := newMember(1, "cdc"), newMember(2, "cdc")
 	a.see(0, reads(4, 100))
 	a.tell(b)
@@ -117,7 +117,7 @@ func TestUnregisteredReaderIsDropped(t *testing.T) {
 	}
 }
 
-func TestFailedWriteOfPositionsIsRepeated(t *testing.T) {
+func TestFailedSaveOfBinlogReaderPositionsIsRetried(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "missing")
 	k := &Registry{o: Options{Dir: dir}, positions: positions{}, changed: true}
 	if k.save(noon) == nil {
