@@ -9,7 +9,7 @@ import (
 )
 
 // A member counts as restarted when a new process announces itself with the member's ID.
-func TestAnnouncementFromNewProcessConfirmsRestart(t *testing.T) {
+func TestRestartIsConfirmedWhenNewProcessReportsStatus(t *testing.T) {
 	r := &Restarter{o: Options{Peers: &peers.Peers{Table: peers.NewTable()}}}
 	if r.isBack(2, "old") {
 		t.Error("back without any announcement")
