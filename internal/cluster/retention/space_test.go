@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestPurgeableLogDoesNotCountAsFullDisk(t *testing.T) {
+func TestDiskCountsAsFullWhenLogCannotBePurged(t *testing.T) {
 	var s space
 	now := time.Unix(1e9, 0)
 	for _, step := range []struct {
@@ -35,7 +35,7 @@ func TestPurgeableLogDoesNotCountAsFullDisk(t *testing.T) {
 	}
 }
 
-func TestWritesAreRefusedOnlyIfNoQuorumHasDiskSpace(t *testing.T) {
+func TestWritesRequireQuorumWithFreeDiskSpace(t *testing.T) {
 	// Each character is a member: d is a data node, w is a witness, l is a learner, and "-" is a
 	// data node that is down. Upper case means that the member is out of disk space.
 	for members, want := range map[string][]paxos.NodeID{
