@@ -66,7 +66,7 @@ func (threeMembers) Leader() host.View {
 }
 
 // Member 3 is down, and member 2 applies the change after a delay.
-func TestChangeWaitsBrieflyForRunningMembers(t *testing.T) {
+func TestSettingsChangeWaitsBrieflyForRunningMembers(t *testing.T) {
 	for delay, want := range map[time.Duration][]paxos.NodeID{time.Second: {3}, time.Minute: {2, 3}} {
 		synctest.Test(t, func(t *testing.T) {
 			sh := &Shared{o: Options{Self: 1, Group: threeMembers{}, Peers: &peers.Peers{Table: peers.NewTable()}}}

@@ -12,7 +12,7 @@ import (
 
 // The release of the time zone data is recorded only after the tables are loaded. A failure to
 // record it does not cause another load.
-func TestTimeZoneReleaseIsRecordedAfterLoad(t *testing.T) {
+func TestTimeZoneDataVersionIsRecordedAfterLoading(t *testing.T) {
 	var steps []string
 	failOnce := func(step string) error {
 		again := slices.Contains(steps, step)
