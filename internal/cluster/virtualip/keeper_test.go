@@ -230,7 +230,7 @@ func (s *simulation) expectProblems(id paxos.NodeID, want string) {
 	}
 }
 
-func TestAddressMovesWithinTwoSeconds(t *testing.T) {
+func TestVirtualIPMovesWithinTwoSeconds(t *testing.T) {
 	for name, fault := range map[string]func(*simulation, paxos.NodeID){
 		"kill":      (*simulation).kill,
 		"freeze":    func(s *simulation, id paxos.NodeID) { s.freeze(id, 5*time.Second) },
@@ -258,7 +258,7 @@ func TestAddressMovesWithinTwoSeconds(t *testing.T) {
 // If the holder's last renewal reaches the voters at different times, their grants expire at
 // different times, and one voter refuses the successor's first request for the lease. The successor
 // must then retry promptly, although the failed members never respond to that request.
-func TestAddressMovesWithinTwoSecondsIfGrantsEndAtDifferentTimes(t *testing.T) {
+func TestVirtualIPMovesPromptlyDespiteStaggeredLeaseExpiry(t *testing.T) {
 	for _, n := range []paxos.NodeID{3, 5} {
 		for lag := 20 * time.Millisecond; lag <= renewEvery; lag += 10 * time.Millisecond {
 			simulate(t, voters(int(n)), func(s *simulation) {
@@ -272,7 +272,8 @@ func TestAddressMovesWithinTwoSecondsIfGrantsEndAtDifferentTimes(t *testing.T) {
 	}
 }
 
-func TestVirtualIPStaysDuringFailoverAndLeavesLeaderWhenUnused(t *testing.T) {
+// If its holder becomes the leader, the virtual IP moves to a follower only when no client uses it.
+func TestVirtualIPStaysInPlaceDuringFailover(t *testing.T) {
 	simulate(t, voters(3), func(s *simulation) {
 		s.expect(3*time.Second, 3)
 		s.kill(1)
@@ -304,7 +305,7 @@ func TestVirtualIPMovesIfHolderCannotServeClients(t *testing.T) {
 	})
 }
 
-func TestFormerHolderEndsItsSessions(t *testing.T) {
+func TestNodeClosesSessionsAfterLosingVirtualIP(t *testing.T) {
 	simulate(t, voters(3), func(s *simulation) {
 		expectSessions := func(id paxos.NodeID, open, notified bool) {
 			s.t.Helper()
@@ -335,7 +336,8 @@ func TestFormerHolderEndsItsSessions(t *testing.T) {
 	})
 }
 
-func TestWitnessVotesAndLearnerDoesNot(t *testing.T) {
+// A learner can hold the virtual IP, but does not count toward the quorum.
+func TestWitnessCountsTowardQuorumForVirtualIP(t *testing.T) {
 	simulate(t, []paxos.Role{paxos.Voter, paxos.Voter, paxos.Witness, paxos.Learner}, func(s *simulation) {
 		s.expect(3*time.Second, 2)
 		s.kill(2)
@@ -368,7 +370,8 @@ func TestAddressConflictsAndMisconfigurationAreReported(t *testing.T) {
 	})
 }
 
-func TestLeasePreventsTwoHoldersEvenWithoutProbes(t *testing.T) {
+// In this test, the network probes for a duplicate address get no replies.
+func TestLeaseAlonePreventsDuplicateVirtualIP(t *testing.T) {
 	for seed := range uint64(20) {
 		n, chance := 3+2*int(seed%2), mathrand.New(mathrand.NewPCG(seed, 0))
 		simulate(t, voters(n), func(s *simulation) {
