@@ -21,7 +21,7 @@ var pinnedExpression = regexp.MustCompile(`/ 7|%M`)
 
 // The replica's table starts with different values in every column. The row events from the
 // Recopier must restore the source's values.
-func TestRecopierRestoresRowsOfRandomTables(t *testing.T) {
+func TestRecopyingRandomTablesRestoresSourceValues(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
 	servers := []*sourceServer{startSource(t, "--performance-schema=OFF"), startSource(t, "--performance-schema=OFF", "--gtid-mode=OFF")}
