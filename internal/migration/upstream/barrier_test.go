@@ -11,7 +11,7 @@ import (
 // A transaction that ends at or before the barrier's position passes, even if it is in an older
 // binary log file. A later transaction waits until the barrier advances or opens. Buffered
 // transactions are flushed before the wait.
-func TestBarrierBlocksLaterTransactions(t *testing.T) {
+func TestTransactionsPastStopPositionWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var b barrier
 		var flushed, passed atomic.Int32
@@ -47,7 +47,9 @@ func TestBarrierBlocksLaterTransactions(t *testing.T) {
 	})
 }
 
-func TestWaitAtBarrierEndsOnCancellationOrFlushError(t *testing.T) {
+// The wait ends with an error if the context is canceled, or if buffered transactions cannot be
+// flushed.
+func TestWaitAtStopPositionReturnsErrors(t *testing.T) {
 	var b barrier
 	b.set(true, binlogPos{})
 	why := errors.New("why")

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestRowComparisonRestartsIfCutOverRequiresLaterOne(t *testing.T) {
+func TestCutOverRestartsOutdatedRowComparison(t *testing.T) {
 	var c comparison
 	var st State
 	c.startPass()

@@ -11,7 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-func TestSkippedTablesBlockCutOverUntilAcceptedOrCompared(t *testing.T) {
+// The operator must accept a table that can never be compared. Other skipped tables are included in
+// the final comparison.
+func TestTablesSkippedByComparisonBlockCutOver(t *testing.T) {
 	small, keyless := table.Name{Schema: "s", Name: "small"}, table.Name{Schema: "s", Name: "keyless"}
 	c := cutover{comparison: &comparison{}}
 	c.comparison.startPass()
@@ -29,7 +31,9 @@ func TestSkippedTablesBlockCutOverUntilAcceptedOrCompared(t *testing.T) {
 	}
 }
 
-func TestComparisonMustStartAfterFirstCutOverAttempt(t *testing.T) {
+// The comparison must start after the first cut-over attempt. A retry soon afterward can use the
+// same comparison.
+func TestPossibleUnloggedChangesRequireNewComparisonAtCutOver(t *testing.T) {
 	var c cutover
 	first := time.Now()
 	large := &api.FollowCompared{Done: first.Add(-time.Hour), RowsTotal: 10 * fewRows}
@@ -44,7 +48,8 @@ func TestComparisonMustStartAfterFirstCutOverAttempt(t *testing.T) {
 	}
 }
 
-func TestLastReadBinlogPositionNeverMovesBackwardOrToRecreatedFile(t *testing.T) {
+// A position in a file that was recreated under the same name is also ignored.
+func TestLastReadBinlogPositionOnlyMovesForward(t *testing.T) {
 	st := State{Own: "a", Anchor: anchor{"s", "log.000002", 100, 7}}
 	var n newestAnchor
 	for _, a := range []anchor{{}, {"s", "log.000001", 900, 8}, {"s", "log.000002", 900, 8}} {

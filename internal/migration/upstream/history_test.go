@@ -22,7 +22,7 @@ func set(t testing.TB, text string) *gtid.Set {
 // log, and then reads the source again from its beginning. Each source transaction must take effect
 // exactly once and in order. The result is checked against a simple list of the transactions in
 // effect.
-func TestVoidedTransactionsAreReimportedExactlyOnce(t *testing.T) {
+func TestCanceledTransactionsAreReimportedExactlyOnce(t *testing.T) {
 	random := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	origins := []gtid.Source{{UUID: gtid.UUID{1}}, {UUID: gtid.UUID{1}, Tag: "a"}, {UUID: gtid.UUID{2}}}
 	for range 200 {

@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-func TestPausedStatementIsTruncatedToFitIntoSettingsChange(t *testing.T) {
+// The statement is stored in a cluster setting, and a change of settings has a size limit.
+func TestLongStatementThatPausesImportIsStoredTruncated(t *testing.T) {
 	var c entry.Change
 	c.Assign(string(journal.VoidKey), strings.Repeat("1", maxVoidedText))
 	if err := addPause(&c, api.FollowPause{Statement: rowdata.Value(strings.Repeat(`"é`, 1<<20))}); err != nil {

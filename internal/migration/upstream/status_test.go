@@ -9,7 +9,7 @@ import (
 
 // A member learns of a pause from the log, possibly before the leader announces its new status. The
 // member must report the pause even though the announced status is older.
-func TestPauseInLogIsReportedDespiteOlderAnnouncedStatus(t *testing.T) {
+func TestMemberReportsImportPauseBeforeLeaderAnnouncesIt(t *testing.T) {
 	announced := api.FollowStatus{Leading: true, Connected: true}
 	for age, minLag := range map[time.Duration]time.Duration{time.Minute: time.Minute, -time.Hour: time.Millisecond} {
 		at := time.Now().Add(-age)

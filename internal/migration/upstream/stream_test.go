@@ -297,7 +297,7 @@ func TestImportPausesOnDMLInStatementFormat(t *testing.T) {
 // When the source empties a MEMORY table, the members apply a single TRUNCATE TABLE in place of the
 // whole transaction. If the transaction has another change, which would be lost, the import must
 // pause.
-func TestImportPausesIfEmptyingTableIsNotTheOnlyChange(t *testing.T) {
+func TestImportPausesIfTransactionMixesTruncateWithOtherChanges(t *testing.T) {
 	const deleteAll, truncate, rows = "DELETE FROM `shop`.`m`", "TRUNCATE TABLE `shop`.`m`", "rows"
 	for _, changes := range [][]string{
 		{deleteAll}, {deleteAll, rows}, {rows, deleteAll}, {deleteAll, "DELETE FROM `shop`.`n`"},
@@ -350,7 +350,7 @@ func TestImportPausesOnlyIfStatementMayReadLastInsertID(t *testing.T) {
 
 // A node that has lost leadership stops reading, and callers that wait for its proposals are
 // released.
-func TestRejectedProposalEndsStream(t *testing.T) {
+func TestLosingLeadershipStopsReadingSourceBinlog(t *testing.T) {
 	o := newFakeBinlog(true)
 	o.gtid(binlog.GTID, 1)
 	o.rows("shop", 10)
