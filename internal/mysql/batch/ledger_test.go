@@ -37,7 +37,9 @@ func TestExecutedGTIDSetHasNoGapsDuringConcurrentUpdate(t *testing.T) {
 	}
 }
 
-func TestTableRowsOfPendingBatchesAreNotReused(t *testing.T) {
+// Each batch has a row in a table, from which its GTIDs are recovered after a crash. The row is
+// reused only after these GTIDs are in gtid_executed.
+func TestBatchRecordIsKeptUntilItsGTIDsAreStored(t *testing.T) {
 	var l Ledger
 	old := l.Attach(&gtid.Set{})
 	for i := range int64(slots) {
