@@ -24,7 +24,7 @@ func renumber(c *Clock, event []byte) bool {
 
 // Sequence numbers restart at each failover and each binary log rotation. Without renumbering, a
 // MySQL 8.4 replica stops with an error at such a restart.
-func TestSequenceNumbersIncreaseAcrossLogs(t *testing.T) {
+func TestSequenceNumbersIncreaseAcrossBinlogFiles(t *testing.T) {
 	type step struct {
 		server    uint32
 		got, want numbers

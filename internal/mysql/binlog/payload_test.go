@@ -27,7 +27,7 @@ func eventsOf(size int, types ...Type) (b []byte) {
 // Pack must update the transaction length, because a replica checks it. That length includes the
 // size of the variable-width length field itself. The tested sizes cover the points at which the
 // field gets wider.
-func TestPackPreservesEventsAndUpdatesLength(t *testing.T) {
+func TestTransactionPayloadRoundTrip(t *testing.T) {
 	for size := range 400 {
 		others := eventsOf(size, Query, TableMap, WriteRows, XID)
 		if size%2 == 1 {
@@ -86,7 +86,8 @@ func unpacked(t *testing.T, event []byte) (out []byte) {
 	return out
 }
 
-func TestPackRejectsUnsupportedOrIncompleteTransactions(t *testing.T) {
+// Pack also rejects other unsupported input, such as XA transactions and tagged GTIDs.
+func TestTransactionPayloadRequiresCompleteRowBasedTransaction(t *testing.T) {
 	rows := eventsOf(10, Query, TableMap, WriteRows, XID)
 	tagged := gtidOf(500)
 	tagged[4] = byte(GTIDTagged)
