@@ -111,9 +111,9 @@ func openFor(t *testing.T, a *Addresses, client, tls string, dialed *net.Conn) *
 	return db
 }
 
-// TestReplacedSocketBehavesLikeTCP exercises the features that depend on the transport: TLS, large
-// packets, timeouts and KILL.
-func TestReplacedSocketBehavesLikeTCP(t *testing.T) {
+// TestConnectionWithClientAddressBehavesLikeTCP exercises the features that depend on the
+// transport: TLS, large packets, timeouts and KILL.
+func TestConnectionWithClientAddressBehavesLikeTCP(t *testing.T) {
 	t.Parallel()
 	a := start(t)
 	for _, tls := range []string{"false", "skip-verify"} {

@@ -172,7 +172,7 @@ func TestDialReturnsIfServerNeverCallsGetpeername(t *testing.T) {
 
 // A goroutine left over from an earlier server process must not overwrite the state of the current
 // server process.
-func TestOldServerCannotOverwriteStateOfSuccessor(t *testing.T) {
+func TestErrorsFromPreviousServerProcessAreIgnored(t *testing.T) {
 	var a Addresses
 	earlier := a.begin()
 	a.begin()(nil)
