@@ -19,7 +19,7 @@ func TestMostSpecificHostIsSelected(t *testing.T) {
 	}
 }
 
-func TestNativeDigestIsRecoveredOnlyFromRightScramble(t *testing.T) {
+func TestPasswordSHA1IsRecoveredOnlyFromValidScramble(t *testing.T) {
 	digest := sha1.Sum([]byte("right")) //nolint:gosec // see the import
 	hash, _ := wire.BridgedPassword("right")
 	a, nonce := Account{Plugin: wire.NativePassword, Hashes: [][]byte{fmt.Appendf(nil, "*%X", hash)}}, wire.NewNonce()
