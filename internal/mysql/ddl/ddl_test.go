@@ -63,7 +63,7 @@ var statements = map[string]string{
 	"ALTER TABLE t EXCHANGE PARTITION p": "alter table unknown d.t",
 }
 
-func TestParseFindsVerbKindAndObjectNames(t *testing.T) {
+func TestParseDDLStatements(t *testing.T) {
 	for text, want := range statements {
 		d := ParseText(text, sqltext.Mode{})
 		if d.Resolve("d", nil); summary(d) != want {
@@ -123,7 +123,7 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func TestTrackerRemembersWhenEachTableChanged(t *testing.T) {
+func TestTimeOfLastDDLIsTrackedPerTable(t *testing.T) {
 	var tracker Tracker
 	check := func(schema, table string, want int64) {
 		t.Helper()
