@@ -63,7 +63,8 @@ func roundTrip(t *testing.T, head []byte, size int64, budget int) (want, got Bit
 	return want, got, indexes
 }
 
-func TestTranslateReturnsPageNumbersOnceMemoryBudgetIsUsedUp(t *testing.T) {
+// The remaining pages are returned as page numbers.
+func TestConvertingPagesToKeyRangesStopsAtMemoryLimit(t *testing.T) {
 	head, size := testFile()
 	for budget, ranges := range map[int]int{1 << 20: testLeaves / 2, 10 * (rangeOverhead + 8): 10} {
 		want, got, indexes := roundTrip(t, head, size, budget)
