@@ -74,7 +74,8 @@ func TestMariaDBCollationsMapToClosestMySQLCollation(t *testing.T) {
 	}
 }
 
-func TestProgramsKeepTheirMeaningOrAreRejected(t *testing.T) {
+// A translated program either keeps its meaning, or is reported as using a MariaDB-only feature.
+func TestStoredProgramTranslation(t *testing.T) {
 	for _, c := range []struct{ body, mode, wantMode, feature string }{
 		{"RETURN shop.nvl(1)", "STRICT_TRANS_TABLES,NO_AUTO_CREATE_USER", "STRICT_TRANS_TABLES,TIME_TRUNCATE_FRACTIONAL", ""},
 		{"RETURN NVL(1, 2)", "ANSI_QUOTES,ANSI,TIME_ROUND_FRACTIONAL", "ANSI_QUOTES", "NVL()"},
