@@ -103,7 +103,7 @@ func TestConfigureKeepsNodeSpecificOptions(t *testing.T) {
 	}
 }
 
-func TestServerUsesTimeZoneThatMachineLacks(t *testing.T) {
+func TestTimeZoneWorksWithoutSystemZoneinfoFiles(t *testing.T) {
 	t.Setenv("TZDIR", t.TempDir())
 	s := openServer(t, testConfig(t))
 	s.Options.Configure(nil, "America/New_York")

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
-func TestParallelismDependsOnDiskReadRate(t *testing.T) {
+func TestApplierWorkerCountDependsOnDiskReadRate(t *testing.T) {
 	if _, err := proc.DiskRead(os.Getpid()); err != nil {
 		t.Error(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-func TestLeanPerformanceSchemaStillExposesSessionState(t *testing.T) {
+func TestReducedPerformanceSchemaStillExposesSessionState(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.PerformanceSchema = PerformanceSchemaLean
 	cfg.Options = map[string]string{"performance_schema_digests_size": "123", "performance_schema_instrument": "wait/io/socket/%=ON"}

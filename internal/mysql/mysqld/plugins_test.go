@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-func TestRunningServerLoadsOnlyRuntimeComponents(t *testing.T) {
+func TestOnlyAllowedComponentsCanBeInstalledAtRunTime(t *testing.T) {
 	t.Parallel()
 	const errCannotOpenLibrary, errPermanentPlugin, errCannotLoadComponent = 1126, 1702, 3529
 	cfg := testConfig(t)

@@ -18,7 +18,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-func TestInitializeCreatesNoGTIDsAndLocksRoot(t *testing.T) {
+// A newly initialized server has an empty gtid_executed and a locked root account.
+func TestDataDirectoryInitialization(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	s, err := Open(cfg)
