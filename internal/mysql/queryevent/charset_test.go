@@ -52,7 +52,7 @@ func TestQueryEventsOfServerGeneratedStatementsDeclareUTF8(t *testing.T) {
 
 // The server-generated parts of a view or routine, such as the definer and the name, are converted
 // to the client's character set. The rest of the text and its length are unchanged.
-func TestRepairCharsetConvertsServerGeneratedPartsOfViewOrRoutine(t *testing.T) {
+func TestDefinerAndObjectNameAreConvertedToClientCharset(t *testing.T) {
 	const latin1, gbk, dec8 = 8, 28, 3
 	for _, c := range []struct {
 		client       byte
