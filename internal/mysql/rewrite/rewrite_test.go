@@ -171,7 +171,7 @@ func TestDumpRulesDoNotApplyOutsideDumps(t *testing.T) {
 	})
 }
 
-func TestAssigningDefaultToRestrictedVariableIsSkipped(t *testing.T) {
+func TestSettingRestrictedVariableToItsDefaultIsIgnored(t *testing.T) {
 	play(t, []step{
 		{"SET SESSION sql_require_primary_key = 0", fixed},
 		{"set session binlog_format = 'ROW'", fixed},
