@@ -83,7 +83,7 @@ func (c *changes) events(t *testing.T, b []byte) {
 
 // For cascades and triggers, MySQL 9.7 logs some events that make replicas stop with an error.
 // RewriteCascades must correct these events.
-func TestRewriteCascadesCorrectsEventsThatStopReplicas(t *testing.T) {
+func TestCascadeEventsThatStopReplicasAreCorrected(t *testing.T) {
 	out := &changes{}
 	for _, logged := range cascades(t) {
 		before := bytes.Clone(logged)
@@ -100,7 +100,7 @@ func TestRewriteCascadesCorrectsEventsThatStopReplicas(t *testing.T) {
 }
 
 // A transaction that is too large for RewriteCascades gets the same corrections from KeylessRewriter.
-func TestKeylessRewriterAlsoCorrectsCascades(t *testing.T) {
+func TestCascadeEventsAreCorrectedInLargeTransactions(t *testing.T) {
 	for i, logged := range cascades(t) {
 		rewritten, ok := RewriteCascades(logged)
 		if !ok {
@@ -140,7 +140,7 @@ func eventSizes(events []byte) (sizes []int) {
 
 // External readers must get the same corrections as followers. Unlike the events for followers,
 // their events must keep the original sizes and have complete row images.
-func TestCorrectorKeepsEventSizes(t *testing.T) {
+func TestCascadeCorrectionForExternalReadersKeepsEventSizes(t *testing.T) {
 	for i, logged := range cascades(t) {
 		logged = binlog.Uncompressed(logged)
 		rewritten, _ := RewriteCascades(logged)
@@ -160,7 +160,7 @@ func TestCorrectorKeepsEventSizes(t *testing.T) {
 // A Corrector remembers only a limited number of a statement's changed rows. Beyond that limit, it
 // cannot recognize an update whose row images were read before a cascade. It must then leave
 // foreign key checks enabled, so that a replica stops instead of restoring an old key.
-func TestCorrectorKeepsForeignKeyChecksAfterRowHistoryOverflows(t *testing.T) {
+func TestForeignKeyChecksStayEnabledWhenTooManyRowsChange(t *testing.T) {
 	var out []byte
 	c := NewCorrector(func(b []byte) error { out = append(out, b...); return nil })
 	for event := range binlog.LeadingEvents(cascades(t)[6]) {
@@ -177,7 +177,7 @@ func TestCorrectorKeepsForeignKeyChecksAfterRowHistoryOverflows(t *testing.T) {
 	}
 }
 
-func TestMeasureDetectsCascadesToCorrectInCompressedTransaction(t *testing.T) {
+func TestFaultyCascadeEventsAreDetectedInCompressedTransaction(t *testing.T) {
 	var p Payloads
 	defer p.Close()
 	if _, corrected, err := p.Measure(cascades(t)[5]); !corrected || err != nil {

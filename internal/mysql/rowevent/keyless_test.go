@@ -149,7 +149,7 @@ func rewrite(events []byte, size, limit int) (out []byte, err error) {
 	return out, nil
 }
 
-func TestKeylessRewriterPreservesNetEffect(t *testing.T) {
+func TestRewritingKeylessTableEventsPreservesResultingRows(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	master, follower := multiset{}, multiset{}
 	for range 3000 {
@@ -170,7 +170,7 @@ func TestKeylessRewriterPreservesNetEffect(t *testing.T) {
 	}
 }
 
-func TestKeylessRewriterSplitsDeletionOfManyIdenticalRows(t *testing.T) {
+func TestDeletionOfManyIdenticalRowsIsSplit(t *testing.T) {
 	const copies = 10000
 	events := slices.Concat(pairMap(0, pairNames), pairEvent(binlog.DeleteRows, 0, make([]pair, copies-1)...), pairEvent(binlog.DeleteRows, rowsEnd, pair{}))
 	out, err := rewrite(events, len(events), maxPending)
@@ -180,7 +180,7 @@ func TestKeylessRewriterSplitsDeletionOfManyIdenticalRows(t *testing.T) {
 	}
 }
 
-func TestKeylessRewriterSkipsIneligibleEvents(t *testing.T) {
+func TestIneligibleRowEventsAreNotRewritten(t *testing.T) {
 	shift := func(flags byte) []byte {
 		return pairEvent(binlog.UpdateRows, flags|rowsEnd, pair{2, 0}, pair{3, 0}, pair{1, 0}, pair{2, 0})
 	}
@@ -217,7 +217,8 @@ func eventKinds(events []byte) (s string) {
 	return s
 }
 
-func TestKeylessRewriterKeepsSmallUpdatesWhenSafe(t *testing.T) {
+// Otherwise, the update is rewritten as a deletion and an insertion.
+func TestSmallUpdatesOfKeylessTablesStayUpdatesWhenSafe(t *testing.T) {
 	var shift []pair // each row takes over the previous row's unique value
 	for u := uint32(maxBatches + 1); u > 0; u-- {
 		shift = append(shift, pair{u, 0}, pair{u + 1, 0})
@@ -254,7 +255,7 @@ func TestKeylessRewriterKeepsSmallUpdatesWhenSafe(t *testing.T) {
 	}
 }
 
-func TestKeylessRewriterDecompressesTransactionPayloads(t *testing.T) {
+func TestCompressedTransactionsAreExpandedForRewriting(t *testing.T) {
 	i := slices.IndexFunc(cascades(t), func(b []byte) bool { return binlog.Type(b[4]) == binlog.TransactionPayload })
 	payload := cascades(t)[i]
 	want, _ := RewriteCascades(payload)
