@@ -32,7 +32,7 @@ func FuzzChecks(f *testing.F) {
 	})
 }
 
-func TestCheckChangesHonorsUseStatement(t *testing.T) {
+func TestRowSafetyCheckHonorsUseStatement(t *testing.T) {
 	s := Session{Schema: "other", Query: func(text string) ([][]string, error) {
 		if strings.Contains(text, fmt.Sprintf("X'%x'", "other")) {
 			return nil, nil
