@@ -79,7 +79,7 @@ func TestGTIDTableIsRestoredAfterUnloggedChanges(t *testing.T) {
 	check("after Release", false)
 }
 
-func TestGTIDTableIsCheckedWhileSessionsOwnGTIDsOfSeveralSources(t *testing.T) {
+func TestOwnedGTIDsWithSeveralUUIDsAreRead(t *testing.T) {
 	t.Parallel()
 	s, ctx := startServer(t, sqltest.Config{}), sqltest.Context(t)
 	sqltest.SetWritable(t, s, true)

@@ -13,7 +13,7 @@ import (
 
 // While a statement with a 4-byte character runs, MySQL 9.7 fails every query of
 // information_schema.processlist.
-func TestSessionsAreInspectedWhileStatementHasEmoji(t *testing.T) {
+func TestSessionInspectionToleratesEmojiInRunningStatement(t *testing.T) {
 	t.Parallel()
 	s, db := withClient(t)
 	ctx := sqltest.Context(t)

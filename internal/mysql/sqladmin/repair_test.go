@@ -15,7 +15,7 @@ import (
 // A repair on a replica bypasses the binary log and super_read_only. If the repair fails, the
 // cleanup statements that it has saved are still executed. If the server is killed during the
 // repair, they are executed after the next start.
-func TestInterruptedRepairExecutesPendingStatements(t *testing.T) {
+func TestInterruptedRepairStillRunsCleanupStatements(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)
 	sqltest.Exec(t, source, "CREATE DATABASE d")

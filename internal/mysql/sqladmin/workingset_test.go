@@ -18,7 +18,7 @@ import (
 // different order, so the page layouts differ. Starting with a cold buffer pool, the test reads the
 // same rows from both schemas. The key ranges of the master's cached pages must then locate the
 // follower's cached pages.
-func TestWorkingSetLocatesRowsDespiteDifferentPageLayout(t *testing.T) {
+func TestCachedKeyRangesLocatePagesDespiteDifferentLayout(t *testing.T) {
 	rows, seed := 8000, testenv.Seed(t, 1)
 	if testenv.Long() {
 		rows *= 10

@@ -176,7 +176,7 @@ func executedSet(t *testing.T, s *Server) *gtid.Set {
 // AdoptPrepared restarts the server with a binary log that declares all earlier GTIDs as executed.
 // The rows of those transactions must survive the restart, even if InnoDB had not yet written them
 // to its redo log.
-func TestAdoptingPreparedTransactionsKeepsTheLatestCommits(t *testing.T) {
+func TestRestartBeforePromotionLosesNoCommit(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	sqltest.SetWritable(t, s, true)
