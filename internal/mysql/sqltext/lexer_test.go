@@ -59,7 +59,7 @@ func TestObjectTypeIsFoundInDDL(t *testing.T) {
 	}
 }
 
-func TestFindSkipsIdentifiersAndParentheses(t *testing.T) {
+func TestKeywordSearchSkipsIdentifiersAndParenthesizedText(t *testing.T) {
 	s := Tokenize("t.a, @a, (a, a), `a`, A", Mode{})
 	if i, parts := s.Find(0, "a"), s.Split(","); i != len(s)-1 || len(parts) != 5 {
 		t.Errorf("found token %d of %d, and %d parts", i, len(s), len(parts))

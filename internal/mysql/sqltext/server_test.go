@@ -120,7 +120,7 @@ func checkCollations(t *testing.T, db *sql.DB) {
 // FoldRoutineName must give the same result for letters that the server treats as equal in routine
 // names. For the common Latin, Cyrillic and East Asian letters, it must also keep apart the letters
 // that the server distinguishes.
-func TestFoldRoutineNameMatchesServer(t *testing.T) {
+func TestRoutineNameComparisonAgreesWithServer(t *testing.T) {
 	s := mysqltest.Start(t, mysqltest.Options{})
 	var collation string
 	if err := s.DB.QueryRowContext(t.Context(), "SELECT COLLATION(routine_name) FROM information_schema.routines LIMIT 1").Scan(&collation); err != nil {
