@@ -16,7 +16,7 @@ import (
 // A session migrates with its account's current or retained password. With an outdated password it
 // is closed, and no failed login is counted. MySQL 9 has no mysql_native_password, so that plugin is
 // tested only on earlier releases.
-func TestMigrationNeverCountsAsFailedLogin(t *testing.T) {
+func TestSessionMigrationCausesNoFailedLogin(t *testing.T) {
 	s := realMysqld(t)
 	n := startNodes(t, func(opt *Options) {
 		opt.Credentials = func(ctx context.Context, user string) ([]credential.Account, error) {

@@ -12,7 +12,7 @@ import (
 
 // The proxy rewrites some statements to procedure calls. An account that lacks the privilege must
 // get the error of its original statement, not the error of the call.
-func TestDeniedRewriteReportsErrorOfOriginalStatement(t *testing.T) {
+func TestRewrittenStatementReturnsOriginalPrivilegeError(t *testing.T) {
 	n, s := masterNode(t, func(opt *Options) { realMysqld(t).withTracking(t, opt) })
 	s.Exec(t, "CREATE USER plain@localhost IDENTIFIED BY 'plain'; GRANT SELECT ON t.* TO plain@localhost")
 	defer s.Exec(t, "DROP USER plain@localhost")

@@ -317,7 +317,7 @@ func TestShutdownWaitsForForwardedAndReadOnlyTransactions(t *testing.T) {
 // A client that has just logged in or prepared a statement is about to send another command, which
 // can be delayed on a busy machine. The drain must wait for that command, so that the client does
 // not lose its connection.
-func TestShutdownWaitsForImminentCommand(t *testing.T) {
+func TestShutdownWaitsForCommandAfterLoginOrPrepare(t *testing.T) {
 	master, s := masterNode(t, nil)
 	other := startNode(t, testOptions(s.socket))
 	other.SetRoute(Remote(master.rw))
@@ -351,7 +351,7 @@ func TestShutdownWaitsForImminentCommand(t *testing.T) {
 
 // A new route must end the drain before it wakes the waiting sessions. Otherwise a woken session
 // could still see the drain, and would keep waiting.
-func TestNewRouteEndsTheDrain(t *testing.T) {
+func TestRouteChangeEndsDrainBeforeWakingSessions(t *testing.T) {
 	pt := startNode(t, testOptions("none")).Proxy.rw
 	changed, ended := (<-chan struct{})(nil), false
 	pt.startDrain(&drain{stop: func() {

@@ -7,7 +7,9 @@ import (
 	"time"
 )
 
-func TestWaitingForGTIDsDoesNotSuspendBatching(t *testing.T) {
+// A read of gtid_executed waits until the set includes all applied batches. A call of
+// WAIT_FOR_EXECUTED_GTID_SET() only makes the follower add each batch's GTIDs without delay.
+func TestGTIDQueriesMakeFollowerUpdateGTIDExecuted(t *testing.T) {
 	var settled, hurried atomic.Int32
 	done := make(chan struct{}, 2)
 	n, server := masterNode(t, func(opt *Options) {

@@ -368,7 +368,7 @@ func (c hookedConn) Write(b []byte) (int, error) {
 
 // The master closes its sessions immediately after it has refused a commit. The client must receive
 // the error for its commit even if the session is closed while that error is being written.
-func TestRefusalAtCommitReachesClientBeforeDisconnect(t *testing.T) {
+func TestCommitErrorReachesClientBeforeDisconnect(t *testing.T) {
 	const statement = "SELECT SLEEP(3), 'refused'"
 	l := startFailoverFixture(t)
 	id, done := connectionID(t, l.conn), make(chan error)

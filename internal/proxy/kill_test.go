@@ -155,7 +155,7 @@ func TestConnectionIDsHeldByClientsAreNotReused(t *testing.T) {
 // A slow member can report the connection ID of a closed session after the new master has already
 // given that ID to another session. A KILL of that ID could then end the wrong session, and must be
 // refused.
-func TestKillIsRefusedIfIDWasReportedTooLate(t *testing.T) {
+func TestKillOfReusedConnectionIDIsRefused(t *testing.T) {
 	n := startNodes(t)
 	ids := &n.all[0].Proxy.rw.ids
 	for reporter, want := range map[uint64]bool{2: false, 3: true} { // member 2 forwards the session

@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-func TestOnlySingleFullRollbackStatementCountsAsRollback(t *testing.T) {
+// The command must be a single statement that rolls back the whole transaction.
+func TestRollbackStatementIsRecognized(t *testing.T) {
 	for text, want := range map[string]bool{
 		"ROLLBACK":                         true,
 		"rollback work;":                   true,
@@ -30,7 +31,9 @@ func TestOnlySingleFullRollbackStatementCountsAsRollback(t *testing.T) {
 	}
 }
 
-func TestOnlyFunctionsLikeSleepLetWritesSurviveKillQuery(t *testing.T) {
+// A function such as SLEEP() returns a value instead of an error after KILL QUERY, so the command
+// can go on to change data.
+func TestFunctionsThatHideKillQueryAreDetected(t *testing.T) {
 	for text, want := range map[string]bool{
 		"UPDATE t SET a = SLEEP (1)":                   true,
 		"UPDATE t SET a = `get_lock`/**/('a', 1)":      true,
@@ -52,7 +55,7 @@ func TestOnlyFunctionsLikeSleepLetWritesSurviveKillQuery(t *testing.T) {
 
 // If no rule has a time limit, EnforceRules must not lock the mutex of a session that it has
 // already checked.
-func TestEnforceRulesSkipsCheckedSessions(t *testing.T) {
+func TestRuleEnforcementLocksEachSessionOnlyOnce(t *testing.T) {
 	p := &Proxy{ro: &port{}}
 	s := &session{}
 	p.rw = &port{proxy: p, sessions: map[*session]struct{}{s: {}}}

@@ -470,7 +470,7 @@ func TestMigrationRetriesLoginAfterTimeout(t *testing.T) {
 
 // Only the master sees the password during a login. The node that the client is connected to needs
 // the password to migrate the session, and must wait until the master has shared it.
-func TestSessionWaitsForItsPasswordToBeShared(t *testing.T) {
+func TestSessionMigrationWaitsForPasswordFromMaster(t *testing.T) {
 	n := startNodes(t, func(opt *Options) { opt.Passwords = authcache.New() })
 	conn, err := openDB(t, n.all[2].rw, "sha2", nil).Conn(t.Context())
 	if err != nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
 
-func TestPreparedShowGrantsNamesReplicationSlave(t *testing.T) {
+// The proxy grants a substitute for REPLICATION SLAVE, but SHOW GRANTS must list the original.
+func TestPreparedShowGrantsListsReplicationSlavePrivilege(t *testing.T) {
 	n := startNodes(t)
 	n.exec(t, "GRANT "+rewrite.ReadPrivilege+" ON *.* TO blank@localhost")
 	defer n.exec(t, "REVOKE "+rewrite.ReadPrivilege+" ON *.* FROM blank@localhost")
@@ -37,7 +38,8 @@ func TestPreparedShowGrantsNamesReplicationSlave(t *testing.T) {
 	}
 }
 
-func TestShowCreateTableIsEditedHoweverItIsSent(t *testing.T) {
+// This holds for multi-statement queries and prepared statements too.
+func TestShowCreateTableOutputIsEditedOnReadOnlyPort(t *testing.T) {
 	editor := RowEditor{Warning: "edited", Edit: strings.NewReplacer("CREATE TABLE", "EDITED TABLE").Replace}
 	guard := new(countingGuard)
 	n := startNodes(t, func(o *Options) { o.ShownTables, o.Guard = editor, guard })

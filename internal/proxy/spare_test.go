@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-func TestOnlyAdministratorsUseSpareSessions(t *testing.T) {
+func TestOnlyAdministratorsMayExceedSessionLimit(t *testing.T) {
 	for name, limit := range map[string]func(*Options){
 		"port":   func(o *Options) { o.MaxSessions = 1 },
 		"server": func(o *Options) { o.ServerSessions = func() int { return 1 } },

@@ -15,7 +15,7 @@ import (
 // A client can call a new routine before its node has read the routine's definition from the log.
 // If an argument is SQL text that writes to the mysql schema, and the routine executes that text,
 // the call must still be refused. A routine that uses the text only as data may be called.
-func TestCallOfNewRoutineIsCheckedForSystemSchema(t *testing.T) {
+func TestWriteToSystemSchemaThroughNewRoutineIsRefused(t *testing.T) {
 	server := realMysqld(t)
 	definitions := []string{
 		"CREATE PROCEDURE IF NOT EXISTS t.runs(s TEXT) BEGIN SET @s = s; PREPARE s FROM @s; EXECUTE s; END",

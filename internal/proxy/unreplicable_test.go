@@ -176,7 +176,7 @@ func TestPreparedDDLIsRefusedAfterSessionVariablesChange(t *testing.T) {
 // The server writes a FLOAT default to the binary log with only six digits. When CREATE TABLE
 // copies the column from another table, the server also rounds the stored default to six digits.
 // The master and the followers thus agree, and the proxy need not refuse the statement.
-func TestCopiedFloatDefaultEqualsLoggedDefault(t *testing.T) {
+func TestServerRoundsFloatDefaultWhenCopyingColumn(t *testing.T) {
 	s := realMysqld(t)
 	conn, err := s.DB.Conn(t.Context())
 	if err != nil {
