@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 )
 
-func TestConcurrentReadsShareOneConfirmation(t *testing.T) {
+func TestConcurrentReadsShareOneRequestToMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var chosen, requests, confirmed atomic.Uint64
 		commit := make(chan struct{})
@@ -47,7 +47,8 @@ func TestConcurrentReadsShareOneConfirmation(t *testing.T) {
 	})
 }
 
-func TestReadsDuringTableLocksAreNotConfirmed(t *testing.T) {
+// The check also fails for a read that began before the locks were released.
+func TestMasterCommitCheckFailsDuringTableLocks(t *testing.T) {
 	lockedUntil := uint64(math.MaxUint64)
 	c := &Confirmer{Chosen: func() uint64 { return 9 }, Ask: func(_ context.Context, through uint64) (Confirmation, error) {
 		return Confirmation{Through: through, LockedUntil: lockedUntil}, nil

@@ -97,7 +97,7 @@ func TestReadIndexIsSharedByConcurrentReaders(t *testing.T) {
 	})
 }
 
-func TestWaitFailsOnLogErrorOrTimeout(t *testing.T) {
+func TestFreshReadFailsOnLogErrorOrTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &fakeNode{err: errors.New("closed"), pid: 1}
 		r := New(w, w, w)
