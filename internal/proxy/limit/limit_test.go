@@ -108,7 +108,8 @@ func TestRateLimitAdmitsStatementsAtConfiguredRate(t *testing.T) {
 	})
 }
 
-func TestChangedRuleKeepsPermitsAndRemovedRuleAdmitsWaitingStatements(t *testing.T) {
+// Removing the rule then admits the statement that is waiting.
+func TestRunningStatementsCountTowardChangedConcurrencyLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set, counting := one(Rule{Concurrency: 1, Wait: time.Second, CountOnly: true})
 		if err := errors.Join(counting.Acquire(never), counting.Acquire(never)); err != nil || counting.Delayed.Load() != 1 {
