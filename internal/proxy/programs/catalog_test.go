@@ -82,7 +82,8 @@ func TestRoutineNamesIgnoreAccents(t *testing.T) {
 	}
 }
 
-func TestStatementMayWriteOnlyIfItUsesProgramThatWrites(t *testing.T) {
+// A column that has the same name as a writing function does not count as a call.
+func TestWritesThroughStoredFunctionsAreDetected(t *testing.T) {
 	catalog := New(Source{})
 	for _, definition := range []string{
 		"CREATE FUNCTION total() RETURNS INT BEGIN DELETE FROM t; RETURN 1; END",
