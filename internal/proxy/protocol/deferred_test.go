@@ -17,7 +17,7 @@ type adder struct {
 func (a adder) Result(r *Result) { r.AddChanges(a.earlier) }
 func (adder) Done(uint16)        {}
 
-func TestObserverCanEnlargeOKPackets(t *testing.T) {
+func TestSessionStateChangesCanBeAddedToOKPackets(t *testing.T) {
 	variable := func(name, value string) []byte {
 		return wire.AppendString([]byte{byte(TrackVariable)}, wire.AppendString(wire.AppendString(nil, name), value))
 	}

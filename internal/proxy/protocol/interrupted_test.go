@@ -7,7 +7,7 @@ import (
 )
 
 // Drivers classify errors by SQLSTATE, so an error that replaces the server's must have one.
-func TestReplacedErrorKeepsItsSQLState(t *testing.T) {
+func TestReplacementErrorIncludesSQLState(t *testing.T) {
 	want := wire.Error{Code: 1213, State: "40001", Message: "replaced"}
 	c := NewConversation(0, 0, false)
 	c.Begin(wire.AppendPacket(nil, 0, Query("DO 0", 0)), nil, nil)
