@@ -224,7 +224,7 @@ func TestRestoreRefusesGapsAndCorruption(t *testing.T) {
 
 // Restoring a point in time after the archive's last commit fails, unless the cluster is known to
 // have been idle since that commit.
-func TestRestoringPastEndOfArchiveRequiresIdleCluster(t *testing.T) {
+func TestRestoreToTimeAfterLastCommitRequiresIdleCluster(t *testing.T) {
 	s, a, ctx := &script{epoch: 1}, Of(newMemStore(), "CLUSTER"), t.Context()
 	s.add(entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1, ServerUUID: gtid.UUID{1}})
 	if _, err := a.PutLog(ctx, s.entries, time.Time{}, Recipients{}); err != nil {
@@ -246,7 +246,7 @@ func TestRestoringPastEndOfArchiveRequiresIdleCluster(t *testing.T) {
 
 // A reader must be able to continue if a writer merges log objects after the reader has listed
 // them.
-func TestReadSurvivesConcurrentMerge(t *testing.T) {
+func TestLogIsReadableWhileItsObjectsAreMerged(t *testing.T) {
 	s, a, ctx := &script{epoch: 1}, Of(newMemStore(), "CLUSTER"), t.Context()
 	for n := range 9 {
 		s.add(entry.Value{Kind: entry.Event, Events: []byte{byte(n)}})

@@ -37,7 +37,7 @@ func testKeys(t testing.TB) (Recipients, Keys) {
 
 // Sealed content round-trips. Truncation or modification at any byte is detected before EOF, with
 // and without encryption.
-func TestSealDetectsTruncationAndCorruption(t *testing.T) {
+func TestTruncatedOrCorruptedObjectIsDetected(t *testing.T) {
 	testenv.NotShort(t)
 	to, keys := testKeys(t)
 	rnd := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
