@@ -190,7 +190,7 @@ func TestSmallObjectsAreMerged(t *testing.T) {
 }
 
 // If entries were trimmed before they were archived, archiving resumes at the new start of the log.
-func TestArchivingResumesAfterTrimmedEntries(t *testing.T) {
+func TestArchivingResumesAtStartOfTrimmedLog(t *testing.T) {
 	mem := &flakyStore{objects: map[string][]byte{}, fail: func() bool { return false }}
 	a, log := archive.Of(mem, "C"), &fakeLog{first: 1, end: 10}
 	for _, first := range []paxos.Instance{1, 21, 31} {

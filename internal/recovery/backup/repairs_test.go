@@ -63,7 +63,7 @@ func TestRowRepairIsAttributedToPrecedingAlterTable(t *testing.T) {
 	}
 }
 
-func TestRebuildAfterDivergenceCountsAsFailedReplay(t *testing.T) {
+func TestRebuildOfDivergedFollowerIndicatesLogReplayFailure(t *testing.T) {
 	for cause, want := range map[events.Cause]bool{"": false, events.CauseDiverged: true} {
 		e := events.Event{ID: events.ID(2, "boot", 1), At: time.Unix(1, 0), Node: 2, Kind: events.Rebuilt, Cause: cause, Applied: 7}
 		if applied, got := replayFailed(entry.Value{Kind: entry.Event, Events: e.Encode()}); got != want || applied != 7 {

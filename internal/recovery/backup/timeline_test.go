@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestRevertedClusterBeginsNewTimeline(t *testing.T) {
+func TestClusterRevertedToEarlierStateBeginsNewTimeline(t *testing.T) {
 	original := &fakeLog{first: 1, end: 7, size: 10}
 	for name, reverted := range map[string]*fakeLog{"shorter": {first: 1, end: 5, size: 10}, "different": {first: 1, end: 9, size: 11}} {
 		synctest.Test(t, func(t *testing.T) {

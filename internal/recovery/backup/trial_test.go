@@ -40,7 +40,7 @@ func TestTrialRestoreIsScheduledWhenDue(t *testing.T) {
 }
 
 // The failure reason, which is stored unencrypted, contains no user data.
-func TestRedactedReasonOmitsUserData(t *testing.T) {
+func TestStoredRestoreErrorOmitsUserData(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want string
