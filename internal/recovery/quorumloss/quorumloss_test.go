@@ -51,7 +51,8 @@ func TestRecoveryIsRejectedWhileMajorityRemains(t *testing.T) {
 	}
 }
 
-func TestSurvivorHasAllCommitsOnlyIfNoMajorityCouldExcludeIt(t *testing.T) {
+// The survivor's log must also be undamaged. In all other cases, it may lack commits.
+func TestSurvivorInEveryQuorumHasAllCommits(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		r    Report
@@ -103,7 +104,7 @@ func TestLastTransactionMaySpanEntries(t *testing.T) {
 // A member counts as up if anything listens at its address, even a process that hangs. If the
 // connection fails for a local reason, such as ENETUNREACH, the member's state is unknown. After
 // any other failure, the member counts as down.
-func TestProbeDetectsMembersThatMayBeUp(t *testing.T) {
+func TestProbeClassifiesMembersAsUpDownOrUnknown(t *testing.T) {
 	ln, err := net.Listen("tcp", net.JoinHostPort(netlab.Loopback(), "0"))
 	if err != nil {
 		t.Fatal(err)
