@@ -117,7 +117,7 @@ func TestRestoreFallsBackOnlyIfNewerBackupIsDefective(t *testing.T) {
 	}
 }
 
-func TestChooseClusterRejectsUnknownOrAmbiguousName(t *testing.T) {
+func TestRestoreRejectsUnknownOrAmbiguousCluster(t *testing.T) {
 	store, ctx := sampleArchive(t), t.Context()
 	if _, err := chooseCluster(ctx, store, "OTHER", archive.RecoveryTarget{}); err == nil {
 		t.Error("a nonexistent cluster was found")
@@ -188,7 +188,7 @@ func TestIncompatibleMySQLSeriesIsRefused(t *testing.T) {
 	}
 }
 
-func TestRestoreAdoptsInitializationOptionsOfBackup(t *testing.T) {
+func TestRestoreUsesInitializationOptionsOfBackup(t *testing.T) {
 	cfg := config.Default()
 	cfg.Node.ID, cfg.Node.DataDir = 1, t.TempDir()
 	r := &restorer{temporary: true, o: Options{Config: cfg, Logger: slog.New(slog.DiscardHandler), Install: install.Install{Server: "mysqld"}}}
