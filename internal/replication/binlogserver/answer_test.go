@@ -118,7 +118,7 @@ func TestBinlogStatementsAreAnsweredFromClusterLog(t *testing.T) {
 // SHOW BINARY LOG STATUS reports the position that the local mysqld has executed, not the end of
 // the log. A client that copies the tables of a lagging member can then replicate from that
 // position without missing a transaction.
-func TestPositionOfLocalServerIsReportedAsBinlogStatus(t *testing.T) {
+func TestShowBinaryLogStatusReportsExecutedPosition(t *testing.T) {
 	s := newTestServer(t, busyLog())
 	have := &gtid.Set{}
 	for g := range s.o.Journal.Binlog().Executed.All() {

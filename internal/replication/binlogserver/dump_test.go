@@ -285,7 +285,7 @@ func TestDumpIsNotAheadOfLocalServer(t *testing.T) {
 }
 
 // Entries without transactions send nothing to a reader, so they must not postpone its heartbeats.
-func TestHeartbeatsContinueWhileEntriesHaveNoTransactions(t *testing.T) {
+func TestLogEntriesWithoutTransactionsDoNotDelayHeartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, x := busyLog(), &session{grants: reads, checksum: "CRC32", heartbeat: []byte("1000000000")}
 		s := newTestServer(t, l)
