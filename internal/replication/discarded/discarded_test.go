@@ -256,7 +256,7 @@ func TestUnreadableBinaryLogIsNotTreatedAsEmpty(t *testing.T) {
 	}
 }
 
-func TestBinaryLogIsKeptIfItsOriginFileIsDamaged(t *testing.T) {
+func TestSavedBinlogIsKeptIfItsMetadataIsDamaged(t *testing.T) {
 	f := Folder{Dir: t.TempDir()}
 	write(t, filepath.Join(f.Dir, "1-binlog.000007"), file(2, 30))
 	write(t, filepath.Join(f.Dir, "1-binlog.000007"+originExt), nil)
