@@ -78,7 +78,7 @@ func TestEncodingMatchesGoldenFile(t *testing.T) {
 	}
 }
 
-func TestBuilderMatchesEncode(t *testing.T) {
+func TestIncrementalEncodingMatchesOneStepEncoding(t *testing.T) {
 	all := samples()
 	var bl Builder
 	v := all["transactions"]
