@@ -170,7 +170,7 @@ func TestReplicaResumesAtNewestCheckpointThatItHasReached(t *testing.T) {
 	}
 }
 
-func TestMemoryOfCheckpointsIsBounded(t *testing.T) {
+func TestCheckpointsUseBoundedMemory(t *testing.T) {
 	var x index
 	holes := &gtid.Set{}
 	for n := int64(1); n < 20000; n += 2 {
@@ -217,7 +217,7 @@ func TestReplicaCannotResumeFromTrimmedLog(t *testing.T) {
 	}
 }
 
-func TestConfirmRejectsSupersededEpoch(t *testing.T) {
+func TestCommitConfirmationFailsAfterNewEpochBegins(t *testing.T) {
 	l := memlog.New(t)
 	j := New(l, Base{}, quiet())
 	ctx, cancel := context.WithCancel(t.Context())

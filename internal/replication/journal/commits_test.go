@@ -31,7 +31,7 @@ func epochValue(n uint64) *entry.Value {
 // Commits omits values that an old master added after the next epoch began, because they are void.
 // It also omits transactions that originate on another server, because no connection of the master
 // committed them.
-func TestCommitListOmitsVoidAndForeignTransactions(t *testing.T) {
+func TestCommitListHasOnlyTransactionsOfCurrentMaster(t *testing.T) {
 	l := memlog.New(t)
 	j := New(l, Base{}, quiet())
 	l.Add(epochValue(1))

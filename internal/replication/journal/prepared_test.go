@@ -119,7 +119,7 @@ func TestXATransactionsMissingFromReplicaAreFound(t *testing.T) {
 }
 
 // Undecided XA transactions must be retained in the log, including for a lagging server.
-func TestUndecidedXATransactionsAreRetainedInLog(t *testing.T) {
+func TestPreparedXATransactionsAreRetainedInLog(t *testing.T) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
 	n := int64(0)

@@ -27,9 +27,9 @@ func (e *emptiness) Events(b []byte) error {
 	return nil
 }
 
-// A reader gets an empty transaction in place of a voided transaction, or an error if it has
-// already received the original.
-func TestVoidedTransactionIsEmptyUnlessAlreadyRead(t *testing.T) {
+// A reader gets an empty transaction in place of one that an import has canceled (voided), or an
+// error if it has already received the original.
+func TestCanceledTransactionIsReadAsEmptyTransaction(t *testing.T) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
 	var all []gtid.GTID
@@ -83,7 +83,7 @@ func TestVoidedTransactionIsEmptyUnlessAlreadyRead(t *testing.T) {
 // No server applies a voided transaction, so it must have no effect on what the journal derives
 // from the log: the disabled scheduled events, the prepared XA transactions and the dropped
 // routines.
-func TestVoidedTransactionsHaveNoEffect(t *testing.T) {
+func TestCanceledTransactionsHaveNoEffect(t *testing.T) {
 	const kept, canceled = "X'61',X'',1", "X'62',X'',1"
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
