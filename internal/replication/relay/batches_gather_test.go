@@ -15,7 +15,8 @@ type ledgerOnly struct {
 
 func (b *ledgerOnly) Ledger() *batch.Ledger { return &b.ledger }
 
-func TestBatchingDelayGrowsOnSaturatedCPUsUnlessACallerWaits(t *testing.T) {
+// The delay ends as soon as another goroutine waits for the replica to catch up.
+func TestBatchingDelayGrowsWhileCPUsAreSaturated(t *testing.T) {
 	const never = time.Hour
 	for name, c := range map[string]struct {
 		busy                         bool
