@@ -42,7 +42,7 @@ func TestStatementsAffectingTableAreDetected(t *testing.T) {
 	}
 }
 
-func TestSearchExplainsWhyKeyCannotMatch(t *testing.T) {
+func TestSearchExplainsLikelyCauseOfKeyMismatch(t *testing.T) {
 	c := rowevent.Change{Whole: true, Named: true, Key: []string{"a", "b"}, After: rowevent.Row{
 		{Column: "a", Text: "4.20"}, {Column: "b", Text: "Ann"}, {Column: "j", Partial: true}, {Column: "n", Null: true},
 		{Column: "s", Text: "José"}, {Column: "bin", Text: "0x616E0000"},
@@ -96,7 +96,7 @@ func TestUnloggedCascadesAreReported(t *testing.T) {
 	}
 }
 
-func TestQueryAcceptsQuotedTableName(t *testing.T) {
+func TestSearchAcceptsQuotedTableName(t *testing.T) {
 	s := newSearch(Query{Tables: []string{"`my-shop`.`order`"}}, nil, false)
 	defer s.decoder.Close()
 	if !s.selects("my-shop", "TRUNCATE `order`") || s.selects("my-shop", "TRUNCATE other") {
