@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-func TestPartialTrialRestoreIsNotReportedAsComplete(t *testing.T) {
+func TestPartialTestRestoreIsNotReportedAsComplete(t *testing.T) {
 	for _, partial := range []bool{false, true} {
 		text := trialText(&api.BackupTrial{Partial: partial}, func(time.Time) string { return "today" })
 		if strings.Contains(text, "all rows") == partial {

@@ -133,7 +133,7 @@ func TestConfigCheckRejectsInvalidEnvironment(t *testing.T) {
 
 // A node refuses to start if its peer address does not match the one recorded in its data directory
 // (see membership.Bind). 'config check' must refuse exactly the same addresses.
-func TestConfigCheckAgreesWithStartupOnPeerAddresses(t *testing.T) {
+func TestConfigCheckRejectsSamePeerAddressesAsStartup(t *testing.T) {
 	var c config.Config
 	c.Node.ID, c.Node.DataDir = 1, t.TempDir()
 	l, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: datadir.LogDir(c.Node.DataDir)})

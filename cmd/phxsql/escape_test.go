@@ -31,7 +31,8 @@ func TestEscapedJSONKeepsItsValues(t *testing.T) {
 	}
 }
 
-func TestStreamedItemsAreEscapedAndPrintedAtOnce(t *testing.T) {
+// Control characters in streamed output must also be escaped.
+func TestStreamedOutputIsNotBuffered(t *testing.T) {
 	const items = 3000 // the output is longer than a typical buffer
 	var out strings.Builder
 	text := func(w io.Writer, s string) error { _, err := io.WriteString(w, s); return err }

@@ -65,7 +65,7 @@ func backlogged() Status {
 	return st
 }
 
-func TestStatusShowsTheSharesOfSplitReads(t *testing.T) {
+func TestStatusShowsPercentageOfReadsServedByEachNode(t *testing.T) {
 	st := healthy()
 	st.ReadShares = []api.ReadShare{{ID: 1, Reads: 60, Share: 0.6}, {ID: 2}, {ID: 3, Reads: 40, Share: 0.4}}
 	const want = "\nreads on the splitting ports in the last minute: 100, served by node1 60%, node2 0%, node3 40%\n"
@@ -202,7 +202,8 @@ func TestEventsFollowReportsGapWhenNodeChangesOrRestarts(t *testing.T) {
 	}
 }
 
-func TestMemberSetIgnoresOnlyOutages(t *testing.T) {
+// Other errors, such as an invalid token, must still make 'phxsql member set' fail.
+func TestMemberSetSucceedsWhileClusterIsUnavailable(t *testing.T) {
 	for refusal, want := range map[*api.Error]int{
 		api.Unavailable("no_leader", "there is no leader", ""):   exitDone,
 		api.Unauthenticated("bad_token", "the token is bad", ""): exitFailed,

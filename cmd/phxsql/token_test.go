@@ -73,7 +73,7 @@ func TestCommandsAcceptTokenInsteadOfSecret(t *testing.T) {
 // Each token role has a display name ("viewer") and an older, stored name ("look"), and commands
 // accept both. Text output shows the display name. Requests and JSON output use the stored name,
 // because earlier releases and existing programs depend on it.
-func TestRolesHaveTwoNames(t *testing.T) {
+func TestTokenRolesAreAcceptedByOldAndNewName(t *testing.T) {
 	n := &fakeNode{}
 	cfg := node(t, n)
 	for name, stored := range map[string]string{"viewer": "look", "operator": "operate", "admin": "members"} {
