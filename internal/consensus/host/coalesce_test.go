@@ -11,7 +11,7 @@ import (
 
 // No proposal may wait for a delayed message while the fastest follower works. When that follower
 // fails, the other follower must take its place after a single delay.
-func TestCoalescingDelaysOnlyMessagesThatNoProposalNeeds(t *testing.T) {
+func TestMessageBatchingDoesNotDelayProposals(t *testing.T) {
 	net, nodes := startThree(t, onDisk(t))
 	leader := waitLeader(t, nodes...)
 	self := leader.group.cfg.Self
@@ -75,7 +75,7 @@ func TestCoalescingDelaysOnlyMessagesThatNoProposalNeeds(t *testing.T) {
 	proposeSingly()
 }
 
-func TestCoalescerChoosesVotersForAMajority(t *testing.T) {
+func TestMessageBatchingExemptsFastestMajority(t *testing.T) {
 	members := voters(6)
 	members.List[2].Role, members.List[5].Role = paxos.Witness, paxos.Learner
 	var c coalescer
@@ -97,7 +97,7 @@ func TestCoalescerChoosesVotersForAMajority(t *testing.T) {
 	}
 }
 
-func TestCoalescingDoesNotDelayMessagesThatAReadWaitsFor(t *testing.T) {
+func TestMessageBatchingDoesNotDelayReads(t *testing.T) {
 	var c coalescer
 	announce := []paxos.Message{{Kind: paxos.MsgAccept}}
 	if c.mayDelay(2, []paxos.Message{{Kind: paxos.MsgReadAt}}) {

@@ -304,7 +304,7 @@ func TestFailoverAfterLeaderIsPartitioned(t *testing.T) {
 	}
 }
 
-func TestTransferDoesNotWaitForLease(t *testing.T) {
+func TestLeadershipTransferDoesNotWaitForLeaseExpiry(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()
 	_, nodes := startThree(t, onDisk(t))
@@ -428,7 +428,7 @@ func jitter(t testing.TB, id paxos.NodeID) func(int64) int64 {
 }
 
 // A reader that sees a ready leader must also see all entries of earlier terms as chosen.
-func TestLeaderIsReadyOnlyAfterChosenHasAdvanced(t *testing.T) {
+func TestNewLeaderIsReadyOnlyAfterEarlierEntriesAreChosen(t *testing.T) {
 	_, nodes := startThree(t, onDisk(t))
 	leader := waitLeader(t, nodes...)
 	next := nodes[int(leader.group.cfg.Self)%3].group

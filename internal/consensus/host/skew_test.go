@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestSkewedClockAppliesRateAndJumps(t *testing.T) {
+func TestSkewedClockSimulatesDriftAndJumps(t *testing.T) {
 	real := paxos.Time(1000 * time.Second)
 	c := &skewedClock{real: func() paxos.Time { return real }}
 	var s Skew

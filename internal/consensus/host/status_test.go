@@ -7,10 +7,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// TestStatusIsConsistentDuringTransfer calls Status in the same turn of the event loop in which the
-// leader transfers leadership. The status must include the members' progress if and only if it
-// shows this member as the leader.
-func TestStatusIsConsistentDuringTransfer(t *testing.T) {
+// TestStatusIsConsistentDuringLeadershipTransfer calls Status in the same turn of the event loop in
+// which the leader transfers leadership. The status must include the members' progress if and only
+// if it shows this member as the leader.
+func TestStatusIsConsistentDuringLeadershipTransfer(t *testing.T) {
 	_, nodes := startInMemory(t)
 	lead := waitLeader(t, nodes...)
 	g := lead.group
