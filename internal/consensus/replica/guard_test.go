@@ -50,7 +50,7 @@ func TestDivergedHistoriesConflict(t *testing.T) {
 	}
 }
 
-func TestLogChecksumAdoptsOlderCheckpointsFromAgreeingPeer(t *testing.T) {
+func TestEarlierLogChecksumsAreCopiedFromPeerWithSameLog(t *testing.T) {
 	const log, mixed = "a.bcdefghi", "a.bcdefXhi"
 	if i := sumAfter(4, mixed).conflict(sumAfter(0, log)); i != 0 {
 		t.Fatalf("a history without a checkpoint conflicts at %d", i)

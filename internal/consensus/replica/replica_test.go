@@ -97,7 +97,7 @@ func TestProposalCompletesAfterSync(t *testing.T) {
 	}
 }
 
-func TestAbandonedProposalsFailWithErrTermLost(t *testing.T) {
+func TestPendingProposalsFailWhenReplicaStops(t *testing.T) {
 	r := openSoleLeader(t, openLog(t, vfs.NewMem()))
 	var got error
 	r.Propose(paxos.Time(3*time.Second), []byte("value"), func(_ paxos.Instance, err error) { got = err })
