@@ -22,7 +22,8 @@ func vote() []paxos.Message {
 	return []paxos.Message{{Kind: paxos.MsgAccepted, From: 1, To: 2}}
 }
 
-func TestOutboxPrioritizesVotesButNotHeartbeats(t *testing.T) {
+// Heartbeats, in contrast, keep their place in the send queue.
+func TestVotesOvertakeQueuedEntries(t *testing.T) {
 	o := newOutbox(1<<20, false)
 	o.putMessages(0, accepts(1, 2, 2, 100))
 	o.putMessages(0, accepts(1, 2, 1, 0)) // heartbeat
@@ -41,7 +42,8 @@ func TestOutboxPrioritizesVotesButNotHeartbeats(t *testing.T) {
 	}
 }
 
-func TestFullQueueRejectsOnlyMessagesWithEntries(t *testing.T) {
+// A full queue rejects only messages that carry log entries.
+func TestFullSendQueueStillAcceptsVotesAndHeartbeats(t *testing.T) {
 	const limit = 1 << 20
 	o := newOutbox(limit, false)
 	n, size := o.putMessages(0, accepts(1, 2, 100, 64<<10))

@@ -78,7 +78,8 @@ func TestMessageWithWrongSenderOrReceiverIsDropped(t *testing.T) {
 	}
 }
 
-func TestLargestEntryIsDeliveredAndOversizedMessageIsDropped(t *testing.T) {
+// An entry of the maximum size is delivered. An oversized message is dropped.
+func TestMessageSizeLimit(t *testing.T) {
 	checkLeaks(t)
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	connect(t, one, two)
@@ -242,7 +243,7 @@ func TestInsecureModeRejectsDuplicateNodeID(t *testing.T) {
 	waitRefusal(t, nodes[1], "duplicate_node")
 }
 
-func TestRecheckDisconnectsRemovedMember(t *testing.T) {
+func TestRemovedMemberIsDisconnected(t *testing.T) {
 	checkLeaks(t)
 	var out atomic.Bool
 	opt := options(t, 1)
