@@ -188,7 +188,7 @@ func TestFeaturePackagesDoNotImportAPIServer(t *testing.T) {
 var clockFree = []string{"paxos", "internal/consensus/replica", "internal/cluster/decide"}
 
 // The packages in clockFree may use durations, but must not read the clock, which counts as I/O.
-func TestPurePackagesDoNotReadClock(t *testing.T) {
+func TestDeterministicPackagesDoNotReadClock(t *testing.T) {
 	all := packages(t)
 	for _, pkgName := range clockFree {
 		for name := range all[pkgName].clock {

@@ -40,7 +40,7 @@ func (l layers) check(importer, imported string) error {
 	return fmt.Errorf("%s (layer %d) imports %s (layer %d): a group imports only itself and lower layers", importer, l[from], imported, l[to])
 }
 
-func TestGroupsImportOnlyLowerLayers(t *testing.T) {
+func TestPackagesDoNotImportHigherLayers(t *testing.T) {
 	l, exists := documentedLayers(t), map[string]bool{}
 	for name, p := range packages(t) {
 		g := group(name)
