@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestSeedDeterminesPlan(t *testing.T) {
+func TestSameSeedGeneratesSameStatements(t *testing.T) {
 	statements := func(seed uint64) (list []string) {
 		p := NewPlan(seed)
 		for _, s := range p.Scenes {
