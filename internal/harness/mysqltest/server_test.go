@@ -50,7 +50,7 @@ func TestServersFromOneTemplateHaveDistinctUUIDs(t *testing.T) {
 	}
 }
 
-func TestAFailedStartReportsTheErrorLog(t *testing.T) {
+func TestFailedStartReportsErrorLog(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()
 	_, err := mysqltest.Launch(t.Context(), mysqltest.Options{Args: []string{"--gtid-mode=invalid-mode"}})
