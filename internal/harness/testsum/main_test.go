@@ -162,7 +162,7 @@ func TestUnexpectedSkipFailsOnlyInStrictMode(t *testing.T) {
 	}
 }
 
-func TestFailureDoesNotHideTimeout(t *testing.T) {
+func TestTimeoutIsReportedAfterAnotherTestFailed(t *testing.T) {
 	out, ok := sum(t, "", `{"Action":"fail","Package":"p","Test":"TestA"}
 {"Action":"output","Package":"p","Test":"TestHang","Output":"panic: test timed out\n"}
 {"Action":"fail","Package":"p"}
