@@ -102,7 +102,8 @@ func TestSplittingPortsDoNotConflictWithOtherDemos(t *testing.T) {
 	}
 }
 
-func TestDemoWithoutSplittingPortsKeepsItsPorts(t *testing.T) {
+// An earlier release would refuse a configuration file that names the splitting port.
+func TestDemoFromEarlierReleaseGainsNoNewPort(t *testing.T) {
 	l := newLayout(t, 1)
 	if err := l.write(); err != nil {
 		t.Fatal(err)
