@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestAlarmsAreFoundInAgentLog(t *testing.T) {
+func TestCriticalMessagesAreFoundInAgentLog(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "node1.log")
 	text := `time=1 level=INFO msg="gate opened" node=1
 time=2 level=ERROR msg="rolled back transactions that may have been acknowledged" node=1 gtids=a:1
@@ -33,7 +33,7 @@ goroutine 1 [running]:
 	}
 }
 
-func TestAlarmIsExpectedOnlyAfterDataFaults(t *testing.T) {
+func TestCriticalLogMessageIsToleratedOnlyAfterDataFaults(t *testing.T) {
 	for family, want := range map[string]bool{"": false, familyData: true} {
 		r := &run{verdict: &Verdict{Faults: []FaultRecord{{Family: family}}}}
 		for _, alarm := range alarms {
@@ -46,7 +46,7 @@ func TestAlarmIsExpectedOnlyAfterDataFaults(t *testing.T) {
 
 // Each alarm message must still occur in the agent's source code. Otherwise, a drill could never
 // detect that alarm.
-func TestAlarmMessagesExistInSource(t *testing.T) {
+func TestCriticalLogMessagesExistInSource(t *testing.T) {
 	found := map[string]bool{}
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
 		if err != nil {

@@ -227,7 +227,7 @@ func TestReportPageShowsFaultsAndFindings(t *testing.T) {
 	}
 }
 
-func TestVerdictStringStatesOutcome(t *testing.T) {
+func TestSummaryStatesWhetherGuaranteesHeld(t *testing.T) {
 	for _, c := range []struct {
 		v    Verdict
 		want string

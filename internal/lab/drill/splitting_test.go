@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-func TestFollowerFaultMustNotCauseErrorsOnOtherSplittingPorts(t *testing.T) {
+// The check applies to clients of the splitting port.
+func TestClientErrorOnHealthyNodeDuringFollowerFaultIsViolation(t *testing.T) {
 	faults := []FaultRecord{
 		{N: 1, Master: 2, InjectedAt: 10, RepairedAt: 20, HealthyAt: 40},
 		{N: 2, Master: 1, Follower: 3, InjectedAt: 40, RepairedAt: 50, HealthyAt: 60},

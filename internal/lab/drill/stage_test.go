@@ -48,7 +48,7 @@ func loadStage(t *testing.T, text string) (*Stage, error) {
 	return LoadStage(path)
 }
 
-func TestStagingFileIsParsedAndValidated(t *testing.T) {
+func TestLoadStagingFile(t *testing.T) {
 	s, err := loadStage(t, goodStage)
 	if err != nil {
 		t.Fatal(err)
