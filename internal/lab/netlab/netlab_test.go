@@ -78,7 +78,7 @@ func (p *peers) reaches(t *testing.T, from, to int, timeout time.Duration) bool 
 // a delivery may take.
 const dropTimeout, deliveryTimeout = 300 * time.Millisecond, 30 * time.Second
 
-func TestSetPathBlocksOneDirectionOnly(t *testing.T) {
+func TestTrafficCanBeBlockedInOneDirection(t *testing.T) {
 	p := newPeers(t)
 	both := func(when string) {
 		if !p.reaches(t, 1, 2, deliveryTimeout) || !p.reaches(t, 2, 1, deliveryTimeout) {
@@ -114,7 +114,7 @@ func TestSetPathBlocksOneDirectionOnly(t *testing.T) {
 	both("after all was healed")
 }
 
-func TestLabsAreIsolated(t *testing.T) {
+func TestSimulatedNetworksAreIsolatedFromEachOther(t *testing.T) {
 	a, b := newPeers(t), newPeers(t)
 	if a.lab.PeerAddr(1) == b.lab.PeerAddr(1) || a.lab.ClientAddr(1) == b.lab.ClientAddr(1) {
 		t.Error("two labs have one address")
