@@ -36,7 +36,7 @@ func TestDataDirBelongsToOneNode(t *testing.T) {
 	}
 }
 
-func TestClaimRejectsDirectoryWithUnrelatedFiles(t *testing.T) {
+func TestDataDirWithUnrelatedFilesIsRejected(t *testing.T) {
 	dir := t.TempDir()
 	for _, harmless := range []string{"lost+found", ".cache"} { // these entries exist on a dedicated disk or in a home directory, so Claim must tolerate them
 		own := t.TempDir()

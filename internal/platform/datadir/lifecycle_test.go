@@ -63,7 +63,7 @@ func TestInterruptedJoinKeepsFormerData(t *testing.T) {
 	}
 }
 
-func TestDataDirWithLogButNoOwnerIsRejected(t *testing.T) {
+func TestDataDirWithLogButNoNodeIDIsRejected(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(LogDir(dir), 0o750); err != nil {
 		t.Fatal(err)

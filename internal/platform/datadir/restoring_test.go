@@ -7,7 +7,7 @@ import (
 )
 
 // A node must not start on a partial restore.
-func TestClaimRejectsIncompleteRestore(t *testing.T) {
+func TestPartlyRestoredDataDirIsRejected(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	if err := Claim(dir, 1); err != nil || Restoring(dir) {
 		t.Fatal(err)
