@@ -2,7 +2,7 @@ package display
 
 import "testing"
 
-func TestClipKeepsWholeCharacters(t *testing.T) {
+func TestTruncationKeepsWholeCharacters(t *testing.T) {
 	for _, s := range []string{"", "abc", "aé中😀b😀中é", "\x80\x80\x80\x80\x80", "é\x80\xf0\x9f中\xe4"} {
 		for limit := range len(s) + 2 {
 			prefix, clipped := s, s
@@ -20,7 +20,7 @@ func TestClipKeepsWholeCharacters(t *testing.T) {
 	}
 }
 
-func TestClipRunesCountsCharacters(t *testing.T) {
+func TestTruncationByCharacterCount(t *testing.T) {
 	for limit, want := range []string{"...", "中...", "中文", "中文"} {
 		if got := ClipRunes("中文", limit); got != want {
 			t.Errorf("limit %d: %q, want %q", limit, got, want)
@@ -36,7 +36,7 @@ func TestSizeIsFormattedInBinaryUnits(t *testing.T) {
 	}
 }
 
-func TestListCountsOmittedItems(t *testing.T) {
+func TestTruncatedListShowsNumberOfOmittedItems(t *testing.T) {
 	for n, want := range []string{"", "a", "a, b", "a, b and 1 more"} {
 		if got := List([]string{"a", "b", "c"}[:n], 2); got != want {
 			t.Errorf("%d items: got %q, want %q", n, got, want)
