@@ -96,7 +96,7 @@ func probeFinds(a Address, want []byte) func() error {
 	}
 }
 
-func TestAddressMovesBetweenMachines(t *testing.T) {
+func TestVirtualIPMovesBetweenMachines(t *testing.T) {
 	eachFamily(t, func(n network) {
 		first, second := n.find(1, 100), n.find(2, 100)
 		var l net.Listener
@@ -158,7 +158,7 @@ func TestAddressMovesBetweenMachines(t *testing.T) {
 	})
 }
 
-func TestFindRefusesUnusableAddresses(t *testing.T) {
+func TestUnusableVirtualIPIsRefused(t *testing.T) {
 	eachFamily(t, func(n network) {
 		refuses := func(ip netip.Addr, text string) error {
 			if _, err := Find(ip); err == nil || !strings.Contains(err.Error(), text) {
