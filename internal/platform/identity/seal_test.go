@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// Sealed data opens only with the same secret and label.
-func TestSealedDataOpensOnlyWithSameSecretAndLabel(t *testing.T) {
+func TestDecryptionRequiresSameSecretAndLabel(t *testing.T) {
 	one, err := NewSecret(bytes.Repeat([]byte{1}, MinSecret))
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +34,7 @@ func TestSealedDataOpensOnlyWithSameSecretAndLabel(t *testing.T) {
 }
 
 // During a rotation, data sealed with the old secret still opens, and is reported as outdated.
-func TestDataSealedWithOldSecretIsReportedOutdated(t *testing.T) {
+func TestDataEncryptedWithOldSecretIsReportedAsOutdated(t *testing.T) {
 	old, err := NewSecret(bytes.Repeat([]byte{1}, MinSecret))
 	if err != nil {
 		t.Fatal(err)

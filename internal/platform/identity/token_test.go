@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func TestJoinTokenIsParsedAndInvalidTextIsRejected(t *testing.T) {
+func TestParseJoinToken(t *testing.T) {
 	want := Token{Maker: 3, Secret: "s", Authority: testSecret(t, 'a').AuthorityKey()}
 	got, err := ParseToken(want.String() + "\n")
 	if err != nil || got.Maker != 3 || got.Secret != "s" || !got.Authority.Equal(want.Authority) {
@@ -24,7 +24,7 @@ func TestJoinTokenIsParsedAndInvalidTextIsRejected(t *testing.T) {
 }
 
 // Admin API tokens and join tokens are not interchangeable.
-func TestAccessTokenIsParsedAndIsNotAJoinToken(t *testing.T) {
+func TestParseAccessToken(t *testing.T) {
 	want := Access{Secret: "S3CRET", Authority: testSecret(t, 'a').AuthorityKey()}
 	got, err := ParseAccess(want.String() + "\n")
 	if err != nil || got.Secret != want.Secret || !got.Authority.Equal(want.Authority) {
@@ -67,7 +67,8 @@ func TestTokenIsSentOnlyToIssuingCluster(t *testing.T) {
 	}
 }
 
-func TestStoredSecretCanBeLoadedAndIsNeverOverwritten(t *testing.T) {
+// Storing a secret must never overwrite an existing one.
+func TestStoredSecretCanBeLoaded(t *testing.T) {
 	dir := t.TempDir()
 	a, b := filepath.Join(dir, "a"), filepath.Join(dir, "b")
 	made, err := CreateSecret(a)
