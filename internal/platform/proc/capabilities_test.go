@@ -15,7 +15,7 @@ import (
 
 const capabilityStage = "PHXSQL_TEST_CAPABILITY_STAGE"
 
-// init runs the child processes of TestCapabilitiesSurviveExecButAreNotInherited, if the
+// init runs the child processes of TestCapabilitiesAreNotPassedToChildProcesses, if the
 // environment selects one.
 func init() {
 	switch stage := os.Getenv(capabilityStage); stage {
@@ -42,7 +42,8 @@ func startChildAndExec() error {
 	return Exec(os.Args[0], os.Args, []string{capabilityStage + "=restarted"})
 }
 
-func TestCapabilitiesSurviveExecButAreNotInherited(t *testing.T) {
+// The process itself must keep its capabilities when it restarts through exec.
+func TestCapabilitiesAreNotPassedToChildProcesses(t *testing.T) {
 	if _, sets, err := currentCapabilities(); err != nil || sets[0].Permitted&(1<<unix.CAP_NET_RAW) == 0 {
 		t.Skip("granting a capability needs root")
 	}

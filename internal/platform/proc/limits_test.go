@@ -21,7 +21,7 @@ func TestMemoryLimitIsReadFromCgroupV1AndV2(t *testing.T) {
 	}
 }
 
-func TestMemoryIsTheSmallerOfMachineAndLimit(t *testing.T) {
+func TestUsableMemoryIsCappedByCgroupLimit(t *testing.T) {
 	proc := fstest.MapFS{"meminfo": {Data: []byte("MemTotal:        4194304 kB\nMemFree:         1024 kB\n")}}
 	for limit, want := range map[int64]int64{0: 4 << 30, 1 << 30: 1 << 30, 8 << 30: 4 << 30} {
 		if got := memory(proc, limit); got != want {
@@ -44,7 +44,7 @@ func TestOOMKillCountIsReadFromCgroupV1AndV2(t *testing.T) {
 	}
 }
 
-func TestLimitsAreTheLowestOfMachineAndCgroups(t *testing.T) {
+func TestLowestCPUAndMemoryLimitsApply(t *testing.T) {
 	machine := Limits{CPUs: 4, Memory: 8 << 30}
 	for name, c := range map[string]struct {
 		membership string

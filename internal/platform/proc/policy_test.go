@@ -27,7 +27,8 @@ func policies(t *testing.T, pid int) map[[2]int]int {
 	return counts
 }
 
-func TestBatchPolicyAppliesToAllThreadsAndKeepsAnAdministratorsSettings(t *testing.T) {
+// A nice value or scheduling policy that an administrator has set must be preserved.
+func TestBatchSchedulingPolicyAppliesToAllThreads(t *testing.T) {
 	if os.Getenv("PHXSQL_TEST_POLICY_CHILD") != "" {
 		fmt.Println()
 		_, _ = os.Stdin.Read(make([]byte, 1))
