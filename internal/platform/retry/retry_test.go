@@ -43,7 +43,7 @@ func TestBackoffDoublesUpToMaxAndResets(t *testing.T) {
 	}
 }
 
-func TestDelayDoesNotOverflow(t *testing.T) {
+func TestBackoffDelayDoesNotOverflow(t *testing.T) {
 	b := Backoff{Min: time.Second, Max: math.MaxInt64}
 	for attempt, want := range map[int]time.Duration{-1: b.Min, 34: b.Max, 64: b.Max, math.MaxInt: b.Max} {
 		if got := b.Delay(attempt); got != want {
