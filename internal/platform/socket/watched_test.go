@@ -101,7 +101,7 @@ func TestEventLoopReportsEOFToReadCallback(t *testing.T) {
 
 // ServeReads ends when the callback returns false, at the deadline, or on Close. In the first two
 // cases the connection remains usable.
-func TestServeReadsEndsOnCallbackResultDeadlineOrClose(t *testing.T) {
+func TestReadLoopStopConditions(t *testing.T) {
 	a, b := watchedPair(t, "tcp", "127.0.0.1:0")
 	got, over := lend(b, func(b []byte) bool { return string(b) != "enough" })
 	send(t, a, "enough")
