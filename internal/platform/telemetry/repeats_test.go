@@ -10,7 +10,7 @@ import (
 )
 
 // A repeated record neither floods the log nor suppresses other records.
-func TestRepeatedRecordsAreSuppressed(t *testing.T) {
+func TestRepeatedLogMessagesAreSuppressed(t *testing.T) {
 	var b bytes.Buffer
 	log, err := NewLogger(&b, LogOptions{})
 	if err != nil {
