@@ -17,7 +17,7 @@ func TestDecodingNormalizesEncodingsAndLineEndings(t *testing.T) {
 	}
 }
 
-func TestReadLimitsTheSize(t *testing.T) {
+func TestOversizedFileIsRejected(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "large")
 	if err := os.WriteFile(path, make([]byte, maxSize+1), 0o600); err != nil {
 		t.Fatal(err)
