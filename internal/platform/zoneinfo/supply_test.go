@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestGeneratedFilesDescribeTheirZones(t *testing.T) {
+func TestGeneratedTimeZoneFilesAreCorrect(t *testing.T) {
 	t.Setenv("TZDIR", t.TempDir())
 	path := filepath.Join(t.TempDir(), "zone")
 	for line := range strings.Lines(builtIn) {
@@ -32,7 +32,7 @@ func TestGeneratedFilesDescribeTheirZones(t *testing.T) {
 	}
 }
 
-func TestNoZoneFileIsGeneratedWhereNoneIsNeeded(t *testing.T) {
+func TestTimeZoneFileIsGeneratedOnlyWhenNeeded(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TZDIR", dir)
 	if err := os.WriteFile(filepath.Join(dir, "Custom"), nil, 0o600); err != nil {
