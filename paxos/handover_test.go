@@ -12,14 +12,14 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// TestTransferDoesNotWaitForLease rotates leadership among three members whose messages are
-// delayed, but not lost or reordered.
+// TestLeadershipTransferDoesNotWaitForLeaseExpiry rotates leadership among three members whose
+// messages are delayed, but not lost or reordered.
 //
 // The successor's Prepare also announces that the old leader has given up its lease. A member that
 // has more chosen entries than the successor rejects the Prepare, but must still remember that the
 // lease was given up. Otherwise that member would keep honoring the lease, which would delay a
 // later election.
-func TestTransferDoesNotWaitForLease(t *testing.T) {
+func TestLeadershipTransferDoesNotWaitForLeaseExpiry(t *testing.T) {
 	base, count := testenv.Seed(t, 0), uint64(500)
 	if testing.Short() {
 		count = 50
