@@ -134,9 +134,9 @@ func TestSmallValuesDoNotInterleaveWithChunks(t *testing.T) {
 	}
 }
 
-// TestInterruptedChunkedValueIsVoid checks that a chunked value is not applied if some chunks are
-// missing, or if another value comes between its chunks.
-func TestInterruptedChunkedValueIsVoid(t *testing.T) {
+// TestValueWithMissingChunksIsNotApplied checks that a chunked value is not applied if some chunks
+// are missing, or if another value comes between its chunks.
+func TestValueWithMissingChunksIsNotApplied(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()
 	c, all := newSums(t)
@@ -182,9 +182,10 @@ func TestInterruptedChunkedValueIsVoid(t *testing.T) {
 	}
 }
 
-// TestLargeValueIsAtomicAcrossTransfer transfers leadership while a large value is being proposed.
-// Either all nodes or no node must apply the value, in agreement with the result of Propose.
-func TestLargeValueIsAtomicAcrossTransfer(t *testing.T) {
+// TestLargeValueIsAtomicAcrossLeadershipTransfer transfers leadership while a large value is being
+// proposed. Either all nodes or no node must apply the value, in agreement with the result of
+// Propose.
+func TestLargeValueIsAtomicAcrossLeadershipTransfer(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()
 	c, all := newSums(t)

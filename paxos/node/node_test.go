@@ -461,7 +461,7 @@ func TestGroupFormsIfLowestIDIsWitness(t *testing.T) {
 // A waiting Propose call may be asked to apply its value itself. That request must be sent before
 // the applier goroutine can see the call. Otherwise the applier could send the result first, and
 // the request would reach the next Propose that reuses the pooled call struct.
-func TestProposerIsAskedToApplyItsValueBeforeItGetsTheResult(t *testing.T) {
+func TestApplyRequestPrecedesProposalResult(t *testing.T) {
 	c := &call{done: make(chan outcome)} // unbuffered, so that advanced stops at the send
 	g := &group{newlyChosen: []chosenCall{{1, c}}}
 	var wg sync.WaitGroup
