@@ -13,7 +13,7 @@ import (
 
 // The consistency conditions must hold after concurrent transactions on an unmodified MySQL server.
 // Check must also detect a deliberate violation of each condition.
-func TestConsistencyConditionsHoldAndViolationsAreDetected(t *testing.T) {
+func TestTPCCConsistencyConditions(t *testing.T) {
 	ctx, seed := t.Context(), testenv.Seed(t, 1)
 	server := mysqltest.Start(t, mysqltest.Options{})
 	server.Exec(t, "CREATE DATABASE tpcc")
