@@ -157,7 +157,7 @@ func TestConnectingWithSeveralHosts(t *testing.T) {
 // The manual's retry example must apply a transaction exactly once even if the outcome of its
 // COMMIT is unknown. A TCP proxy breaks the client's connection at a COMMIT, and then drops that
 // COMMIT, forwards it at once, or forwards it after the client's retry has begun.
-func TestConnectingRetriesUnknownCommitOnce(t *testing.T) {
+func TestRetryExampleAppliesTransactionExactlyOnce(t *testing.T) {
 	c := startCluster(t, "")
 	e := newExamples(t, c)
 	server := c.Nodes[1].RW

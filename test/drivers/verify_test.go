@@ -2,7 +2,7 @@ package main
 
 import "testing"
 
-func TestVerifyComparesResultsWithStoredRows(t *testing.T) {
+func TestClientResultsAreCheckedAgainstStoredRows(t *testing.T) {
 	poolWith := func(id int64, text string) *pool {
 		p := &pool{done: map[int64]bool{}}
 		if text == "" {
