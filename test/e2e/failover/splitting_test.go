@@ -11,7 +11,7 @@ import (
 
 // Reads on the splitting port must not wait for a follower whose mysqld hangs. Replication lag does
 // not reveal the hang, because there are no writes, and the follower's agent still accepts queries.
-func TestSplitReadDoesNotWaitForHungServer(t *testing.T) {
+func TestSplittingPortDoesNotWaitForHungFollower(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Nodes: 2, Split: true})
 	fixture.NoError(t, c.Exec(t.Context(), "CREATE DATABASE app", "CREATE TABLE app.t (id INT PRIMARY KEY)"))

@@ -14,7 +14,7 @@ import (
 // A member cannot be elected for one lease duration after it restarts. With a lease of 6 s, a
 // switchover to a restarted member must wait until the member can be elected. With a lease of one
 // minute, the switchover must be refused. In both cases, a third member must not become the master.
-func TestSwitchoverToRestartedMemberWaitsOrIsRefused(t *testing.T) {
+func TestSwitchoverToRecentlyRestartedMember(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
 	ctx := fixture.Timeout(t, 3*time.Minute)

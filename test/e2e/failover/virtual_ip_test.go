@@ -124,7 +124,8 @@ func (v virtualIP) awaitMaster(want *drill.Node) {
 	})
 }
 
-func TestVirtualIPFailsOverAndMasterMovesToPreferredZone(t *testing.T) {
+// The test also checks that the master moves to the preferred zone.
+func TestVirtualIPFailsOver(t *testing.T) {
 	fixture.Parallel(t)
 	v := startWithVirtualIP(t)
 	holder := v.awaitHolder(nil)
