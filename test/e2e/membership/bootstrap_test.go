@@ -151,7 +151,7 @@ func awaitVoters(t *testing.T, nodes []*autoNode, want ...paxos.NodeID) string {
 	return st.Cluster
 }
 
-func TestClusterBootstrapsAndHealsAutomatically(t *testing.T) {
+func TestAutomaticMembershipManagement(t *testing.T) {
 	fixture.Parallel(t)
 	nodes, hosts := autoNodes(t)
 	a, b, c := nodes[0], nodes[1], nodes[2]

@@ -70,11 +70,11 @@ func (s *foreignNode) problems(ctx context.Context) ([]api.Problem, error) {
 	return ps, err
 }
 
-// TestForeignNodesAreRejected connects nodes that do not belong to the cluster. Each foreign node
-// is rejected, and both sides report the reason and a hint, while the cluster continues to serve
-// clients. The cluster's certificates are valid for only half a minute, so they are renewed during
-// the test.
-func TestForeignNodesAreRejected(t *testing.T) {
+// TestNodesFromOutsideClusterAreRejected connects nodes that do not belong to the cluster. Each
+// foreign node is rejected, and both sides report the reason and a hint, while the cluster
+// continues to serve clients. The cluster's certificates are valid for only half a minute, so they
+// are renewed during the test.
+func TestNodesFromOutsideClusterAreRejected(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Nodes: 1})
 	first := c.Nodes[0]
