@@ -17,7 +17,7 @@ import (
 // GTIDs that its standby has already applied. The standby must stop replicating and keep its rows.
 // This must hold both while the primary has fewer transactions than the standby, and once it has
 // more.
-func TestStandbyStopsReplicatingFromRevertedPrimary(t *testing.T) {
+func TestStandbyStopsReplicatingAfterPrimaryRevertsToOldSnapshot(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
 	primary, standby := fixture.Start(t, drill.Options{Nodes: 1}), fixture.Start(t, drill.Options{Nodes: 1})
