@@ -11,7 +11,7 @@ import (
 // The test changes server options once before the full backup, and twice afterward. A restore must
 // replay each transaction with the options that the master had at the time. The two members and the
 // restored cluster must therefore return the same query results.
-func TestRestoreReplaysWithOptionsOfMaster(t *testing.T) {
+func TestRestoreReplaysTransactionsWithOriginalServerOptions(t *testing.T) {
 	fixture.Parallel(t)
 	old, ctx := fixture.StartWithTimeZones(t, drill.Options{Nodes: 2, Extra: fixture.LongLease}), fixture.Timeout(t, 10*time.Minute)
 	switchover := func() {
