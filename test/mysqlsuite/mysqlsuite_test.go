@@ -90,7 +90,7 @@ func TestCasesWithUnmetRequirementsAreSkipped(t *testing.T) {
 	}
 }
 
-func TestDifferenceIsExcusedOnlyIfSingleServerVaries(t *testing.T) {
+func TestDifferenceIsIgnoredOnlyForNondeterministicCases(t *testing.T) {
 	first := [2]outcome{{output: "wrong"}, {output: "right"}}
 	for _, c := range []struct {
 		cluster, single string // the outputs of the second run
