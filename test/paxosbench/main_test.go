@@ -49,7 +49,7 @@ func TestReportUsesFastestCompetitorAsBaseline(t *testing.T) {
 	}
 }
 
-func TestDriverRunsJobAndReportsResult(t *testing.T) {
+func TestBenchmarkNodeReportsResultOfJob(t *testing.T) {
 	var out bytes.Buffer
 	in := strings.NewReader(`{"proposers":3,"size":32,"warm":1000000,"time":20000000}` + "\n")
 	err := serve(in, &out, 2, func(g int, v []byte) error {
@@ -78,7 +78,7 @@ func TestUnknownSystemsAreRefused(t *testing.T) {
 	}
 }
 
-func TestReportOmitsRatioWithoutOtherLibraries(t *testing.T) {
+func TestReportShowsRatioOnlyIfCompetitorWasMeasured(t *testing.T) {
 	r := &report{systems: []string{"ours", "b"}, samples: map[cell]map[string][]sample{}}
 	r.add(cell{1, 100, 1}, "ours", sample{result: result{Commits: 10, Time: time.Second}})
 	var b strings.Builder
@@ -117,9 +117,9 @@ func TestReportComparesResultsWithGoals(t *testing.T) {
 	}
 }
 
-// TestDiskBaselinesAreMeasuredWithoutLeavingFiles checks that every disk baseline (floor) yields a
-// plausible result, and that no file remains.
-func TestDiskBaselinesAreMeasuredWithoutLeavingFiles(t *testing.T) {
+// TestDiskBaselinesAreMeasured checks that every disk baseline (floor) yields a plausible result,
+// and that no file remains.
+func TestDiskBaselinesAreMeasured(t *testing.T) {
 	dir := t.TempDir()
 	p := plan{dir: dir}
 	r := &report{systems: []string{"ours"}, floors: map[string][]result{}}
