@@ -209,7 +209,8 @@ func TestCrashMayLoseUnsyncedDirectoryChanges(t *testing.T) {
 	}
 }
 
-func TestKillKeepsWritesVisibleButNotDurable(t *testing.T) {
+// The writes are still not durable: a later crash of the machine may lose them.
+func TestUnsyncedWritesSurviveProcessKill(t *testing.T) {
 	lost := false
 	base := testenv.Seed(t, 0)
 	for seed := base; seed < base+20; seed++ {
@@ -367,9 +368,9 @@ func TestFaultInjectionTreatsVectoredWriteAsOneOperation(t *testing.T) {
 	}
 }
 
-// TestDroppedWritesAreVisibleButNotDurable simulates a failed sync on Linux: reads see data that is
-// not on disk, and a later successful sync does not write it.
-func TestDroppedWritesAreVisibleButNotDurable(t *testing.T) {
+// TestFailedSyncCanLeaveDataOnlyInPageCache simulates a failed sync on Linux: reads see data that
+// is not on disk, and a later successful sync does not write it.
+func TestFailedSyncCanLeaveDataOnlyInPageCache(t *testing.T) {
 	mem := vfs.NewMem()
 	fail := false
 	fsys := &vfs.Faulty{FS: mem, Inject: func(op vfs.Op) vfs.Fault {
