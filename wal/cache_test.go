@@ -113,9 +113,9 @@ func TestLaggingReaderKeepsSegmentsCached(t *testing.T) {
 	l.wantDropped(7)
 }
 
-// TestSegmentsStayCachedIfEachSyncWritesFewBytes checks that segments filled by small syncs stay in
-// the page cache, even if later syncs are large.
-func TestSegmentsStayCachedIfEachSyncWritesFewBytes(t *testing.T) {
+// TestSegmentsFilledBySmallSyncsStayCached checks that segments filled by small syncs stay in the
+// page cache, even if later syncs are large.
+func TestSegmentsFilledBySmallSyncsStayCached(t *testing.T) {
 	l := newCacheLog(t, true)
 	l.fill(4)
 	l.wantDropped()

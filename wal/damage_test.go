@@ -228,7 +228,7 @@ func TestDamagedRecordDoesNotFallBackToOlderVersion(t *testing.T) {
 	}
 }
 
-func TestSalvageReportsDamageUntilRecordsAreRewritten(t *testing.T) {
+func TestDamageIsReportedUntilRecordsAreRewritten(t *testing.T) {
 	fs := vfs.NewMem()
 	opt := wal.Options{FS: fs, Inline: true, SegmentSize: 16 << 10, Dir: "/data/log", Salvage: true}
 	l := open(t, opt)
@@ -268,7 +268,7 @@ func TestSalvageReportsDamageUntilRecordsAreRewritten(t *testing.T) {
 	}
 }
 
-func TestSalvageReportsDamagedHeaders(t *testing.T) {
+func TestDamagedHeadersAreReportedAtEveryOpen(t *testing.T) {
 	fs := vfs.NewMem()
 	opt := wal.Options{FS: fs, Inline: true, SegmentSize: 16 << 10, Dir: "/data/log", Salvage: true}
 	l := open(t, opt)

@@ -67,7 +67,7 @@ func reopen(t *testing.T, fs vfs.FS) int {
 	return segments
 }
 
-func TestOpenReadsOnlySegmentsWithoutIndex(t *testing.T) {
+func TestOpenDoesNotScanIndexedSegments(t *testing.T) {
 	fs, segments := indexedLog(t, false)
 	for _, want := range []int{segments, 1} {
 		if got := reopen(t, fs); got != want {

@@ -6,10 +6,10 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// TestFirstSyncOfFewBytesKeepsZeroFillingEnabled covers the rule that the log stops filling new
+// TestSmallFirstSyncIsNotMistakenForBulkLoad covers the rule that the log stops filling new
 // segments with zeros while each sync writes a lot of data. A small first sync after Open must not
 // be mistaken for a large one.
-func TestFirstSyncOfFewBytesKeepsZeroFillingEnabled(t *testing.T) {
+func TestSmallFirstSyncIsNotMistakenForBulkLoad(t *testing.T) {
 	fs := vfs.NewMem()
 	for run, size := range []int{100, 100, 2 * zeroChunk} {
 		l, err := Open(Options{FS: fs, Dir: "/log", SegmentSize: 4 * zeroChunk})
