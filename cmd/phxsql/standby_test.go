@@ -52,6 +52,7 @@ func TestStandbyPromoteRequestsCutover(t *testing.T) {
 func TestStandbyCreateRunsImport(t *testing.T) {
 	for _, args := range []string{"", "--from site@db1:3306 --workers 0", "--from site@db1:3306 --no-copy --verify"} {
 		wantCode, _, want := phxsql(t, "", strings.Fields("import "+args)...)
+		want = strings.ReplaceAll(want, "phxsql import --help", "phxsql standby create --help")
 		if code, _, got := phxsql(t, "", strings.Fields("standby create "+args)...); code == exitDone || code != wantCode || got != want {
 			t.Errorf("%s: exit %d: %s; import exits with %d: %s", args, code, got, wantCode, want)
 		}

@@ -60,10 +60,10 @@ const (
 	cloneMinSaving  = 30 * time.Second
 )
 
-// choice holds the inputs for choosing between replay and clone, in bytes and bytes per second.
+// choice holds the inputs for choosing between replay and clone.
 type choice struct {
-	log, replay int64
-	data, rate  int64
+	log, replay int64 // the bytes of log to replay, and the replay speed in bytes per second
+	data, rate  int64 // the bytes of data to clone, and the clone speed in bytes per second
 }
 
 // times estimates how long replaying the log and cloning would each take. The estimate for the

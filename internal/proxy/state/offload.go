@@ -229,14 +229,13 @@ func (o *Offload) Floor() uint64 {
 	return 0
 }
 
-// Join gives the transaction on the master the state that it would have if the query had run there.
-// It starts the transaction, establishes its snapshot, and acquires the metadata locks that keep
-// the query's tables from being altered. It may be called only after the query has succeeded on a
-// follower, because a failed query might have had none of these effects. The master must have
-// committed the log through the position floor.
+// Join reproduces, on the master, the side effects of a query that ran on a follower: it starts the
+// transaction, establishes the snapshot, and acquires the metadata locks on the query's tables.
+// Call it only after the query has succeeded, because a failed query might have had none of these
+// effects. The argument "floor" is a log position that the master must already have committed.
 //
-// Join returns false if the query must run on the master after all. A *wire.Error means that the master has
-// refused to open the tables.
+// Join returns false if the query must run on the master after all. A *wire.Error means that the
+// master has refused to open the tables.
 func (o *Offload) Join(conn Conn, floor uint64) (bool, error) {
 	// This query makes the transaction take its snapshot, by reading a view of an InnoDB table that
 	// every account can read. The client's query is appended as a subquery. The server opens the

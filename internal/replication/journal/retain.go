@@ -115,7 +115,7 @@ func (j *Journal) Newest() Base {
 	return j.index.list[len(j.index.list)-1].base()
 }
 
-// Forget drops the journal's index of the log before an instance.
+// Forget drops the checkpoints of all log positions below "first".
 func (j *Journal) Forget(first paxos.Instance) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

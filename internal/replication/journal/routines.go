@@ -37,7 +37,7 @@ const (
 	maxRoutineHead = 64 << 10
 )
 
-// ErrLogBehind means that a server has transactions that are not known to be chosen.
+// ErrLogBehind means that a server has transactions that the local log does not have yet.
 var ErrLogBehind = errors.New("the server has transactions that are not yet in the log")
 
 // Dropped returns the routines that a server has dropped and not created again. A DROP of a missing

@@ -86,9 +86,8 @@ type TailOptions struct {
 	// Saturated, if set, reports whether threads are queued for the CPUs. While it returns true,
 	// commits wait briefly for each other; see groupCommit.
 	Saturated func() bool
-	// Grouped, if set, is called whenever the group commit delay has let more commits share a log
-	// value. Commits are delayed only while the CPUs limit the throughput, so the call tells the
-	// Proposer to save CPU time too.
+	// Grouped, if set, is called after each group commit delay during which further commits arrived.
+	// The call signals that the node is CPU-bound; see host.Group.Coalesce.
 	Grouped func()
 	// UseBatchPolicy, if set together with Saturated, gives mysqld the CPU scheduling policy
 	// SCHED_BATCH until the returned function is called; see Tail.adaptPolicy.
