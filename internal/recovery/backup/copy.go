@@ -94,7 +94,9 @@ func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir str
 	if m.Anchor, err = archive.AnchorAt(o.Log, c.Through); err != nil {
 		return err
 	}
-	if err := s.resealLog(ctx, base.Next); err != nil { // upload the log objects of other processes again, because they may be encrypted for an earlier public key
+	// Upload the log objects of other processes again, because they may be encrypted for an earlier
+	// public key.
+	if err := s.resealLog(ctx, base.Next); err != nil {
 		return err
 	}
 	_, err = s.archive.PutFullBackup(ctx, c, m, s.to, func(w io.Writer) error { return s.send(ctx, w, dir, total) })

@@ -81,7 +81,9 @@ func (h *optionHistory) observe(i paxos.Instance, s *journal.Settings, newEpoch 
 	}
 	if running, ok := settings.Recorded(journal.Point{Instance: i, Epoch: h.epoch, Settings: s}); ok {
 		options = running.Override(options)
-	} else if !newEpoch && len(h.periods) > 0 { // earlier releases do not record the master's running options; its startup options stay unchanged until the next epoch
+	} else if !newEpoch && len(h.periods) > 0 {
+		// Earlier releases do not record the master's running options. Its startup options stay
+		// unchanged until the next epoch.
 		options = mysqld.StartupOf(h.periods[len(h.periods)-1].options).Override(options)
 	}
 	if len(h.periods) == 0 || !maps.Equal(options, h.periods[len(h.periods)-1].options) {

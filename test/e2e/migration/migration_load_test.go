@@ -36,7 +36,9 @@ var (
 var forMySQL57 = strings.NewReplacer(
 	"CAST(y AS JSON)", "CAST(id AS JSON)", "x''", "x'00'", // replace values that later releases cannot create, because the initial copy refuses those values
 	"CHARACTER SET ascii", "CHARACTER SET latin1", // avoid ascii columns: MySQL 5.7 accepts non-ASCII bytes in them, and the import's check refuses those bytes
-	"DEFAULT ENCRYPTION 'N'", "", // keep CREATE DATABASE from failing, because MySQL 5.7 can lose a table in crash recovery after a RENAME TABLE into a missing database
+	// Keep CREATE DATABASE from failing, because MySQL 5.7 can lose a table in crash recovery after a
+	// RENAME TABLE into a missing database.
+	"DEFAULT ENCRYPTION 'N'", "",
 )
 
 // sourceLoad runs generated SQL statements on the source server. The source server may reject some
