@@ -107,7 +107,7 @@ var conflictScenarios = []scenario{
 	{name: "keyless partial", setup: withoutKey, mistake: increment + "; " + increment,
 		later: increment + " WHERE id = 2", partial: true, want: "1:10:0 2:23:0"},
 	{name: "keyless nullable unique", setup: withoutKey + "; ALTER TABLE t ADD UNIQUE (id)",
-		mistake: increment, later: increment, failure: "later, in column a"},
+		mistake: increment, later: increment, failure: "has changed since"},
 	{name: "keyless spatial", setup: "CREATE TABLE t (p POINT NOT NULL SRID 0, SPATIAL KEY (p))",
 		mistake: "INSERT t VALUES (POINT(1, 2))", failure: "cannot locate"},
 	{name: "keyless session time zone", setup: "CREATE TABLE t (at TIMESTAMP, d DATETIME AS (at) STORED)",
@@ -115,7 +115,7 @@ var conflictScenarios = []scenario{
 	{name: "FLOAT key at its limits", setup: "CREATE TABLE t (f FLOAT(12,3) PRIMARY KEY)",
 		mistake: "INSERT IGNORE t VALUES (1e20), (-1e20), (10), (1)", query: "SELECT COUNT(*) FROM t", want: "0"},
 	{name: "unique prefix", setup: withoutKey + "; ALTER TABLE t MODIFY id CHAR(5) NOT NULL, ADD UNIQUE (id(2))",
-		mistake: increment, later: increment, failure: "has changed since"},
+		mistake: increment, later: increment, failure: "later, in column a"},
 }
 
 const (
