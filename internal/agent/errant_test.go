@@ -2,7 +2,9 @@ package agent
 
 import (
 	"log/slog"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/alter"
 	"github.com/phxsql/phxsql/internal/cluster/errant"
@@ -12,7 +14,9 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/managed"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
@@ -21,23 +25,92 @@ type unconnected struct{ peers.Transport }
 
 func (unconnected) Handle(string, transport.CallHandler) {}
 
+// startWithKeeper starts a read-only server whose errant transactions are compared with a log.
+func startWithKeeper(t *testing.T, log *memlog.Log) (*localServer, *journal.Journal) {
+	t.Helper()
+	logger := slog.New(slog.DiscardHandler)
+	d := &localServer{Server: managed.Open(t, mysqld.Config{MaxConnections: 20}), alters: &alter.Follower{}}
+	j := journal.New(log, journal.Base{}, logger)
+	var err error
+	d.errant, err = errant.New(errant.Options{
+		Dir: t.TempDir(), Journal: j, Binlog: d.Binlog, Server: d.ServerUUID,
+		Peers: peers.New(peers.Options{Transport: unconnected{}}), Markers: func() *gtid.Set { return &gtid.Set{} }, Logger: logger,
+	})
+	if err == nil {
+		err = d.Start(t.Context(), func(error) {})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d, j
+}
+
+// A restarted master can assign a GTID again that the log has, or gets later, for another transaction.
+func TestReusedGTIDCountsAsSkippedTransaction(t *testing.T) {
+	t.Parallel()
+	ctx, log := t.Context(), memlog.New(t)
+	d, j := startWithKeeper(t, log)
+	var reports []string
+	d.skipped = func(reason string) { reports = append(reports, reason) }
+	log.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
+	var g gtid.GTID
+	flush := func() {
+		if err := d.Exec(ctx, "flush", "FLUSH STATUS"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	commit := func(empty bool) {
+		events := queryevent.EmptyTransaction(g, 1, time.Unix(1, 0), 0)
+		if !empty {
+			events = memlog.Transactions(1, 200, g.GNO).Events
+		}
+		log.Add(&entry.Value{Kind: entry.Transactions, Epoch: 1, Node: 1, Txns: []entry.Txn{{GTID: g, Size: uint64(len(events))}}, Events: events})
+		if err := j.Advance(ctx); err != nil {
+			t.Fatal(err)
+		}
+	}
+	poll := func() { _, _ = d.executed(ctx) }
+	promote := func() { _ = d.OwnPrepared(ctx) }
+	replicate := func() {
+		session, end, err := d.Session(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer end()
+		if err := table.Exec(ctx, session, "SET GLOBAL gtid_purged = '+"+g.String()+"'"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	rows, empty := func() { commit(false) }, func() { commit(true) }
+	for i, c := range []struct {
+		name    string
+		steps   []func()
+		reports int
+	}{
+		{"the log gets an empty transaction", []func(){flush, poll, empty, poll}, 0},
+		{"replication delivers the server's own transaction", []func(){rows, replicate, poll}, 0},
+		{"the log already has the GTID", []func(){rows, flush, poll, poll}, 1},
+		{"the log gets the GTID later", []func(){flush, poll, rows, poll}, 1},
+		{"directly before a promotion", []func(){rows, flush, promote}, 1},
+		{"a master's own statement", []func(){promote, flush, rows, poll}, 0},
+	} {
+		g, reports = gtid.GTID{Source: gtid.Source{UUID: d.ServerUUID()}, GNO: int64(i + 1)}, nil
+		for _, step := range c.steps {
+			step()
+		}
+		if len(reports) != c.reports || c.reports > 0 && !strings.HasSuffix(reports[0], g.String()) {
+			t.Errorf("%s: reported %q, want %d reports of %v", c.name, reports, c.reports, g)
+		}
+	}
+}
+
 // A promotion restarts a server that has prepared XA transactions, which discards its binary log.
 // An errant transaction that changed no data must not make the server look diverged afterward.
 func TestPromotionToleratesErrantTransactionThatChangedNoData(t *testing.T) {
 	t.Parallel()
-	ctx, logger := t.Context(), slog.New(slog.DiscardHandler)
-	s := managed.Open(t, mysqld.Config{MaxConnections: 20})
-	keeper, err := errant.New(errant.Options{
-		Dir: t.TempDir(), Journal: journal.New(memlog.New(t), journal.Base{}, logger), Binlog: s.Binlog,
-		Peers: peers.New(peers.Options{Transport: unconnected{}}), Markers: func() *gtid.Set { return &gtid.Set{} }, Logger: logger,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := &localServer{Server: s, alters: &alter.Follower{}, errant: keeper}
-	if err := d.Start(ctx, func(error) {}); err != nil {
-		t.Fatal(err)
-	}
+	ctx := t.Context()
+	d, _ := startWithKeeper(t, memlog.New(t))
+	s := d.Server
 	session, end, err := s.Session(ctx)
 	if err != nil {
 		t.Fatal(err)

@@ -99,6 +99,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		Server: a.inspector, Suspect: func(tables []table.Name) { a.auditor.Suspect(tables) }, FillsZones: a.db.Zones.IsLoader,
 		Refuse: func(connection uint32, e *wire.Error) { a.proxy.Refuse(connection, e) }, Logger: a.component("inputs"),
 	})
+	a.db.skipped = func(reason string) { a.loop.Skipped(reason) }
 	a.db.errant, err = errant.New(errant.Options{
 		Self: a.cfg.Node.ID, Dir: a.cfg.Node.DataDir, Journal: a.journal.Journal, Binlog: a.db.Binlog, Peers: a.peers,
 		Server: a.db.ServerUUID, Master: a.serves, Markers: a.db.alters.Markers, Logger: a.log,

@@ -34,6 +34,8 @@ type localServer struct {
 	// retries reports whether restarting the applier is enough to recover from a replication error;
 	// see upstream.Replicator.Retries. The field is set before the server first starts.
 	retries func(executed *gtid.Set, errno int, message string) bool
+	// skipped reports that the server has skipped a transaction of the log. It is set with errant.
+	skipped func(reason string)
 	errant  *errant.Keeper  // nil if there is no log to compare with
 	alters  *alter.Follower // set before the server first starts
 	source  sqladmin.Source // the replication source that serves the node's log as a binary log; guarded by the role mutex
@@ -162,6 +164,9 @@ func (d *localServer) OwnPrepared(ctx context.Context) error {
 	err := errors.Join(d.finishDrops(ctx), d.reconcilePrepared(ctx))
 	d.role.Unlock()
 	if err != nil || d.owned.Load() {
+		return err
+	}
+	if err := d.endReuseChecks(ctx); err != nil {
 		return err
 	}
 	l := d.process.Swap(nil)
@@ -337,12 +342,42 @@ func (d *localServer) renewSource(ctx context.Context, password string) error {
 }
 
 // executed returns the server's GTID set, excluding those errant transactions that changed no data.
+// If an errant transaction has made replication skip a transaction, executed reports that to the
+// control loop, and fails.
 func (d *localServer) executed(ctx context.Context) (*gtid.Set, error) {
 	set, err := d.ExecutedSet(ctx)
-	if err == nil {
-		d.removeHarmless(ctx, set)
+	if err != nil || d.errant == nil {
+		return set, err
 	}
-	return set, err
+	if err := d.checkReuse(ctx, set); errors.Is(err, errant.ErrReused) { // after any other error, the next call checks again
+		return nil, err
+	}
+	d.removeHarmless(ctx, set)
+	return set, nil
+}
+
+// checkReuse tells the control loop if an errant transaction has taken a GTID of the log.
+func (d *localServer) checkReuse(ctx context.Context, executed *gtid.Set) error {
+	err := d.errant.CheckReuse(ctx, executed)
+	if errors.Is(err, errant.ErrReused) {
+		d.skipped(err.Error())
+	}
+	return err
+}
+
+// endReuseChecks checks for a reused GTID for the last time, before a promotion.
+func (d *localServer) endReuseChecks(ctx context.Context) error {
+	if d.errant == nil {
+		return nil
+	}
+	executed, err := d.ExecutedSet(ctx)
+	if err == nil {
+		err = d.checkReuse(ctx, executed)
+	}
+	if err == nil {
+		d.errant.Promoted()
+	}
+	return err
 }
 
 // removeHarmless removes from a GTID set of the server the errant transactions that changed no data.

@@ -69,11 +69,13 @@ type Keeper struct {
 
 	mu  sync.Mutex // also held while the binary log is read
 	set *gtid.Set  // GTIDs that are harmless and not in the log yet
+
+	reuse reuseWatch
 }
 
 // New reads the stored GTID set, and registers the peer call.
 func New(o Options) (*Keeper, error) {
-	e := &Keeper{o: o, wake: notify.NewWakeup(), set: &gtid.Set{}}
+	e := &Keeper{o: o, wake: notify.NewWakeup(), set: &gtid.Set{}, reuse: reuseWatch{assigned: &gtid.Set{}}}
 	peers.Handle(o.Peers, call, e.onRequest)
 	text, err := os.ReadFile(e.path())
 	if errors.Is(err, os.ErrNotExist) {
@@ -128,6 +130,7 @@ func (e *Keeper) store(set *gtid.Set) {
 func (e *Keeper) Started(executed *gtid.Set) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	e.reuse.started(executed)
 	if gone := e.set.Minus(executed); !gone.Empty() {
 		e.store(e.set.Minus(gone))
 	}

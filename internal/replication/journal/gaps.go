@@ -52,6 +52,13 @@ func (h *gaps) has(g gtid.GTID) bool {
 // that comes later in the log.
 func (h *gaps) within() bool { return h.left > 0 }
 
+// NonEmpty returns the GTIDs in a set for which the log has a transaction that is not empty.
+func (j *Journal) NonEmpty(set *gtid.Set) *gtid.Set {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.orderedGTIDs(set)
+}
+
 // orderedGTIDs returns the part of a server's GTID set that shows how far the server has executed
 // the log. A server commits in log order, so having a transaction proves that it has executed all
 // earlier ones. The result omits empty and errant transactions, because a server can have those out
