@@ -54,7 +54,12 @@ func (e explained) client(t *testing.T, statements ...string) *sql.Conn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { reconnect.Discard(conn) })
+	t.Cleanup(func() {
+		// Wait until the server has recorded the session's last statement. The next subtest could
+		// otherwise mistake that statement for its own.
+		conn.PingContext(context.Background())
+		reconnect.Discard(conn)
+	})
 	return conn
 }
 
@@ -114,7 +119,7 @@ func TestExplainExecutesNoPartOfStatement(t *testing.T) {
 
 	// First verify the test's premises: a call of d.mark is detected, and a plain EXPLAIN really
 	// does execute parts of the statements below.
-	if conn := e.client(t); !e.executes(t, func() { conn.ExecContext(t.Context(), "DO mark()") }) {
+	if conn := e.client(t); !e.executes(t, func() { conn.ExecContext(t.Context(), "DO mark()"); conn.PingContext(t.Context()) }) {
 		t.Fatal("a call of d.mark leaves no trace")
 	}
 	for text, reason := range map[string]string{
