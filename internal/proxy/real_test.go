@@ -5,8 +5,10 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 
@@ -198,4 +200,36 @@ func TestForcedDisconnectSendsErrorToWaitingClient(t *testing.T) {
 	if err := db.Ping(); err != nil {
 		t.Error(err)
 	}
+}
+
+// TestThousandsOfIdleSessionsUseLittleMemory opens 2,000 sessions and measures the memory per
+// session.
+func TestThousandsOfIdleSessionsUseLittleMemory(t *testing.T) {
+	if raceEnabled {
+		testenv.RunBy(t, "test") // the race detector distorts memory use
+	}
+	n, f := fakeMaster(t, nil)
+	const sessions = 2000
+	before := liveBytes()
+	for range sessions {
+		f.logIn(t, n.rw)
+	}
+	each := (liveBytes() - before) / sessions
+	t.Logf("%d bytes per idle session, both ends of the test included", each)
+	if each > 48<<10 {
+		t.Errorf("an idle session costs %d bytes", each)
+	}
+	start := time.Now()
+	if got := n.Cut("test"); got != sessions {
+		t.Errorf("cut %d", got)
+	}
+	t.Logf("cut in %v", time.Since(start))
+}
+
+// liveBytes returns the bytes in use by the heap and the stacks.
+func liveBytes() uint64 {
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return m.HeapAlloc + m.StackInuse
 }
