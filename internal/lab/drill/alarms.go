@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -21,7 +22,7 @@ var alarms = []string{
 	"this node's rows differ",
 	"rows copied from the master", // a consistency check repaired rows; this is an alarm because the rows should never have differed
 	"new data refused",
-	"replication has stopped",
+	alarmStopped,
 	"histories conflict",
 	alarmRestored,
 	alarmLostState,
@@ -31,11 +32,19 @@ var alarms = []string{
 const (
 	alarmRestored  = "node is restored" // the node's data was replaced with a copy from another node
 	alarmLostState = "this node has lost state and does not vote"
+	alarmStopped   = "replication has stopped"
 )
 
-// explained reports whether an alarm is an expected result of the faults that this drill has
-// injected.
-func (r *run) explained(alarm string) bool {
+// noSpace matches the errors with which a full disk stops replication: ER_DISK_FULL,
+// ER_RECORD_FILE_FULL, and any error that quotes ENOSPC.
+var noSpace = regexp.MustCompile(`error (1021|1114):|No space left on device`)
+
+// explained reports whether a node's log line with an alarm is an expected result of the faults that
+// this drill has injected.
+func (r *run) explained(n *Node, alarm, line string) bool {
+	if alarm == alarmStopped {
+		return n.dataWasFull && noSpace.MatchString(line)
+	}
 	return slices.ContainsFunc(r.verdict.Faults, func(b FaultRecord) bool {
 		switch b.Family {
 		case familyData, familyDisk:
@@ -55,7 +64,7 @@ const maxAlarmLine = 1 << 20
 
 // findAlarms scans an agent's log file for Go crashes, and for alarm messages that the injected
 // faults do not explain. It returns only the first line for each kind of crash and each message.
-func findAlarms(path string, explained func(alarm string) bool) ([]string, error) {
+func findAlarms(path string, explained func(alarm, line string) bool) ([]string, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("search for alarms: %w", err)
@@ -74,7 +83,7 @@ func findAlarms(path string, explained func(alarm string) bool) ([]string, error
 	lines.Buffer(nil, maxAlarmLine)
 	for lines.Scan() {
 		for _, a := range all {
-			if strings.Contains(lines.Text(), a) && !explained(a) {
+			if strings.Contains(lines.Text(), a) && !explained(a, lines.Text()) {
 				note(a, lines.Text())
 			}
 		}
@@ -93,7 +102,7 @@ func findAlarms(path string, explained func(alarm string) bool) ([]string, error
 // checkAlarms records the violations that the agents have logged.
 func (r *run) checkAlarms() error {
 	for _, n := range r.c.Nodes {
-		found, err := findAlarms(n.LogFile, r.explained)
+		found, err := findAlarms(n.LogFile, func(alarm, line string) bool { return r.explained(n, alarm, line) })
 		if err != nil {
 			return err
 		}

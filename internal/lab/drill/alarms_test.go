@@ -22,7 +22,7 @@ goroutine 1 [running]:
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	none := func(string) bool { return false }
+	none := func(string, string) bool { return false }
 	found, err := findAlarms(path, none)
 	if err != nil || len(found) != 3 || !strings.HasPrefix(found[0], "time=2") || !strings.HasPrefix(found[1], "time=3") ||
 		!strings.HasPrefix(found[2], "panic: agent") {
@@ -37,9 +37,23 @@ func TestCriticalLogMessageIsToleratedOnlyAfterDataFaults(t *testing.T) {
 	for family, want := range map[string]bool{"": false, familyData: true} {
 		r := &run{verdict: &Verdict{Faults: []FaultRecord{{Family: family}}}}
 		for _, alarm := range alarms {
-			if got := r.explained(alarm); got != (want && alarm == alarmRestored) {
+			if got := r.explained(&Node{}, alarm, alarm); got != (want && alarm == alarmRestored) {
 				t.Errorf("%q after faults of family %q: explained: %v", alarm, family, got)
 			}
+		}
+	}
+}
+
+func TestReplicationMayStopOnlyForLackOfSpaceOnNodeWithFullDisk(t *testing.T) {
+	const full, missing = "apply: error 1114: The table 't' is full", "apply: error 1032: Can't find record in 't'"
+	r := &run{verdict: &Verdict{Faults: []FaultRecord{{Family: familyDisk}}}}
+	for _, c := range []struct {
+		wasFull bool
+		line    string
+		want    bool
+	}{{true, full, true}, {true, missing, false}, {false, full, false}} {
+		if got := r.explained(&Node{dataWasFull: c.wasFull}, alarmStopped, c.line); got != c.want {
+			t.Errorf("%+v: explained: %v", c, got)
 		}
 	}
 }

@@ -58,6 +58,7 @@ func breakDisk(name, part string, f powerloss.Fault, at victimSelector) func(*ra
 				for _, n := range victims {
 					if n.disk != nil { // a node created by Cluster.Add has no simulated disk
 						n.disk.Set(part, f)
+						n.dataWasFull = n.dataWasFull || f.Full && part != LogPart
 					}
 				}
 				return nil

@@ -41,6 +41,8 @@ type Node struct {
 	clock    clock
 	dataLost bool     // the node's data was deleted, and the cluster has not been healthy since
 	pipe     *logPipe // feeds the log file; nil if unused
+
+	dataWasFull bool // a fault has filled the disk of the node's mysqld
 }
 
 // localReadEnv holds environment variables that make a node's read-only port always serve that
