@@ -45,7 +45,7 @@ func startWithKeeper(t *testing.T, log *memlog.Log) (*localServer, *journal.Jour
 	return d, j
 }
 
-// A restarted master can assign a GTID again that the log has, or gets later, for another transaction.
+// A server with a reverted disk can assign a GTID again that the log has, or gets later, for another transaction.
 func TestReusedGTIDCountsAsSkippedTransaction(t *testing.T) {
 	t.Parallel()
 	ctx, log := t.Context(), memlog.New(t)

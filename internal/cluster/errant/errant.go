@@ -113,7 +113,7 @@ func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
 			e.store(set)
 		}
 	}
-	return extra.Minus(extra.Minus(e.set))
+	return extra.Intersect(e.set)
 }
 
 // store replaces the set of harmless GTIDs, writing it to disk first. The caller holds mu.

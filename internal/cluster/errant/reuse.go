@@ -9,10 +9,13 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
-// When a former master restarts, it rolls back the commits that were waiting for an acknowledgment,
-// and their GTIDs become free. These transactions can still be in the replicated log. If a client
-// runs FLUSH STATUS before replication has delivered them, that statement takes the first free GTID.
-// Replication then skips the log's transaction with that GTID, without an error.
+// A server whose disk was reverted to a snapshot lacks the transactions that it has written as the
+// master since then, so their GTIDs are free again. If a client runs FLUSH STATUS before replication
+// has delivered them, that statement takes the first free GTID. Replication then skips the log's
+// transaction with that GTID, without an error.
+//
+// Package mysqld prevents this after a crash, by giving the server a new UUID. That also covers a
+// snapshot of a running server, but a snapshot of a stopped server looks like a normal shutdown.
 
 // ErrReused means that an errant transaction has the GTID of a different transaction in the log.
 var ErrReused = errors.New("a statement on the read-only server has reused the GTID of a transaction in the log, which replication therefore skips")
@@ -27,7 +30,7 @@ type reuseWatch struct {
 // started begins watching a server that has just started with the given GTID set.
 func (w *reuseWatch) started(executed *gtid.Set) {
 	w.examined = executed.Clone()
-	w.assigned.Subtract(w.assigned.Minus(executed))
+	w.assigned = w.assigned.Intersect(executed)
 }
 
 // Promoted tells the Keeper that the server is becoming the master. Call CheckReuse first.
@@ -58,7 +61,7 @@ func (e *Keeper) CheckReuse(ctx context.Context, executed *gtid.Set) error {
 	if w.assigned.Empty() {
 		return nil
 	}
-	logged := w.assigned.Minus(w.assigned.Minus(e.o.Journal.Executed()))
+	logged := w.assigned.Intersect(e.o.Journal.Executed())
 	w.assigned.Subtract(logged)
 	if reused := e.o.Journal.NonEmpty(e.own(logged)); !reused.Empty() {
 		return fmt.Errorf("%w: %s", ErrReused, reused.Abbreviated())

@@ -14,7 +14,7 @@ const verificationSaveInterval = 5 * time.Second
 // verification is the progress of the comparison of new data with the master's.
 type verification struct {
 	// Server is the server_uuid, which identifies the data: every clone and every new data
-	// directory gets a new server_uuid.
+	// directory gets a new server_uuid, and keeps it until the data is verified.
 	Server        string              `json:"server_uuid"`
 	From          *consistency.Cursor `json:"from"`
 	Rows          uint64              `json:"rows"`

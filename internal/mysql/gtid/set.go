@@ -120,6 +120,9 @@ func (s *Set) Minus(o *Set) *Set {
 	return c
 }
 
+// Intersect returns the members of s that are also in o.
+func (s *Set) Intersect(o *Set) *Set { return s.Minus(s.Minus(o)) }
+
 // Subtract removes every member of o from s.
 func (s *Set) Subtract(o *Set) {
 	if o == nil {

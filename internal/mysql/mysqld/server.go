@@ -225,7 +225,8 @@ func (s *Server) launch(ctx context.Context, args ...string) (p *process, offset
 
 // Start kills any orphaned server, resets the binary log, starts the server, and waits until the
 // server responds. If ctx ends during that wait, the server is killed. If Start is called too soon
-// after repeated crashes, it returns a *CrashLoopError.
+// after repeated crashes, it returns a *CrashLoopError. After a crash, the server has a new UUID;
+// see renewUUID.
 func (s *Server) Start(ctx context.Context) error {
 	s.work.Lock()
 	defer s.work.Unlock()
@@ -237,7 +238,7 @@ func (s *Server) Start(ctx context.Context) error {
 	}
 	data, version := s.cfg.path(dataName), s.cfg.Install.Version.Release()
 	s.keepBinlog(data)
-	if err := resetBinlog(data, version, s.cfg.ServerID, time.Now()); err != nil {
+	if err := errors.Join(s.cfg.renewUUID(), resetBinlog(data, version, s.cfg.ServerID, time.Now())); err != nil {
 		return fmt.Errorf("start mysqld: %w", err)
 	}
 	if err := s.run(ctx); err != nil {

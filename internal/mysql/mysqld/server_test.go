@@ -16,6 +16,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // A newly initialized server has an empty gtid_executed and a locked root account.
@@ -177,7 +178,7 @@ func TestUnacknowledgedCommitIsRolledBack(t *testing.T) {
 			sqltest.Exec(t, s, "CREATE USER g")
 			sqltest.Exec(t, s, "CREATE PROCEDURE d.p() SELECT 1")
 			sqltest.Exec(t, s, "GRANT EXECUTE ON PROCEDURE d.p TO g")
-			before := sqltest.Executed(t, s)
+			before, uuid := sqltest.Executed(t, s), sqltest.Scan[string](t, s, "SELECT @@server_uuid")
 			sqltest.Exec(t, s, "SET GLOBAL rpl_semi_sync_source_enabled = ON")
 			sqltest.ExecInBackground(t, s, tc.query)
 			testenv.Eventually(t, "the commit waits", func() bool { return waiting(t, s) == 1 })
@@ -197,7 +198,52 @@ func TestUnacknowledgedCommitIsRolledBack(t *testing.T) {
 			if got := sqltest.Executed(t, s); got != before {
 				t.Errorf("gtid_executed = %s, want %s", got, before)
 			}
+			// The rolled-back transaction can still enter the log, so its GTID must stay unused.
+			sqltest.Exec(t, s, "SET GLOBAL rpl_semi_sync_source_enabled = OFF")
+			sqltest.Exec(t, s, "FLUSH STATUS")
+			added := sqltest.Scan[string](t, s, "SELECT GTID_SUBTRACT(@@gtid_executed, '"+before+"')")
+			if added == "" || strings.Contains(added, uuid) {
+				t.Errorf("FLUSH STATUS has the GTID %q, but the server has rolled back a GTID of %s", added, uuid)
+			}
 		})
+	}
+}
+
+// Each new UUID makes the cluster's GTID set longer, so only a restart that can free GTIDs gets one.
+func TestServerKeepsUUIDOnlyIfRestartRollsNothingBack(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, testConfig(t))
+	ctx := sqltest.Context(t)
+	shutdown := func() error { return s.Shutdown(ctx) }
+	for _, c := range []struct {
+		name string
+		stop func() error
+		kept bool
+	}{
+		{"normal shutdown", shutdown, true},
+		{"kill after an earlier normal shutdown", s.Kill, false},
+		{"normal shutdown with a prepared XA transaction", func() error {
+			sqltest.SetWritable(t, s, true)
+			session, end, err := s.Session(ctx)
+			if err != nil {
+				return err
+			}
+			defer end()
+			return errors.Join(table.Exec(ctx, session, "CREATE DATABASE d", "CREATE TABLE d.t (a INT PRIMARY KEY)",
+				"XA START 'x'", "INSERT INTO d.t VALUES (1)", "XA END 'x'", "XA PREPARE 'x'"), shutdown())
+		}, false},
+		{"kill during the verification of new data", func() error {
+			return errors.Join(s.Kill(), s.cfg.writeMarker(s.cfg.path(dataName), true))
+		}, true},
+	} {
+		before := sqltest.Scan[string](t, s, "SELECT @@server_uuid")
+		if err := c.stop(); err != nil {
+			t.Fatalf("%s: %v", c.name, err)
+		}
+		sqltest.Start(t, s)
+		if after := sqltest.Scan[string](t, s, "SELECT @@server_uuid"); (after == before) != c.kept {
+			t.Errorf("%s: server_uuid was %s, and is %s", c.name, before, after)
+		}
 	}
 }
 

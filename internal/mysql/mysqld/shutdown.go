@@ -34,6 +34,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 	ctx, cancel := s.prepareShutdown(ctx, p)
 	defer cancel()
+	complete := s.survivesRestart(ctx)
 	p.exitRequested.Store(true)
 	if err := p.signal(syscall.SIGTERM); err != nil {
 		return err
@@ -42,6 +43,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	case <-p.exited:
 		if p.err == nil {
 			s.FullText.StoppedCleanly()
+		}
+		if p.err == nil && complete {
+			s.cfg.keepUUID()
 		}
 		return nil
 	case <-ctx.Done():

@@ -135,7 +135,7 @@ func (g *GTIDTable) replaceRows(ctx context.Context, conn *sql.Conn) error {
 		return err
 	}
 	content = content.Clone()
-	content.Union(stored.Minus(stored.Minus(committing)))
+	content.Union(stored.Intersect(committing))
 	statements := []string{"DELETE FROM mysql.gtid_executed"}
 	for source, intervals := range content.Sources() {
 		var rows []string
