@@ -30,8 +30,6 @@ type Join struct {
 	Members []api.InitMember `json:"members,omitempty"`
 }
 
-const joinFileName = "join.json"
-
 // PrepareJoin stores a join request in the data directory. The node must be new.
 func PrepareJoin(cfg config.Config, j Join) error {
 	if err := CheckNew(cfg); err != nil {
@@ -47,7 +45,7 @@ func PrepareJoin(cfg config.Config, j Join) error {
 // It changes nothing. A pending join is not an error, so that the join command can be repeated.
 func CheckNew(cfg config.Config) error {
 	dir := cfg.Node.DataDir
-	if _, err := os.Stat(filepath.Join(dir, joinFileName)); err == nil || !datadir.HasLog(dir) {
+	if _, err := os.Stat(filepath.Join(dir, datadir.JoinFileName)); err == nil || !datadir.HasLog(dir) {
 		return nil
 	}
 	if blank, err := datadir.Blank(dir); err != nil || blank {
@@ -59,7 +57,7 @@ func CheckNew(cfg config.Config) error {
 
 func writeJoin(dir string, j Join) error {
 	j.Format = 1
-	return datadir.Save(filepath.Join(dir, joinFileName), j)
+	return datadir.Save(filepath.Join(dir, datadir.JoinFileName), j)
 }
 
 // PendingJoin holds the node's request to join a cluster, if there is one, until the node has
@@ -74,10 +72,10 @@ type PendingJoin struct {
 
 // ReadPendingJoin reads the pending join from a data directory.
 func ReadPendingJoin(dir string) (*PendingJoin, error) {
-	join, found, err := datadir.Load[Join](filepath.Join(dir, joinFileName))
+	join, found, err := datadir.Load[Join](filepath.Join(dir, datadir.JoinFileName))
 	switch {
 	case errors.Is(err, datadir.ErrCorrupt), found && join.Format != 1:
-		return nil, hint.Add(fmt.Errorf("read %s: it is damaged", joinFileName), "run 'phxsql join' again")
+		return nil, hint.Add(fmt.Errorf("read %s: it is damaged", datadir.JoinFileName), "run 'phxsql join' again")
 	case err != nil:
 		return nil, err
 	case !found:
@@ -127,7 +125,7 @@ func (w *PendingJoin) complete() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.join = nil
-	_ = datadir.Remove(filepath.Join(w.dir, joinFileName)) // a leftover file is harmless: the next start finds that the join is complete
+	_ = datadir.Remove(filepath.Join(w.dir, datadir.JoinFileName)) // a leftover file is harmless: the next start finds that the join is complete
 }
 
 func (w *PendingJoin) setProblem(p api.Problem) {

@@ -18,17 +18,27 @@ const (
 	formerName   = ".former"   // subdirectory with the content that the node had under its previous ID
 )
 
+// JoinFileName is the file that exists in a data directory until the node has joined its cluster.
+const JoinFileName = "join.json"
+
 // Settle prepares the data directory at the start of a node that is configured with
 // bootstrap.members. It returns the node's ID, or 0 if the node must choose a new ID. If Discard
 // was called or the replicated log is missing, Settle moves the directory's content to the
-// subdirectory ".former", and returns 0. It also returns 0 after an interrupted restore, join or
-// cluster creation.
+// subdirectory ".former", and returns 0. If ".former" still holds the data of an earlier ID, the
+// content stems from an incomplete join, and Settle deletes it instead. Settle also returns 0 after
+// an interrupted restore, join or cluster creation.
 func Settle(dir string) (paxos.NodeID, error) {
 	id, err := Owner(dir)
 	switch {
 	case err != nil:
 		return 0, err
 	case has(dir, discardName):
+		// A move that a crash has interrupted leaves node.json in only one of the two directories.
+		if id != 0 && has(filepath.Join(dir, formerName), nodeFileName) {
+			if err := abandonJoin(dir); err != nil {
+				return 0, err
+			}
+		}
 		return 0, setAside(dir)
 	case id == 0:
 		return 0, checkUnused(dir)
@@ -64,9 +74,18 @@ func Creating(dir string) bool { return has(dir, creatingName) }
 func EndCreation(dir string) error { return os.RemoveAll(filepath.Join(dir, creatingName)) }
 
 // Discard marks a data directory, so that the next call of Settle moves the directory's content to
-// a hidden subdirectory. Discard also deletes any content that was moved there earlier.
+// a hidden subdirectory. Discard also deletes any content that was moved there earlier, unless the
+// node has not finished joining since then.
 func Discard(dir string) error {
-	if err := errors.Join(RemoveFormer(dir), EndCreation(dir)); err != nil {
+	if has(dir, discardName) {
+		return nil // Settle may have begun to move or delete the content
+	}
+	if !has(dir, JoinFileName) {
+		if err := RemoveFormer(dir); err != nil {
+			return err
+		}
+	}
+	if err := EndCreation(dir); err != nil {
 		return err
 	}
 	return WriteFile(filepath.Join(dir, discardName), nil)
@@ -103,8 +122,9 @@ func setAside(dir string) error {
 }
 
 // abandonJoin cleans up after a node that began to join a cluster, but stopped before it had
-// created its replicated log. It deletes the files of that attempt, and keeps the older data in
-// ".former". It removes node.json last, so that the deletion is repeated after a crash.
+// created its replicated log, or lost its ID before it had joined. It deletes the files of that
+// attempt, and keeps the older data in ".former". It removes node.json last, so that the deletion
+// is repeated after a crash.
 func abandonJoin(dir string) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {

@@ -63,6 +63,42 @@ func TestInterruptedJoinKeepsFormerData(t *testing.T) {
 	}
 }
 
+func TestDiscardKeepsDataOfLastCompleteMembership(t *testing.T) {
+	settle := func(dir string) error { _, err := Settle(dir); return err }
+	join := func(dir string) error {
+		return errors.Join(Claim(dir, 107), WriteFile(filepath.Join(dir, JoinFileName), nil), os.Mkdir(LogDir(dir), 0o750))
+	}
+	joined := func(dir string) error { return os.Remove(filepath.Join(dir, JoinFileName)) }
+	type steps []func(string) error
+	for name, c := range map[string]struct {
+		steps steps
+		kept  paxos.NodeID
+	}{
+		"superseded while joining":       {steps{settle, join, Discard}, 7},
+		"superseded in two joins":        {steps{settle, join, Discard, settle, join, Discard}, 7},
+		"crash while a join is deleted":  {steps{settle, join, Discard, joined, Discard}, 7},
+		"crash after a join is deleted":  {steps{settle, join, Discard, abandonJoin}, 7},
+		"superseded after it has joined": {steps{settle, join, joined, Discard}, 107},
+	} {
+		dir := t.TempDir()
+		if err := errors.Join(Claim(dir, 7), os.Mkdir(LogDir(dir), 0o750), Discard(dir)); err != nil {
+			t.Fatal(err)
+		}
+		for _, step := range c.steps {
+			if err := step(dir); err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+		}
+		if id, err := Settle(dir); id != 0 || err != nil || HasLog(dir) || has(dir, discardName) {
+			t.Errorf("%s: the directory cannot be used with a new ID: ID %d, error %v", name, id, err)
+		}
+		former := filepath.Join(dir, formerName)
+		if id, err := Owner(former); id != c.kept || err != nil || !HasLog(former) {
+			t.Errorf("%s: kept the data of node %d, want %d; error %v", name, id, c.kept, err)
+		}
+	}
+}
+
 func TestDataDirWithLogButNoNodeIDIsRejected(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(LogDir(dir), 0o750); err != nil {
