@@ -53,6 +53,7 @@ type Journal struct {
 
 	mu         sync.Mutex
 	next       paxos.Instance // the first unprocessed instance
+	reread     paxos.Instance // the last instance that was chosen when the node started; see TrimPoint
 	classifier classifier
 	executed   *gtid.Set
 	empty      *gtid.Set // the empty transactions that this journal has processed; Journal.orderedGTIDs excludes them

@@ -45,10 +45,16 @@ func (j *Journal) Undecided() paxos.Instance {
 // state there. It selects the newest checkpoint that meets two limits. The parameter through is the
 // last instance that may be removed. The parameter keep is the minimum number of bytes of log
 // values that must remain. TrimPoint returns false if these limits allow no trimming.
+//
+// It also returns false while a journal from FromSnapshot is still rereading the log. An entry that
+// it has not reached may void earlier transactions, and undoVoided needs these in the log.
 func (j *Journal) TrimPoint(through paxos.Instance, keep uint64) (Base, bool) {
 	first := j.log.First()
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	if j.next <= j.reread {
+		return Base{}, false
+	}
 	for n := len(j.index.list) - 1; n >= 0; n-- {
 		c := &j.index.list[n]
 		if c.next <= first {

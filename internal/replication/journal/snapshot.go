@@ -89,6 +89,7 @@ func (x *Snapshots) add(s *Snapshot) {
 // between the snapshot's first and last checkpoints.
 func FromSnapshot(log Log, base Base, s *Snapshot, logger *slog.Logger) *Journal {
 	atBase := New(log, base, logger)
+	atBase.reread = log.Chosen()
 	if s == nil {
 		return atBase
 	}
@@ -111,6 +112,7 @@ func FromSnapshot(log Log, base Base, s *Snapshot, logger *slog.Logger) *Journal
 	j.index, j.bytes, j.before, j.epochs = x, last.Bytes, s.Before, slices.Clone(s.Epochs)
 	j.empty, j.ended = s.Empty.Clone(), slices.Clone(s.Files)
 	j.empty.Subtract(oldest.executed)
+	j.reread = atBase.reread
 	j.forgetFiles(oldest.files)
 	maps.Copy(j.open, s.Prepared)
 	j.Snapshots.add(s)

@@ -132,3 +132,40 @@ func TestCanceledTransactionsHaveNoEffect(t *testing.T) {
 		}
 	}
 }
+
+// After a restart, the server already has the GTIDs of voided transactions. Retention may therefore
+// ask to trim them before the journal has reread the entry that voids them.
+func TestTrimAfterRestartKeepsNoEffectOfCanceledTransaction(t *testing.T) {
+	l := memlog.New(t)
+	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
+	all := &gtid.Set{}
+	for n, events := range [][]byte{
+		ddl(memlog.GTID(1), "d", "ALTER EVENT a DISABLE", statusOf(255, true)),
+		append(xaEvents(2, "rows", ""), make([]byte, checkpointBytes)...), // large enough to be followed by a checkpoint
+	} {
+		g := memlog.GTID(int64(n) + 1)
+		all.Add(g)
+		l.Add(&entry.Value{Kind: entry.Transactions, Epoch: 1, Node: 1, Events: events, Txns: []entry.Txn{{GTID: g, Size: uint64(len(events))}}})
+	}
+	addChange(t, l, 0, string(VoidKey), all.String())
+
+	j := FromSnapshot(l, Base{}, nil, quiet())
+	var trimmable bool
+	for i := paxos.Instance(1); i <= l.Chosen(); i++ {
+		if err := j.step(i); err != nil {
+			t.Fatal(err)
+		}
+		var base Base
+		base, trimmable = j.TrimPoint(j.TrimmableThrough(all), 0)
+		restarted := New(l, base, quiet())
+		if err := restarted.Advance(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if restarted.Disabled().Has("d", "a") {
+			t.Errorf("a trim after instance %d keeps the event disabled", i)
+		}
+	}
+	if !trimmable {
+		t.Error("the log cannot be trimmed after it has been reread")
+	}
+}
