@@ -30,6 +30,9 @@ func (n *Node) memberships(yield func(paxos.Group, paxos.Members) bool) {
 	}
 }
 
+// mayLead reports whether the options and SetCandidacy allow this node to lead one of its groups.
+func (n *Node) mayLead(id paxos.Group) bool { return n.groups[id].candidacy.Load().able }
+
 // followMembers updates the connections to peers whenever the membership of the group changes.
 func (g *group) followMembers() {
 	n := g.node
@@ -52,17 +55,18 @@ func (g *group) followMembers() {
 	}
 }
 
-// bootstrap writes the first membership of the group. Only the voter with the lowest ID does this,
-// once all initial members are up and none of them has a membership.
+// bootstrap writes the first membership of the group. The other members learn the membership only
+// through an election, so the node that writes it must be able to campaign. It is the voter with the
+// lowest ID among those that may lead. It waits until all initial members are up and none of them
+// has a membership. If SetCandidacy is called meanwhile, two nodes can write the membership. This is
+// safe, because both write the same value.
 //
 // If another member already has a membership, the group already exists, and this node waits. The
 // other members then send it the membership. If this node's disk was replaced since it joined, they
 // refuse its connections instead.
 func (g *group) bootstrap() {
 	n := g.node
-	list := n.opt.Members
-	k := slices.IndexFunc(list, func(m paxos.Member) bool { return m.Role == paxos.Voter })
-	if k < 0 || list[k].ID != n.opt.ID {
+	if m, ok := n.opt.first().Find(n.opt.ID); !ok || m.Role != paxos.Voter {
 		return
 	}
 	for g.log.Leader().Members.Blank() {

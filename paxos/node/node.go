@@ -40,7 +40,7 @@ func Open(opt Options) (*Node, error) {
 	}
 	opt.fill()
 	n := &Node{opt: opt, groups: map[paxos.Group]*group{}}
-	n.peers = peers{opt: &n.opt, groups: n.memberships, joining: map[paxos.NodeID]paxos.Member{}}
+	n.peers = peers{opt: &n.opt, groups: n.memberships, mayLead: n.mayLead, joining: map[paxos.NodeID]paxos.Member{}}
 	n.durable = durable{through: map[paxos.NodeID]positions{}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	if err := n.build(); err != nil {

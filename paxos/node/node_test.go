@@ -67,6 +67,7 @@ type cluster struct {
 	lease     time.Duration
 	segment   int64
 	witness   paxos.NodeID                               // the member that is a witness, or 0
+	never     []paxos.NodeID                             // the members that have Group.Never
 	machine   func(paxos.NodeID, *recorder) StateMachine // builds each node's state machine; if nil, the recorder is the state machine
 }
 
@@ -120,6 +121,7 @@ func (c *cluster) options(id paxos.NodeID, l net.Listener) Options {
 		m := &recorder{}
 		c.recorders[id] = append(c.recorders[id], m)
 		o.Groups = append(o.Groups, Group{ID: paxos.Group(g), Machine: m, CheckpointEvery: c.every, Retain: c.retain})
+		o.Groups[g].Never = slices.Contains(c.never, id)
 		if c.machine != nil {
 			o.Groups[g].Machine = c.machine(id, m)
 		}
@@ -473,4 +475,17 @@ func TestApplyRequestPrecedesProposalResult(t *testing.T) {
 	}
 	<-c.done
 	wg.Wait()
+}
+
+func TestGroupFormsIfLowestVoterMayNotLead(t *testing.T) {
+	t.Run("from the start", func(t *testing.T) {
+		newCluster(t, func(c *cluster) { c.never = []paxos.NodeID{1} }).propose(0, 1, 1)
+	})
+	t.Run("another voter is allowed later", func(t *testing.T) {
+		c := newCluster(t, func(c *cluster) { c.never = []paxos.NodeID{1, 2, 3} })
+		if err := c.nodes[3].SetCandidacy(0, true, 0); err != nil {
+			t.Fatal(err)
+		}
+		c.propose(0, 1, 1)
+	})
 }

@@ -17,10 +17,11 @@ import (
 // peers manages this node's connections: it decides which nodes may connect, and which nodes to
 // dial.
 type peers struct {
-	opt    *Options
-	groups iter.Seq2[paxos.Group, paxos.Members] // yields each group of this node with its membership
-	net    *transport.Transport
-	log    string // identity of this node's log
+	opt     *Options
+	groups  iter.Seq2[paxos.Group, paxos.Members] // yields each group of this node with its membership
+	mayLead func(paxos.Group) bool                // reports whether this node may lead a group
+	net     *transport.Transport
+	log     string // identity of this node's log
 
 	mu      sync.Mutex
 	joining map[paxos.NodeID]paxos.Member // nodes being added, which may connect before they are members
@@ -111,6 +112,8 @@ type identityReply struct {
 	Log string `json:"log"`
 	// Blank lists the node's groups that have no membership yet.
 	Blank []paxos.Group `json:"blank"`
+	// Never lists those of the Blank groups that the node may not lead. Older releases omit it.
+	Never []paxos.Group `json:"never,omitempty"`
 }
 
 const identityTimeout = 2 * time.Second
@@ -120,6 +123,9 @@ func (p *peers) handleIdentity(context.Context, paxos.NodeID, []byte) ([]byte, e
 	for id, ms := range p.groups {
 		if ms.Blank() {
 			r.Blank = append(r.Blank, id)
+			if !p.mayLead(id) {
+				r.Never = append(r.Never, id)
+			}
 		}
 	}
 	return json.Marshal(r)
@@ -131,9 +137,13 @@ func (p *peers) identity(ctx context.Context, of paxos.NodeID) (r identityReply,
 }
 
 // firstMembers returns the initial membership of a group, including each member's log identity. It
-// fails if a member is down or already has a membership.
+// fails if a member is down or already has a membership, or if this node is not the first voter
+// that may lead the group.
 func (p *peers) firstMembers(ctx context.Context, id paxos.Group) (paxos.Members, error) {
 	ms := p.opt.first()
+	if !p.mayLead(id) {
+		return ms, fmt.Errorf("this node may not lead group %d", id)
+	}
 	ms.List = slices.Clone(ms.List)
 	for i := range ms.List {
 		m := &ms.List[i]
@@ -147,6 +157,9 @@ func (p *peers) firstMembers(ctx context.Context, id paxos.Group) (paxos.Members
 		}
 		if !slices.Contains(r.Blank, id) {
 			return ms, fmt.Errorf("node %d does not run group %d or has members already", m.ID, id)
+		}
+		if m.ID < p.opt.ID && m.Role == paxos.Voter && !slices.Contains(r.Never, id) {
+			return ms, fmt.Errorf("node %d bootstraps group %d", m.ID, id)
 		}
 		m.Log = r.Log
 	}
