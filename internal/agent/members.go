@@ -24,7 +24,7 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 	return peers.Announcement{
 		Electable: s.View.Candidacy.Electable, Deprioritized: s.Deprioritized(), Unverified: s.Unverified, Repairing: s.Repairing(),
 		Near: s.Lag <= peers.NearLag, CatchingUp: a.arriving(s), Counted: s.Counted, ReadsClosed: !s.View.Reads,
-		Notices: true, Leases: true, AnyOption: true, Pauses: true, RestrictsAccess: true,
+		Notices: true, Leases: true, AnyOption: true, FileOptions: true, Pauses: true, RestrictsAccess: true,
 		ExternalReplication: true, Filters: true, KeepsReaders: true, RowLimit: true,
 		Readers: a.readers.kept.Known(), TerminatesTLS: a.frontend.ports != nil, ReportsPosition: true,
 		DrainNotices: true, Links: true, ReadHops: true, Log: a.wal.Identity(), Member: a.member(), Options: a.commonOptions(),

@@ -68,6 +68,9 @@ type Announcement struct {
 	// AnyOption is set if the sender accepts any mysqld option as a cluster setting, and not only
 	// the options that must be equal on all members.
 	AnyOption bool `json:"any_option,omitempty"`
+	// FileOptions is set if the sender accepts as a cluster setting a mysqld option that is not a
+	// path, although its name contains "_file" or "_dir", such as innodb_open_files.
+	FileOptions bool `json:"file_options,omitempty"`
 	// Globals is set if the sender applies the settings engine.max_connections and validate_password.
 	Globals bool `json:"globals,omitempty"`
 	// RowLimit is set if the sender enforces the setting flow.max_transaction_rows.

@@ -65,8 +65,11 @@ func capabilities(key, value string) (all []peers.Capability) {
 		all = append(all, c)
 	}
 	if config.IsOption(key) && !config.IsCommon(key) {
+		// Releases without FileOptions take these options for paths, and ignore them.
+		likePath := key != config.OptionKey("innodb_file_per_table") && (strings.Contains(key, "_file") || strings.Contains(key, "_dir"))
 		all = append(all, peers.Capability{
-			Name: key + " as a cluster setting", Has: func(an peers.Announcement) bool { return an.AnyOption }, DataOnly: true,
+			Name: key + " as a cluster setting", DataOnly: true,
+			Has: func(an peers.Announcement) bool { return an.AnyOption && (an.FileOptions || !likePath) },
 		})
 	}
 	return all
