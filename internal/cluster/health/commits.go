@@ -27,31 +27,38 @@ type Commits interface {
 // signs of progress: mysqld sends transactions to the agent, the agent is replicating a log entry,
 // or mysqld writes at least minCommitBytes between two checks, as it does for a large transaction.
 func (c *Checks) WatchCommits(ctx context.Context, of Commits, log *slog.Logger) {
-	var got, wrote uint64
+	var last commitProgress
 	for range retry.Every(ctx, commitEvery) {
-		if !of.Serves() {
-			c.commits.Store(0)
-			continue
-		}
-		if bytes, _ := of.Progress(); bytes != got { // skip the query, whose cost grows with the number of sessions
-			_, wrote = proc.IO(of.PID())
-			got = bytes
-			c.commits.Store(0)
-			continue
-		}
-		n, err := of.Committing(ctx)
-		if err != nil {
+		switch stalled, err := last.update(ctx, of); {
+		case err != nil: // skip this round, because a separate check detects an unresponsive server
 			log.Debug("cannot count pending commits", telemetry.KeyError, err)
-			continue // skip this round, because a separate check detects an unresponsive server
-		}
-		bytes, inFlight := of.Progress()
-		_, written := proc.IO(of.PID())
-		stalled := n > 0 && inFlight == 0 && bytes == got && written-wrote < minCommitBytes
-		got, wrote = bytes, written
-		if !stalled {
+		case stalled:
+			c.commits.Add(int64(commitEvery))
+		default:
 			c.commits.Store(0)
-			continue
 		}
-		c.commits.Add(int64(commitEvery))
 	}
+}
+
+// commitProgress holds the bytes that the agent has received from mysqld, and that mysqld has
+// written.
+type commitProgress struct{ received, written uint64 }
+
+// update measures the progress, and reports whether commits have been stalled since the previous
+// measurement.
+func (p *commitProgress) update(ctx context.Context, of Commits) (stalled bool, err error) {
+	if !of.Serves() {
+		return false, nil
+	}
+	waiting := 0
+	if received, _ := of.Progress(); received == p.received { // otherwise skip the query, whose cost grows with the number of sessions
+		if waiting, err = of.Committing(ctx); err != nil {
+			return false, err
+		}
+	}
+	received, inFlight := of.Progress()
+	_, written := proc.IO(of.PID())
+	stalled = waiting > 0 && inFlight == 0 && received == p.received && written-p.written < minCommitBytes
+	*p = commitProgress{received, written}
+	return stalled, nil
 }
