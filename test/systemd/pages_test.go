@@ -88,7 +88,7 @@ const (
 	loseDisk  = "systemctl stop phxsql; find /var/lib/phxsql -mindepth 1 -maxdepth 1 ! -name .cache -exec rm -r {} +"
 )
 
-// download makes a MySQL series available on the machines. It stands in for 'phxsql engine fetch',
+// download makes a MySQL series available on the machines. It replaces 'phxsql engine fetch',
 // because the machines have no access to the Internet.
 func download(t *testing.T, series string, machines ...*machine) {
 	t.Helper()

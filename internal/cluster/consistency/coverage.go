@@ -12,7 +12,7 @@ import (
 // into one message.
 const maxSkipped = 1000
 
-// noResult returns a result in which every checksum is unknown. It stands in for a member that
+// noResult returns a result in which every checksum is unknown. It is used for a member that
 // agreed to take part in a comparison round, but then returned no checksums.
 func noResult(node paxos.NodeID, chunks int, err error) Result {
 	return Result{Node: node, Sums: slices.Repeat([]Sum{{Unknown: fmt.Sprintf("no checksums were returned: %v", err)}}, chunks)}

@@ -26,7 +26,7 @@ func testContext(t *testing.T) context.Context {
 	return ctx
 }
 
-// newCluster starts a server that stands in for a cluster's read-write port.
+// newCluster starts a server that acts as a cluster's read-write port.
 func newCluster(t *testing.T) (*mysql.Config, *mysqld.Server) {
 	t.Helper()
 	s := managed.StartWritable(t, mysqld.Config{BufferPool: 64 << 20, Options: map[string]string{"max_allowed_packet": "256M"}})

@@ -21,7 +21,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// TestUndo runs on a plain MySQL server, whose binary log stands in for the replicated log. A
+// TestUndo runs on a plain MySQL server, whose binary log serves as the replicated log. A
 // replica verifies the events that the undo logs.
 func TestUndo(t *testing.T) {
 	start := func(id string) *mysqltest.Server {
