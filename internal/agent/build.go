@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/bootstrap"
 	"github.com/phxsql/phxsql/internal/cluster/control"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/inputs"
 	"github.com/phxsql/phxsql/internal/cluster/membership"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/cluster/rebuild"
@@ -256,6 +257,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.db.Tables, a.db.AwaitExecuted)
 	a.programs = newPrograms(a)
 	po.Programs, po.Guard, po.Split = a.programs, a.inputs, splitOptions(a, reads)
+	po.RecordedVariables = inputs.DDLVariables
 	p, err := proxy.New(po)
 	if err != nil {
 		return nil, err

@@ -23,6 +23,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/internal/replication/relay"
 	"github.com/phxsql/phxsql/paxos"
@@ -98,6 +99,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 	a.inputs = inputs.New(inputs.Options{
 		Server: a.inspector, Suspect: func(tables []table.Name) { a.auditor.Suspect(tables) }, FillsZones: a.db.Zones.IsLoader,
 		Refuse: func(connection uint32, e *wire.Error) { a.proxy.Refuse(connection, e) }, Logger: a.component("inputs"),
+		Variables: func(connection uint32) proxy.Variables { return a.proxy.Variables(connection) },
 	})
 	a.db.skipped = func(reason string) { a.loop.Skipped(reason) }
 	a.db.errant, err = errant.New(errant.Options{

@@ -33,7 +33,8 @@ func (a *Agent) buildSettings() (err error) {
 		Check: func(ctx context.Context, set map[string]string) error {
 			return errors.Join(a.frontend.checkAccounts(ctx, set), a.backups.CheckTarget(ctx, set["backup.target"]), a.checkVirtualIP(ctx, set))
 		},
-		Logger: a.log,
+		Applied: func(ctx context.Context) bool { return a.serves() && a.inputs.ReadGlobals(ctx, time.Now()) == nil },
+		Logger:  a.log,
 	})
 	a.db.configure, a.db.recordOptions = a.settings.CatchUp, a.settings.RecordRunning
 	a.keys, err = membership.NewKeys(membership.KeysOptions{

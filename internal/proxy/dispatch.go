@@ -64,6 +64,7 @@ func (d *dispatcher) loggedIn() {
 	d.last, d.reads = 0, readPolicy{}
 	d.s.split.dropLink()
 	d.state.LoggedIn(&d.s.handshake, d.s.port.proxy.opt.Trackers)
+	d.resetVariables()
 }
 
 // ready reports whether the dispatcher can be acquired. The caller holds mu.
@@ -259,6 +260,9 @@ func (d *dispatcher) forward(payload []byte, o protocol.Observer) error {
 		s.conversation.Suspend()
 	case wire.ComClone:
 		s.handshake.Phase = protocol.PhaseOpaque
+	case wire.ComReset:
+		d.resetVariables()
+		fallthrough
 	default:
 		s.conversation.Begin(packet, o, nil)
 	}

@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"math"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
@@ -59,6 +60,7 @@ type guardState struct {
 	prepared map[uint32]string // texts of the prepared statements that the Guard must see, by ID; only for a forwarded session
 	ctx      context.Context   // canceled when the session ends; created on first use
 	done     func()            // the Guard's callback for the current command, or nil; always guarded by the session's mu
+	reset    time.Time         // see Variables.Reset; always guarded by the session's mu
 }
 
 // commandEnded calls the function that Guard.Admit returned for the current command, if there is
@@ -177,10 +179,42 @@ func (d *dispatcher) countRows(sql string) (int, error) {
 // e as the response to its current command. The caller must make sure that the command does not
 // commit.
 func (p *Proxy) Refuse(connection uint32, e *wire.Error) {
+	p.withSession(connection, func(s *session) { s.stop(ending{kind: endClosed, failure: *e}) })
+}
+
+// Variables is what the proxy knows about a session's variables without a query.
+type Variables struct {
+	// Reset is when the session's variables last got their global values: at the login, at a
+	// migration, at COM_CHANGE_USER or at COM_RESET_CONNECTION.
+	Reset time.Time
+	// Changed holds the values that the server has reported since then for
+	// Options.RecordedVariables. The server reports a change when the client's statement has ended.
+	Changed map[string]string
+}
+
+// Variables returns the variables of the session that has the given connection ID on the local
+// server, even if another member tracks the session's state. It returns the zero value if there is
+// no such session.
+func (p *Proxy) Variables(connection uint32) (v Variables) {
+	p.withSession(connection, func(s *session) { v = Variables{s.dispatcher.guard.reset, s.conversation.Variables()} })
+	return v
+}
+
+// resetVariables records that the session's variables get their global values. The caller holds mu.
+func (d *dispatcher) resetVariables() {
+	if s := d.s; s.port.rw && s.target.Kind == RouteLocal {
+		d.guard.reset = time.Now()
+		s.conversation.RecordVariables(s.port.proxy.opt.RecordedVariables)
+	}
+}
+
+// withSession calls f for the read-write session that has the given connection ID on the local
+// server. It holds the session's mu during the call.
+func (p *Proxy) withSession(connection uint32, f func(*session)) {
 	for _, s := range p.rw.all() {
 		s.mu.Lock()
 		if s.target.Kind == RouteLocal && s.handshake.Greeting.Connection == connection {
-			s.stop(ending{kind: endClosed, failure: *e})
+			f(s)
 		}
 		s.mu.Unlock()
 	}

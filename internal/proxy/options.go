@@ -54,6 +54,8 @@ type Options struct {
 	Split SplitOptions
 	// Guard, if set, sees commands before they are sent to the local server.
 	Guard Guard
+	// RecordedVariables names the session variables whose changes Proxy.Variables returns.
+	RecordedVariables []string
 	// Fresh waits until the local server has applied every write that was acknowledged before the
 	// call. A nonzero lag allows the server's data to be stale by up to that duration. If Fresh is
 	// nil, reads never wait.

@@ -140,6 +140,7 @@ func (m *migration) logIn(greeting []byte) error {
 		return errDetached
 	}
 	s.server, s.serverReader, s.conversation = secured, newConnReader(secured), protocol.NewConversation(h.Caps, 0, s.viaMember)
+	s.dispatcher.resetVariables()
 	step := h.Moved(g, secured != server, ok)
 	s.authenticated(step)
 	m.enter(restoring)

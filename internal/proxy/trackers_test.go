@@ -1,8 +1,11 @@
 package proxy
 
 import (
+	"maps"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
@@ -68,4 +71,31 @@ func TestFailoverNeverRestoresWrongSchema(t *testing.T) {
 			t.Errorf("got %q", p)
 		}
 	})
+}
+
+// The master must know a session's variables, whichever member tracks the session's state.
+func TestMasterRecordsSessionVariables(t *testing.T) {
+	n := startNodes(t, func(o *Options) { o.RecordedVariables = []string{"default_week_format", "innodb_ft_enable_stopword"} })
+	c := n.logIn(t, n.all[1].rw, wire.CapMultiStatements)
+	defer c.conn.Close()
+	var reset time.Time
+	expect := func(when string, want map[string]string) {
+		t.Helper()
+		row := c.query("SELECT LPAD(CONNECTION_ID(), 10, '0')")
+		id, _ := strconv.ParseUint(row[max(0, len(row)-10):], 10, 32)
+		got := n.all[n.master].Variables(uint32(id))
+		if !maps.Equal(got.Changed, want) || !got.Reset.After(reset) {
+			t.Errorf("%s: got %v, want %v and a time after %v", when, got, want, reset)
+		}
+		reset = got.Reset
+	}
+	c.expectOK(1, wire.ComQuery, "SET default_week_format = 1 + 2, innodb_ft_enable_stopword = 0, sql_notes = 0")
+	changed := map[string]string{"default_week_format": "3", "innodb_ft_enable_stopword": "OFF"}
+	expect("in a forwarded session", changed)
+	n.switchOver(t)
+	expect("after a migration to the local server", changed)
+	n.switchOver(t)
+	expect("after a migration to another member", changed)
+	c.expectOK(1, wire.ComReset, "")
+	expect("after a reset", nil)
 }

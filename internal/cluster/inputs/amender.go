@@ -10,8 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
@@ -22,7 +20,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
-	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
@@ -30,18 +27,6 @@ const (
 	timeZone = "time_zone"
 	// maxCached limits the entries in each cache of tables or sessions. A full cache is emptied.
 	maxCached = 50_000
-	// verifyTimeout is the timeout for the background check in Amender.session. If a session's
-	// variables cannot be read at commit, their last known values are used. The background check
-	// verifies those values afterward.
-	verifyTimeout = time.Minute
-)
-
-// variables are the values of session variables, by name.
-type variables = map[string]string
-
-var (
-	rowVariables = []string{timeZone}
-	ddlVariables = append([]string{timeZone, sqladmin.ReadThreads}, sqladmin.DDLVariables...)
 )
 
 // Amender adds to the master's transactions the values that followers need but MySQL does not write
@@ -51,22 +36,11 @@ type Amender struct {
 	m *Master
 	// The keys of traits come from tableKey. The keys of emptyTables are the same in lowercase.
 	traits      map[string]traits
-	emptyTables map[string]bool      // tables that were created in this epoch, and have never had a row
-	sessions    map[uint32]variables // each session's variables as last read, by connection ID
-	conflicts   map[uint32]uint64    // by connection ID: the server's count of lock conflicts when the session last ran a foreign key cascade
+	emptyTables map[string]bool    // tables that were created in this epoch, and have never had a row
+	sessions    map[uint32]reading // each session's variables as last read, by connection ID
+	conflicts   map[uint32]uint64  // by connection ID: the server's count of lock conflicts when the session last ran a foreign key cascade
 	key         []byte
 	scanner     *rowevent.Scanner // reads the current transaction for a systemCheck; nil unless the transaction is large
-
-	mu      sync.Mutex
-	globals variables
-}
-
-func (a *Amender) readGlobals(ctx context.Context) error {
-	values, err := a.m.o.Server.GlobalVariables(ctx, ddlVariables...)
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.globals = values
-	return err
 }
 
 func tableKey(b []byte, schema, name []byte) []byte {
@@ -87,7 +61,8 @@ func (a *Amender) amend(ctx context.Context, logged, events []byte, whole bool) 
 	if m, ok := rowevent.ReadMapHead(next); ok && isScratch(string(m.Schema), string(m.Name)) {
 		return a.m.redirectRows(m, events)
 	}
-	changesRows := queryevent.IsBegin(first) && !createsTable(next)
+	created, creates := createdTable(next)
+	changesRows := queryevent.IsBegin(first) && !creates
 	var amended []byte
 	var err error
 	switch {
@@ -98,7 +73,7 @@ func (a *Amender) amend(ctx context.Context, logged, events []byte, whole bool) 
 	case changesRows:
 		amended = a.rows(ctx, first, rest, whole)
 	case queryevent.IsBegin(first):
-		amended = a.withSession(ctx, first)
+		amended = a.withSession(ctx, first, created)
 		clear(a.traits)
 		clear(a.emptyTables)
 	default:
@@ -115,18 +90,23 @@ func (a *Amender) amend(ctx context.Context, logged, events []byte, whole bool) 
 	return a.examine(ctx, amendment, logged, first, rest, whole)
 }
 
-// createsTable reports whether an event is the CREATE TABLE statement that MySQL logs as the second
-// event of CREATE TABLE ... SELECT. The new table is locked until that transaction commits.
-func createsTable(event []byte) bool {
+// createdTable returns the new table if an event is the CREATE TABLE statement that MySQL logs as the
+// second event of CREATE TABLE ... SELECT. The new table is locked until that transaction commits.
+func createdTable(event []byte) (table.Name, bool) {
 	q, ok := queryevent.Parse(event)
-	return ok && q.DDL().Is(ddl.Create, ddl.Table)
+	if !ok {
+		return table.Name{}, false
+	}
+	d := q.DDL()
+	name, _ := subjectOf(d)
+	return name, d.Is(ddl.Create, ddl.Table)
 }
 
 // withSession adds the variables of the originating session to a Query event, and returns the new
 // event. The event must be the first event of a DDL statement that assigns no AUTO_INCREMENT
-// values.
-func (a *Amender) withSession(ctx context.Context, event []byte) []byte {
-	values := maps.Clone(a.session(ctx, queryevent.Connection(event), ddlVariables, nil))
+// values. For the parameter tables, see Amender.session.
+func (a *Amender) withSession(ctx context.Context, event []byte, tables ...table.Name) []byte {
+	values := maps.Clone(a.session(ctx, queryevent.Connection(event), DDLVariables, tables))
 	delete(values, sqladmin.ReadThreads)
 	return withValues(event, values)
 }
@@ -244,7 +224,7 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 	if d.Verb == ddl.Rename || d.Is(ddl.Drop, ddl.Table) {
 		return nil, nil
 	}
-	values := maps.Clone(a.session(ctx, connection, ddlVariables, []table.Name{subject}))
+	values := maps.Clone(a.session(ctx, connection, DDLVariables, []table.Name{subject}))
 	n, numbers := rewrite.NumberingOf(q.Text, q.Mode)
 	if numbers && !empty {
 		n.Column = q.ToUTF8(n.Column)
@@ -317,43 +297,4 @@ const numberingHint = "send it as a separate statement, without LOCK TABLES and 
 func needs(n rewrite.Numbering, l sqladmin.Layout) (order, counter bool) {
 	numbers := l.Exists && (n.Adds || !strings.EqualFold(n.Column, l.AutoIncrement))
 	return numbers && !l.Keyed, numbers && l.AutoIncrement != ""
-}
-
-// session returns the session variables of a connection that is waiting for the semi-sync
-// acknowledgment of its commit. If the variables cannot be read now, session returns their last
-// known values, and verifies those values in the background. If the verification fails, the given
-// tables are scheduled for a consistency check.
-func (a *Amender) session(ctx context.Context, connection uint32, names []string, tables []table.Name) variables {
-	server := a.m.o.Server
-	read := func(ctx context.Context) (variables, error) {
-		return server.SessionVariables(ctx, connection, names...)
-	}
-	values, err := sqladmin.Inspect(ctx, server, read)
-	if err == nil {
-		if len(a.sessions) == maxCached {
-			clear(a.sessions)
-		}
-		a.sessions[connection] = values
-		return values
-	}
-	values = variables{}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, name := range names {
-		if value, ok := a.sessions[connection][name]; ok {
-			values[name] = value
-		} else if value, ok := a.globals[name]; ok {
-			values[name] = value
-		}
-	}
-	go func() {
-		ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
-		defer cancel()
-		if actual, failed := read(ctx); len(tables) > 0 && !maps.Equal(actual, values) {
-			a.m.o.Logger.Warn("session variables were not logged; the tables will be compared",
-				telemetry.KeyName, fmt.Sprint(tables), telemetry.KeyError, errors.Join(err, failed))
-			a.m.o.Suspect(tables)
-		}
-	}()
-	return values
 }

@@ -30,6 +30,7 @@
 //     refused, and the server's restart rolls it back.
 //   - Writes to a scratch table (see scratch.go) are never proposed under the scratch table's name.
 //   - Amend never waits for a lock that a later commit can hold. If it cannot read a session's
-//     variables, it assumes the last known values and verifies them afterward. If they were wrong,
-//     it requests a consistency check of the tables.
+//     variables, it takes the global values at the session's login and the changes that the proxy
+//     has seen since. The proxy can miss a change, so Amend verifies the values afterward. If they
+//     were wrong, it requests a consistency check of the tables.
 package inputs

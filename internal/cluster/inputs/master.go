@@ -6,11 +6,13 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/proxy"
 )
 
 // Options holds the dependencies of a Master.
@@ -21,6 +23,8 @@ type Options struct {
 	Suspect func(tables []table.Name)
 	// Refuse sends an error to the client of a connection whose commit is refused.
 	Refuse func(connection uint32, e *wire.Error)
+	// Variables returns what the proxy knows about the DDLVariables of a connection.
+	Variables func(connection uint32) proxy.Variables
 	// FillsZones reports whether the node itself is using the given connection to load MySQL's time
 	// zone tables.
 	FillsZones func(connection uint32) bool
@@ -42,6 +46,7 @@ type Master struct {
 	created         uint64                 // number of scratch tables created
 	procedures      *[]sqladmin.ObjectText // cached procedures that may execute DDL; nil if they must be read again
 	changes         uint64                 // number of times that the cached procedures have been invalidated
+	globals         []reading              // history of the global values of DDLVariables, oldest first
 }
 
 // target is the real table for which a scratch table stands in. To log the row order and
@@ -67,12 +72,13 @@ func New(o Options) *Master {
 func (m *Master) NewAmender(ctx context.Context) *Amender {
 	m.forgetProcedures()
 	a := &Amender{
-		m: m, traits: map[string]traits{}, emptyTables: map[string]bool{}, sessions: map[uint32]variables{}, conflicts: map[uint32]uint64{},
+		m: m, traits: map[string]traits{}, emptyTables: map[string]bool{}, sessions: map[uint32]reading{}, conflicts: map[uint32]uint64{},
 	}
+	began := time.Now()
 	go func() {
 		err := m.o.Server.Connect(ctx)
 		if err == nil {
-			err = a.readGlobals(ctx)
+			err = m.ReadGlobals(ctx, began)
 		}
 		if err != nil {
 			m.o.Logger.Warn("sessions cannot be inspected", telemetry.KeyError, err)

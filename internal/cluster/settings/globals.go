@@ -285,7 +285,7 @@ func (sh *Shared) awaitEffect(ctx context.Context, at paxos.Instance, req api.Se
 // putIntoEffect applies the settings to the server, and returns an error if one of the given keys is
 // not in effect.
 func (sh *Shared) putIntoEffect(ctx context.Context, keys []string) error {
-	left, _, err := sh.o.Server.Options.Apply(ctx)
+	left, _, err := sh.apply(ctx)
 	if err != nil {
 		return err
 	}

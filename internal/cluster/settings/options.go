@@ -78,12 +78,25 @@ func (k optionKeeper) run(ctx context.Context) {
 func (sh *Shared) applyOptions(ctx context.Context) (left []string, restart bool) {
 	limited, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
-	left, restart, err := sh.o.Server.Options.Apply(limited)
+	left, restart, err := sh.apply(limited)
 	if err != nil && ctx.Err() == nil {
 		sh.o.Logger.Debug("options not changed yet", telemetry.KeyError, err)
 	}
 	sh.unapplied.Store(&left)
 	return left, restart
+}
+
+// apply sets the configured mysqld options on the running server; see mysqld.Options.Apply. If the
+// settings have changed, it then calls Options.Applied.
+func (sh *Shared) apply(ctx context.Context) (left []string, restart bool, err error) {
+	sh.loading.Lock() // wait until reload has passed the settings to the server's options
+	now := sh.now.Load()
+	sh.loading.Unlock()
+	left, restart, err = sh.o.Server.Options.Apply(ctx)
+	if err == nil && sh.o.Applied != nil && sh.applied.Load() != now && sh.o.Applied(ctx) {
+		sh.applied.Store(now)
+	}
+	return left, restart, err
 }
 
 // follows reports whether this node is a follower with no action in progress. The server is

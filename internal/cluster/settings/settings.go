@@ -63,6 +63,9 @@ type Options struct {
 	Witness bool            // this node has no server
 	// Check rejects values that this node's server cannot work with.
 	Check func(ctx context.Context, set map[string]string) error
+	// Applied, if set, is called after changed settings have been applied to the running server. If
+	// it returns false, it is called again later.
+	Applied func(ctx context.Context) bool
 	// Describe maps the key of a setting to a function that formats its value. The history of
 	// settings shows the formatted text instead of the stored value.
 	Describe map[string]func(value string) string
@@ -75,6 +78,7 @@ type Shared struct {
 	changing sync.Mutex // serializes changes on the leader
 	loading  sync.Mutex // serializes calls of reload, so that older settings never replace newer ones
 	now      atomic.Pointer[effective]
+	applied  atomic.Pointer[effective] // the settings for which Options.Applied has last succeeded
 	// resumedAt is the log position of the last pause that an operator has ended; see Pause.
 	resumedAt atomic.Uint64
 	unapplied atomic.Pointer[[]string] // the common options that the running server does not use yet

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -207,6 +208,15 @@ func (c *Conversation) control(b []byte) (used int, kept []byte, err error) {
 func (c *Conversation) Interrupted(e *wire.Error, always bool) {
 	c.parser.interruption, c.parser.failsAnyway = e, always
 }
+
+// RecordVariables makes the Conversation record the values that the server's session tracker reports
+// for the named system variables. It discards the values that have been recorded so far.
+func (c *Conversation) RecordVariables(names []string) {
+	c.parser.recorded, c.parser.variables = names, nil
+}
+
+// Variables returns a copy of the recorded values, by name; see RecordVariables.
+func (c *Conversation) Variables() map[string]string { return maps.Clone(c.parser.variables) }
 
 // Pending reports whether a response is outstanding.
 func (c *Conversation) Pending() bool { return c.parser.stage != stageDone }

@@ -53,6 +53,10 @@ type parser struct {
 	result   Result
 	failed   bool // the last response has ended with an error
 
+	// See Conversation.RecordVariables.
+	recorded  []string
+	variables map[string]string
+
 	// See Conversation.Interrupted.
 	interruption *wire.Error
 	failsAnyway  bool
@@ -192,6 +196,9 @@ func (p *parser) endResult(payload []byte) []byte {
 	if !r.parse(payload) {
 		return nil
 	}
+	if r.Changes != nil && p.recorded != nil {
+		r.eachChange(p.record)
+	}
 	if p.observer != nil {
 		if p.observer.Result(r); p.failsAnyway && r.Failure == nil {
 			r.Failure = p.interruption
@@ -210,6 +217,18 @@ func (p *parser) endResult(payload []byte) []byte {
 		p.finish(0)
 	}
 	return payload
+}
+
+// record stores the new value of a system variable, if the variable is one of p.recorded.
+func (p *parser) record(change Change, _ []byte) {
+	for _, name := range p.recorded {
+		if name == string(change.Name) {
+			if p.variables == nil {
+				p.variables = map[string]string{}
+			}
+			p.variables[name] = string(change.Value)
+		}
+	}
 }
 
 func (p *parser) finish(code uint16) {

@@ -106,6 +106,18 @@ type Change struct {
 // function returns false.
 func (r *Result) FilterChanges(keep func(Change) bool) {
 	kept := r.Changes[:0]
+	r.eachChange(func(change Change, encoded []byte) {
+		if keep(change) {
+			kept = append(kept, encoded...)
+		}
+	})
+	if r.Changes = kept; len(kept) == 0 {
+		r.Changes, r.Status = nil, r.Status&^wire.StatusStateChanged
+	}
+}
+
+// eachChange calls visit with each state change in r, and with the bytes that encode it.
+func (r *Result) eachChange(visit func(change Change, encoded []byte)) {
 	for c := (wire.Cursor{Rest: r.Changes}); len(c.Rest) > 0 && !c.Bad; {
 		entry := c.Rest
 		change := Change{Tracker: Tracker(c.U8())}
@@ -113,12 +125,8 @@ func (r *Result) FilterChanges(keep func(Change) bool) {
 		if change.Tracker == TrackVariable {
 			change.Name = data.LenencBytes()
 		}
-		if change.Value = data.LenencBytes(); keep(change) {
-			kept = append(kept, entry[:len(entry)-len(c.Rest)]...)
-		}
-	}
-	if r.Changes = kept; len(kept) == 0 {
-		r.Changes, r.Status = nil, r.Status&^wire.StatusStateChanged
+		change.Value = data.LenencBytes()
+		visit(change, entry[:len(entry)-len(c.Rest)])
 	}
 }
 

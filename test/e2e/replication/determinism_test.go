@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -14,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -232,6 +235,7 @@ func TestMembersComputeSameValuesAsStandaloneServer(t *testing.T) {
 	}
 	shared.Run("AUTO_INCREMENT under writes", autoIncrementUnderWrites)
 	shared.Run("time zones beside account statements", timeZonesDuringGrants)
+	shared.Run("variables behind an account statement", variablesBehindGrant)
 	shared.Run("refusals", refusedComputations)
 	shared.Run("rows that FULLTEXT indexes omit", omittedFullTextRows)
 	shared.Run("deadlocks in cascades", deadlocksInCascades)
@@ -307,6 +311,87 @@ func timeZonesDuringGrants(t *testing.T, c *drill.Cluster) {
 	membersAgree(t, ctx, c, db, "granted", "SELECT day, COUNT(*) FROM t GROUP BY day")
 	if fixture.Master(t, c, ctx) != m {
 		t.Errorf("the master has changed\n%s", m.LogTail())
+	}
+}
+
+// variablesBehindGrant commits statements while a GRANT holds the ACL cache lock, so that the master
+// cannot read their session variables. Followers must compute the master's values nevertheless.
+func variablesBehindGrant(t *testing.T, c *drill.Cluster) {
+	ctx := fixture.Timeout(t, 2*time.Minute)
+	m := fixture.Master(t, c, ctx)
+	followers := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *drill.Node) bool { return n == m })
+	db, err := c.Open(m.RW, "")
+	monitor := sessionOn(t, ctx, db, err, "behind")
+	execAll(t, ctx, monitor, "CREATE USER latecomer", "CREATE PROCEDURE weeks() SET default_week_format = 4",
+		"CREATE TABLE zoned (at TIMESTAMP, day DATE AS (DATE(at)) STORED)")
+	session := func(n *drill.Node, statements ...string) *sql.Conn { // unlike sessionOn, it runs no DDL, at which the master would read the variables
+		db, err := c.Open(n.RW, "behind", multiStatements)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { db.Close() })
+		conn, err := db.Conn(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { conn.Close() })
+		execAll(t, ctx, conn, statements...)
+		return conn
+	}
+	var running sync.WaitGroup
+	start := func(conn *sql.Conn, statement string) {
+		running.Go(func() {
+			if _, err := conn.ExecContext(ctx, statement); err != nil {
+				t.Errorf("%s: %v", statement, err)
+			}
+		})
+	}
+	defer running.Wait()
+	await := func(count int, column, text string) { // SHOW PROCESSLIST does not need the ACL cache lock
+		testenv.Eventually(t, fmt.Sprintf("%d sessions show %q", count, text), func() bool {
+			list, _ := table.Records[map[string]string](ctx, monitor, "SHOW FULL PROCESSLIST")
+			return len(slices.DeleteFunc(list, func(s map[string]string) bool { return !strings.Contains(s[column], text) })) >= count
+		})
+	}
+
+	const alter = "ALTER TABLE %s ADD w INT DEFAULT (WEEK(day))"
+	alters := map[string]*sql.Conn{
+		"local": session(m, "SET default_week_format = 3"), "forwarded": session(followers[0], "SET default_week_format = 3"),
+		"called": session(followers[1], "CALL weeks()"), "batched": session(followers[0]), "earlier": session(m),
+	}
+	execAll(t, ctx, monitor, "SET GLOBAL default_week_format = 2") // a session keeps the global value that it got at its login
+	alters["later"] = session(m)
+	execAll(t, ctx, monitor, "SET GLOBAL default_week_format = 1")
+	defer monitor.ExecContext(ctx, "SET GLOBAL default_week_format = DEFAULT")
+	for name := range alters {
+		execAll(t, ctx, monitor, "CREATE TABLE "+name+" (day DATE PRIMARY KEY)", "INSERT INTO "+name+" VALUES ('2021-01-01'), ('2020-01-01')")
+	}
+	grantor, reader := session(m), session(m, "BEGIN")
+	writer := session(m, "SET time_zone = '+14:00'", later+"INSERT INTO zoned (at) VALUES ('2026-01-02 01:00')")
+	defer reader.ExecContext(ctx, "ROLLBACK")
+	for name, conn := range alters { // each ALTER TABLE copies its table, and then waits for the reader
+		execAll(t, ctx, reader, "SELECT * FROM "+name)
+		start(conn, map[string]string{"batched": "SET default_week_format = 7; "}[name]+fmt.Sprintf(alter, name))
+	}
+	await(len(alters), "state", "Waiting for table metadata lock")
+
+	func() { // without followers, the GRANT keeps its lock
+		for _, n := range followers {
+			if err := n.Pause(); err != nil {
+				t.Fatal(err)
+			}
+			defer n.Resume()
+		}
+		start(grantor, "GRANT SELECT ON behind.* TO latecomer")
+		await(1, "state", "Waiting for semi-sync ACK")
+		start(writer, "COMMIT")
+		execAll(t, ctx, reader, "ROLLBACK")
+		await(len(alters)+1, "state", "waiting for handler commit")
+		await(1, "info", "MAX_EXECUTION_TIME(200)") // the master's third attempt to read variables
+	}()
+	running.Wait()
+	for _, name := range append(slices.Collect(maps.Keys(alters)), "zoned") {
+		membersAgree(t, ctx, c, db, "behind", fmt.Sprintf("SELECT '%[1]s', t.* FROM %[1]s t ORDER BY day", name))
 	}
 }
 

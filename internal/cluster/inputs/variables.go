@@ -1,0 +1,116 @@
+package inputs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+)
+
+const (
+	// verifyTimeout is the timeout for the background check in Amender.session.
+	verifyTimeout = time.Minute
+	// maxGlobals limits the history of the global values. At the limit, the oldest entry is dropped.
+	maxGlobals = 256
+)
+
+// variables are the values of session variables, by name.
+type variables = map[string]string
+
+var (
+	rowVariables = []string{timeZone}
+	// DDLVariables names the session variables that the Amender adds to DDL. The proxy must record
+	// their changes; see Options.Variables.
+	DDLVariables = append([]string{timeZone, sqladmin.ReadThreads}, sqladmin.DDLVariables...)
+)
+
+// reading holds the values of variables at a point in time.
+type reading struct {
+	values variables
+	at     time.Time
+}
+
+// ReadGlobals records the global values of DDLVariables, as the values that sessions get from the
+// given time on. It must be called after they may have changed.
+func (m *Master) ReadGlobals(ctx context.Context, at time.Time) error {
+	values, err := m.o.Server.GlobalVariables(ctx, DDLVariables...)
+	if err != nil {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if n := len(m.globals); n == 0 || at.After(m.globals[n-1].at) && !maps.Equal(values, m.globals[n-1].values) {
+		m.globals = append(m.globals[max(0, n+1-maxGlobals):], reading{values, at})
+	}
+	return nil
+}
+
+// globalsAt returns the global values at the given time, or the newest ones if the time is zero.
+func (m *Master) globalsAt(t time.Time) (values variables) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for i, r := range m.globals {
+		if i == 0 || t.IsZero() || r.at.Before(t) {
+			values = r.values
+		}
+	}
+	return values
+}
+
+// session returns the session variables of a connection that is waiting for the semi-sync
+// acknowledgment of its commit. If the variables cannot be read now, session derives them (see
+// derive), and verifies them in the background. If the verification fails, the given tables are
+// scheduled for a consistency check.
+func (a *Amender) session(ctx context.Context, connection uint32, names []string, tables []table.Name) variables {
+	server := a.m.o.Server
+	read := func(ctx context.Context) (variables, error) {
+		return server.SessionVariables(ctx, connection, names...)
+	}
+	values, err := sqladmin.Inspect(ctx, server, read)
+	if err == nil {
+		if len(a.sessions) == maxCached {
+			clear(a.sessions)
+		}
+		a.sessions[connection] = reading{values, time.Now()}
+		return values
+	}
+	values = a.derive(connection, names)
+	go func() {
+		ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
+		defer cancel()
+		if actual, failed := read(ctx); len(tables) > 0 && !maps.Equal(actual, values) {
+			a.m.o.Logger.Warn("session variables were not logged; the tables will be compared",
+				telemetry.KeyName, fmt.Sprint(tables), telemetry.KeyError, errors.Join(err, failed))
+			a.m.o.Suspect(tables)
+		}
+	}()
+	return values
+}
+
+// derive returns a session's variables without a query. They are the global values at the session's
+// login or last reset, overlaid with the changes that the server has reported to the proxy.
+//
+// The proxy misses a change by a procedure that is still running, by init_connect, by an event, or
+// in a session with TLS passthrough. For such a change, the value that was last read is the best
+// estimate.
+func (a *Amender) derive(connection uint32, names []string) variables {
+	tracked := a.m.o.Variables(connection)
+	layers := []variables{a.m.globalsAt(tracked.Reset)}
+	if last := a.sessions[connection]; last.at.After(tracked.Reset) {
+		layers = append(layers, last.values)
+	}
+	values := variables{}
+	for _, layer := range append(layers, tracked.Changed) {
+		for _, name := range names {
+			if value, ok := layer[name]; ok {
+				values[name] = value
+			}
+		}
+	}
+	return values
+}
