@@ -136,9 +136,10 @@ func Open(cfg Config, supervisor Supervisor) (*Admin, error) {
 		return nil, err
 	}
 	c, life := &Client{cfg: cfg, db: db}, &lifecycle{Supervisor: supervisor}
+	binlog := &Binlog{Client: c}
 	s := &Admin{
-		Client: c, life: life, local: &localWriter{Client: c, life: life},
-		Binlog: &Binlog{Client: c}, Sessions: &Sessions{c}, Events: &Events{c}, Zones: &TimeZones{Client: c}, Tables: &Tables{c},
+		Client: c, life: life, local: &localWriter{Client: c, life: life, binlog: binlog},
+		Binlog: binlog, Sessions: &Sessions{c}, Events: &Events{c}, Zones: &TimeZones{Client: c}, Tables: &Tables{c},
 	}
 	s.FullText = &FullTextIndexes{Client: c, local: s.local}
 	s.GTIDTable = &GTIDTable{Client: c, life: life, local: s.local}
@@ -174,7 +175,11 @@ func (s *Admin) Recover(ctx context.Context) error {
 // WriteLocally calls f with a connection that bypasses the binary log. On a replica,
 // super_read_only is cleared during the call, while read_only stays set. If super_read_only cannot
 // be set again afterward, WriteLocally kills the server. The caller holds Supervisor.Work, and must
-// ensure that there are no other writers.
+// ensure that the server's role does not change.
 func (s *Admin) WriteLocally(ctx context.Context, f func(*sql.Conn) error) error {
 	return s.local.write(ctx, f)
 }
+
+// WritesLocally reports whether super_read_only is cleared, or is about to be cleared, for a write
+// that is local to this server. A client's write would then make the server restart.
+func (s *Admin) WritesLocally() bool { return s.local.active.Load() > 0 }

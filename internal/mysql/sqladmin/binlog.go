@@ -10,6 +10,10 @@ import (
 type Binlog struct {
 	*Client
 
+	// switching keeps DisableSemiSync from running while a localWriter changes semi-sync and
+	// super_read_only.
+	switching sync.Mutex
+
 	mu sync.Mutex
 	// readOnlyAt is the position at which the binary log ended when the current server process
 	// became read-only.

@@ -5,9 +5,11 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -15,7 +17,9 @@ import (
 // localWriter writes only to this server, bypassing the binary log and super_read_only.
 type localWriter struct {
 	*Client
-	life *lifecycle
+	life   *lifecycle
+	binlog *Binlog
+	active atomic.Int32 // number of callers that have cleared super_read_only, or are about to
 }
 
 // cleanupTimeout limits steps that must run even after the caller has given up, such as setting
@@ -28,7 +32,7 @@ const acceptDefinitions = "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', innodb_
 	"sql_require_primary_key = OFF, sql_generate_invisible_primary_key = OFF"
 
 // write calls f with a connection that bypasses the binary log and super_read_only. The caller must
-// ensure that there are no other writers meanwhile.
+// ensure that the server's role does not change meanwhile.
 func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err error) {
 	// Refuse while this follower runs an ALTER TABLE that must not commit yet (a HeldAlter). That
 	// statement would block the SET GLOBAL super_read_only = ON at the end of the write.
@@ -49,9 +53,10 @@ func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err e
 		return err
 	}
 	if readOnly {
-		defer func() { err = errors.Join(err, w.restoreReadOnly(ctx, conn)) }()
-		if err := clearSuperReadOnly(ctx, conn); err != nil {
-			return err
+		restore, failed := w.clearSuperReadOnly(ctx, conn)
+		defer func() { err = errors.Join(err, restore()) }()
+		if failed != nil {
+			return failed
 		}
 	}
 	if err := f(conn); err != nil {
@@ -60,29 +65,55 @@ func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err e
 	return w.flush(ctx)
 }
 
-// clearSuperReadOnly clears super_read_only. It waits for the result even if ctx ends. Otherwise
-// the server might execute the statement late, after the caller has set super_read_only again. Call
-// restoreReadOnly even after an error, because the statement may have taken effect.
-func clearSuperReadOnly(ctx context.Context, conn *sql.Conn) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+// clearSuperReadOnly clears super_read_only on a read-only server. The caller must call the returned
+// function even after an error, because the statement may have taken effect. That function sets
+// super_read_only again, or else kills the server.
+//
+// Meanwhile, only read_only is set, which does not stop a client with CONNECTION_ADMIN. Semi-sync is
+// therefore enabled, so that no client's commit is acknowledged. A waiting write also blocks SET
+// GLOBAL super_read_only = ON. The server is then killed, and its next start rolls the write back.
+//
+// All statements run to their end even if ctx is canceled. Otherwise the server might execute one of
+// them late.
+func (w *localWriter) clearSuperReadOnly(ctx context.Context, conn *sql.Conn) (restore func() error, err error) {
+	w.active.Add(1)
+	w.binlog.switching.Lock()
+	defer w.binlog.switching.Unlock()
+	ctx = context.WithoutCancel(ctx)
+	limited, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
-	return ExecOn(ctx, conn, "clear super_read_only", "SET GLOBAL super_read_only = OFF")
+	var waited bool
+	if err := conn.QueryRowContext(limited, "SELECT @@GLOBAL.rpl_semi_sync_source_enabled").Scan(&waited); err != nil {
+		w.active.Add(-1)
+		return func() error { return nil }, fmt.Errorf("clear super_read_only: %w", err)
+	}
+	statements := []string{"SET GLOBAL super_read_only = ON"}
+	if !waited {
+		statements = append(statements, semiSyncOff) // this releases statements such as FLUSH STATUS
+	}
+	if err = table.Exec(limited, conn, semiSyncOn, "SET GLOBAL super_read_only = OFF"); err != nil {
+		err = fmt.Errorf("clear super_read_only: %w", err)
+	}
+	return func() error { return w.restoreReadOnly(ctx, conn, statements) }, err
 }
 
-// restoreReadOnly sets super_read_only again, even if ctx has ended. If that fails, it kills the
+// restoreReadOnly executes the statements that undo clearSuperReadOnly. If that fails, it kills the
 // server.
-func (w *localWriter) restoreReadOnly(ctx context.Context, conn *sql.Conn) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+func (w *localWriter) restoreReadOnly(ctx context.Context, conn *sql.Conn, statements []string) error {
+	defer w.active.Add(-1)
+	w.binlog.switching.Lock()
+	defer w.binlog.switching.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
-	err := ExecOn(ctx, conn, "set super_read_only", "SET GLOBAL super_read_only = ON")
+	err := table.Exec(ctx, conn, statements...)
 	if err != nil && ctx.Err() == nil { // retry on another connection, because the caller's cancellation may have closed this one
-		err = w.Exec(ctx, "set super_read_only", "SET GLOBAL super_read_only = ON")
+		err = table.Exec(ctx, w.db, statements...)
 	}
 	if err == nil {
 		return nil
 	}
 	w.cfg.Logger.Error("killing mysqld: it cannot be made read-only again", telemetry.KeyError, err)
-	return errors.Join(err, w.life.Kill())
+	return errors.Join(fmt.Errorf("set super_read_only: %w", err), w.life.Kill())
 }
 
 // ExecOn executes a statement on one connection. The parameter what describes the action in error

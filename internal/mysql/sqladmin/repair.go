@@ -66,8 +66,9 @@ func (r *Repairs) Rows(ctx context.Context, f func(*sql.Conn, SaveCleanup) error
 			return err
 		}
 	}
-	defer func() { err = errors.Join(err, r.local.restoreReadOnly(ctx, guard)) }()
-	if err := clearSuperReadOnly(ctx, guard); err != nil {
+	restore, err := r.local.clearSuperReadOnly(ctx, guard)
+	defer func() { err = errors.Join(err, restore()) }()
+	if err != nil {
 		return err
 	}
 	if err = f(conn, r.savePending); err == nil {

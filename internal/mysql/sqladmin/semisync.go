@@ -10,7 +10,9 @@ import (
 
 // A read-only server still writes some statements, such as FLUSH STATUS, to its binary log. Such a
 // commit would wait for an acknowledgement that never arrives, and block replication. Semi-sync is
-// therefore disabled while the server is read-only, and enabled before it accepts writes.
+// therefore disabled while super_read_only is set, and enabled before that variable is cleared.
+
+const semiSyncOn = "SET GLOBAL rpl_semi_sync_source_enabled = ON"
 
 // semiSyncOff is a statement that disables semi-sync, but only if the server is read-only when the
 // statement executes. The statement is therefore harmless even if its execution is delayed until
@@ -20,12 +22,14 @@ const semiSyncOff = "SET GLOBAL rpl_semi_sync_source_enabled = IF(@@GLOBAL.super
 // DisableSemiSync stops commits from waiting for acknowledgements. The server must be read-only,
 // and must have no transactions whose outcome is unknown.
 func (b *Binlog) DisableSemiSync(ctx context.Context) error {
+	b.switching.Lock()
+	defer b.switching.Unlock()
 	return b.Exec(ctx, "switch semi-synchronous replication off", semiSyncOff)
 }
 
 // EnableSemiSync makes every later commit wait for its acknowledgement.
 func (b *Binlog) EnableSemiSync(ctx context.Context) error {
-	if err := b.Exec(ctx, "switch semi-synchronous replication on", "SET GLOBAL rpl_semi_sync_source_enabled = ON"); err != nil {
+	if err := b.Exec(ctx, "switch semi-synchronous replication on", semiSyncOn); err != nil {
 		return err
 	}
 	return b.CheckSemiSync(ctx)
