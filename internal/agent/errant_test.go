@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"log/slog"
 	"strings"
 	"testing"
@@ -120,6 +121,11 @@ func TestPromotionToleratesErrantTransactionThatChangedNoData(t *testing.T) {
 		"XA START 'x'", "INSERT INTO d.t VALUES (1)", "XA END 'x'", "XA PREPARE 'x'", "SET GLOBAL super_read_only = ON",
 		"SET sql_log_bin = 1", "FLUSH STATUS"); err != nil {
 		t.Fatal(err)
+	}
+	canceled, cancel := context.WithCancel(ctx)
+	cancel()
+	if all, err := s.ExecutedSet(ctx); err != nil || d.removeHarmless(canceled, all) == nil {
+		t.Errorf("a transaction that could not be examined counts as a change (%v)", err)
 	}
 	pid := s.PID()
 	if err := d.OwnPrepared(ctx); err != nil || s.PID() == pid {

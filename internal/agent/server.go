@@ -173,10 +173,10 @@ func (d *localServer) OwnPrepared(ctx context.Context) error {
 	if l == nil {
 		return sqladmin.ErrNotRunning
 	}
-	_, err = d.Server.AdoptPrepared(ctx, func(executed *gtid.Set) {
+	_, err = d.Server.AdoptPrepared(ctx, func(executed *gtid.Set) error {
 		// Only the binary log can show that an errant transaction is harmless. Record that now,
 		// because the restart discards the binary log.
-		d.removeHarmless(ctx, executed)
+		return d.removeHarmless(ctx, executed)
 	})
 	if d.PID() == 0 {
 		l.exited(d.exitCause())
@@ -352,7 +352,9 @@ func (d *localServer) executed(ctx context.Context) (*gtid.Set, error) {
 	if err := d.checkReuse(ctx, set); errors.Is(err, errant.ErrReused) { // after any other error, the next call checks again
 		return nil, err
 	}
-	d.removeHarmless(ctx, set)
+	if err := d.removeHarmless(ctx, set); err != nil {
+		return nil, err
+	}
 	return set, nil
 }
 
@@ -382,10 +384,11 @@ func (d *localServer) endReuseChecks(ctx context.Context) error {
 
 // removeHarmless removes from a GTID set of the server the errant transactions that changed no data.
 // It also stores their GTIDs durably.
-func (d *localServer) removeHarmless(ctx context.Context, set *gtid.Set) {
-	if d.errant != nil {
-		d.errant.Without(ctx, set)
+func (d *localServer) removeHarmless(ctx context.Context, set *gtid.Set) error {
+	if d.errant == nil {
+		return nil
 	}
+	return d.errant.Without(ctx, set)
 }
 
 // Observe queries the server's GTID set, read-only mode and replication status.

@@ -94,7 +94,7 @@ func (e *Keeper) path() string { return filepath.Join(e.o.Dir, fileName) }
 
 // Harmless returns the subset of the given errant transactions that change no data. It is a
 // relay.ErrantFunc.
-func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
+func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) (*gtid.Set, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if !e.set.ContainsSet(extra) {
@@ -102,7 +102,7 @@ func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
 		statements := unknown.Minus(e.o.Markers())
 		found, err := e.o.Binlog.FindHarmless(ctx, statements, queryevent.ChangesNothing)
 		if err != nil {
-			e.o.Logger.Debug("binary log not read", telemetry.KeyError, err)
+			return nil, fmt.Errorf("examine errant transactions: %w", err)
 		}
 		if !found.Empty() {
 			e.o.Logger.Info("the read-only server has logged statements that change nothing", telemetry.KeyGTIDs, found.String())
@@ -113,7 +113,7 @@ func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
 			e.store(set)
 		}
 	}
-	return extra.Intersect(e.set)
+	return extra.Intersect(e.set), nil
 }
 
 // store replaces the set of harmless GTIDs, writing it to disk first. The caller holds mu.
@@ -204,8 +204,11 @@ func (e *Keeper) onRequest(ctx context.Context, _ paxos.NodeID, req request) (pe
 
 // Without removes the harmless errant transactions from held, a GTID set of the local server. These
 // are the transactions that are missing from the replicated log but have changed no data.
-func (e *Keeper) Without(ctx context.Context, held *gtid.Set) {
-	if !e.o.Journal.Contains(held) {
-		held.Subtract(e.Harmless(ctx, held.Minus(e.o.Journal.Executed())))
+func (e *Keeper) Without(ctx context.Context, held *gtid.Set) error {
+	if e.o.Journal.Contains(held) {
+		return nil
 	}
+	harmless, err := e.Harmless(ctx, held.Minus(e.o.Journal.Executed()))
+	held.Subtract(harmless)
+	return err
 }

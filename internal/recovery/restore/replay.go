@@ -154,7 +154,7 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (sqla
 		// Accept all errant transactions, that is, transactions that the server has but the log
 		// lacks. They come from statements that ran only on the backed-up server and changed no
 		// data.
-		Errant:   func(_ context.Context, extra *gtid.Set) *gtid.Set { return extra },
+		Errant:   func(_ context.Context, extra *gtid.Set) (*gtid.Set, error) { return extra, nil },
 		OnRefuse: fail,
 	}
 	if r.o.AtAudit != nil {

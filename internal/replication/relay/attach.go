@@ -154,7 +154,10 @@ func (t *Tail) inspect(ctx context.Context, c *client.Conn) (*gtid.Set, error) {
 	}
 	extra := executed.Minus(t.before)
 	extra.Subtract(t.proposed)
-	harmless := t.o.Errant.harmless(ctx, extra)
+	harmless, err := t.o.Errant.harmless(ctx, extra)
+	if err != nil {
+		return nil, err
+	}
 	if extra.Subtract(harmless); !extra.Empty() {
 		return nil, fmt.Errorf("%w: %s", ErrDiverged, extra.Abbreviated())
 	}

@@ -23,13 +23,14 @@ import (
 
 // ErrantFunc receives a server's errant transactions: the transactions that the server has
 // executed, but that are not in the log. It returns the subset that is known to change no data.
-type ErrantFunc func(ctx context.Context, extra *gtid.Set) *gtid.Set
+// An error means that they could not be examined, which is no evidence of a divergence.
+type ErrantFunc func(ctx context.Context, extra *gtid.Set) (*gtid.Set, error)
 
 // harmless returns the errant transactions that are known to change no data. If f is nil, the
 // result is empty.
-func (f ErrantFunc) harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
+func (f ErrantFunc) harmless(ctx context.Context, extra *gtid.Set) (*gtid.Set, error) {
 	if f == nil || extra.Empty() {
-		return &gtid.Set{}
+		return &gtid.Set{}, nil
 	}
 	return f(ctx, extra)
 }

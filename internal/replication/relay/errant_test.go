@@ -19,14 +19,14 @@ import (
 // 4. The source must send both, or they would be lost silently.
 func TestEarlierStatementsAreSentDespiteErrantTransaction(t *testing.T) {
 	l := memlog.New(t)
-	s := newTestSource(l, SourceOptions{Errant: func(_ context.Context, extra *gtid.Set) *gtid.Set {
+	s := newTestSource(l, SourceOptions{Errant: func(_ context.Context, extra *gtid.Set) (*gtid.Set, error) {
 		known := &gtid.Set{}
 		known.Add(memlog.GTID(9)) // not in the log yet
 		extra.Subtract(known)
 		if !extra.Empty() {
-			return &gtid.Set{}
+			return &gtid.Set{}, nil
 		}
-		return known
+		return known, nil
 	}})
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
 	for gno := int64(1); gno <= 5; gno++ {

@@ -331,9 +331,9 @@ func (s *Source) checkDivergence(ctx context.Context, set *gtid.Set) error {
 		}
 		if need, known := s.o.CaughtUp(); known && through >= need {
 			extra := set.Minus(s.journal.Executed())
-			extra.Subtract(s.o.Errant.harmless(ctx, extra))
-			if extra.Empty() {
-				return nil
+			harmless, err := s.o.Errant.harmless(ctx, extra)
+			if extra.Subtract(harmless); err != nil || extra.Empty() {
+				return err
 			}
 			return &DivergenceError{Extra: extra}
 		}

@@ -34,7 +34,7 @@ type Process interface {
 	Shutdown(context.Context) error
 	Kill() error
 	PID() int
-	AdoptPrepared(context.Context, func(*gtid.Set)) (restarted bool, err error)
+	AdoptPrepared(context.Context, func(*gtid.Set) error) (restarted bool, err error)
 }
 
 // Config holds fields of mysqld.Config. A zero field selects the default for tests.
