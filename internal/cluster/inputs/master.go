@@ -38,6 +38,7 @@ type Master struct {
 	scratchPrefix string // name prefix of this process's scratch tables
 	dependents    dependentsCache
 	preparing     chan struct{} // semaphore for XA PREPARE; see serializeXA
+	verifying     chan struct{} // semaphore for verify
 
 	mu              sync.Mutex
 	watches         map[uint32]*watch      // the commands being monitored, by connection ID
@@ -63,7 +64,8 @@ func New(o Options) *Master {
 	return &Master{
 		o: o, scratchPrefix: sqladmin.ScratchPrefix + strings.ToLower(rand.Text()[:8]) + "_",
 		dependents: dependentsCache{pending: map[table.Name]announcement{}, running: map[*running]bool{}},
-		preparing:  make(chan struct{}, 1), watches: map[uint32]*watch{}, scratches: map[string]target{}, changedTimeZone: map[uint32]bool{},
+		preparing:  make(chan struct{}, 1), verifying: make(chan struct{}, 1),
+		watches: map[uint32]*watch{}, scratches: map[string]target{}, changedTimeZone: map[uint32]bool{},
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// verifyTimeout is the timeout for the background check in Amender.session.
+	// verifyTimeout is the timeout for Master.verify.
 	verifyTimeout = time.Minute
 	// maxGlobals limits the history of the global values. At the limit, the oldest entry is dropped.
 	maxGlobals = 256
@@ -80,16 +80,34 @@ func (a *Amender) session(ctx context.Context, connection uint32, names []string
 		return values
 	}
 	values = a.derive(connection, names)
-	go func() {
-		ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
-		defer cancel()
-		if actual, failed := read(ctx); len(tables) > 0 && !maps.Equal(actual, values) {
-			a.m.o.Logger.Warn("session variables were not logged; the tables will be compared",
-				telemetry.KeyName, fmt.Sprint(tables), telemetry.KeyError, errors.Join(err, failed))
-			a.m.o.Suspect(tables)
-		}
-	}()
+	if len(tables) > 0 {
+		go a.m.verify(ctx, values, read, tables, err)
+	}
 	return values
+}
+
+// verify requests a consistency check of tables, unless a session's variables turn out to have the
+// values that were logged. The parameter cause is why they could not be read at the commit.
+//
+// Only one verification reads at a time. Every commit can need one while a lock blocks the reads,
+// and their connections would otherwise use up those that the server reserves for the agent.
+func (m *Master) verify(ctx context.Context, logged variables, read func(context.Context) (variables, error), tables []table.Name, cause error) {
+	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
+	defer cancel()
+	var actual variables
+	var err error
+	select {
+	case m.verifying <- struct{}{}:
+		actual, err = read(ctx)
+		<-m.verifying
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	if err != nil || !maps.Equal(actual, logged) {
+		m.o.Logger.Warn("session variables were not logged; the tables will be compared",
+			telemetry.KeyName, fmt.Sprint(tables), telemetry.KeyError, errors.Join(cause, err))
+		m.o.Suspect(tables)
+	}
 }
 
 // derive returns a session's variables without a query. They are the global values at the session's
