@@ -36,8 +36,8 @@ const (
 )
 
 // noSpace matches the errors with which a full disk stops replication: ER_DISK_FULL,
-// ER_RECORD_FILE_FULL, and any error that quotes ENOSPC.
-var noSpace = regexp.MustCompile(`error (1021|1114):|No space left on device`)
+// ER_RECORD_FILE_FULL, ER_DISK_FULL_NOWAIT, and any error that quotes ENOSPC.
+var noSpace = regexp.MustCompile(`(error |errno=)(1021|1114|3675)\b|No space left on device`)
 
 // explained reports whether a node's log line with an alarm is an expected result of the faults that
 // this drill has injected.

@@ -51,7 +51,7 @@ func TestReplicationMayStopOnlyForLackOfSpaceOnNodeWithFullDisk(t *testing.T) {
 		wasFull bool
 		line    string
 		want    bool
-	}{{true, full, true}, {true, missing, false}, {false, full, false}} {
+	}{{true, full, true}, {true, missing, false}, {false, full, false}, {true, "errno=3675", true}, {true, "errno=11140", false}} {
 		if got := r.explained(&Node{dataWasFull: c.wasFull}, alarmStopped, c.line); got != c.want {
 			t.Errorf("%+v: explained: %v", c, got)
 		}

@@ -40,5 +40,7 @@ func IsServerError(err error) bool {
 // environment, rather than by the transaction or the data. Such causes are lack of disk space or
 // memory, I/O errors, locks, KILL, and an unreadable relay log.
 func IsTransientApplierError(code int) bool {
-	return slices.Contains([]int{3, 1021, 1026, 1030, 1037, 1038, 1041, 1053, 1114, 1180, CodeLockWaitTimeout, 1206, 1213, 1317, 1594, 13121}, code)
+	return slices.Contains([]int{
+		3, 1021, 1026, 1030, 1037, 1038, 1041, 1053, 1114, 1180, CodeLockWaitTimeout, 1206, 1213, 1317, 1594, 1878, 3675, 13121,
+	}, code)
 }
