@@ -129,9 +129,9 @@ func (l *loop) tailGone() {
 // again only if the proposal has failed.
 func (l *loop) proposeEpoch(number uint64) {
 	l.report.setPreviousMaster(l.lead.epoch.Node)
-	l.lead.propose(number)
+	l.lead.propose(number, l.o.Server.ServerUUID())
 	term := l.lead.term
-	val := entry.Value{Kind: entry.Epoch, Epoch: number, Node: uint64(l.members.self), ServerUUID: l.o.Server.ServerUUID()}
+	val := entry.Value{Kind: entry.Epoch, Epoch: number, Node: uint64(l.members.self), ServerUUID: l.lead.serverUUID}
 	data := val.Encode()
 	outcome := func(i paxos.Instance, err error) {
 		if !l.lead.waitsFor(term, number) {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -25,6 +26,7 @@ type leadership struct {
 	other            paxos.NodeID // the last other member that was known to lead
 	otherAt          time.Time    // when another member was last seen as the leader, or when its loss of leadership was first noticed
 	epochAt          paxos.Instance
+	serverUUID       gtid.UUID // the UUID in the entry that begins this node's epoch
 	chosenAt         time.Time // when this node's epoch was read back from the log
 	transferDeadline time.Time
 	declined         map[paxos.NodeID]time.Time
@@ -86,8 +88,8 @@ func (d *leadership) readEpoch(read paxos.Instance, newest uint64, node paxos.No
 
 // propose records that this node has proposed an epoch. The epoch's state remains EpochProposed
 // until the outcome is known.
-func (d *leadership) propose(number uint64) {
-	d.epoch.State, d.epoch.Own, d.epochAt = decide.EpochProposed, number, 0
+func (d *leadership) propose(number uint64, server gtid.UUID) {
+	d.epoch.State, d.epoch.Own, d.epochAt, d.serverUUID = decide.EpochProposed, number, 0, server
 }
 
 // waitsFor reports whether this node is still waiting for the outcome of proposing the given epoch

@@ -38,6 +38,7 @@ type fakeEnv struct {
 	hold      map[string]chan struct{} // slow actions that block until the test releases them
 	fail      map[string]error
 	running   bool
+	starts    byte // the server has a new UUID after each start
 	replica   bool
 	errno     int    // the MySQL error with which the applier stops
 	unplaced  bool   // RepositionLog finds no log that continues from the server's position
@@ -140,13 +141,18 @@ func (w *fakeEnv) Executed() *gtid.Set {
 }
 func (w *fakeEnv) Wait(context.Context, paxos.Instance) error { return nil }
 
-func (w *fakeEnv) ServerUUID() gtid.UUID                  { return gtid.UUID{1} }
+func (w *fakeEnv) ServerUUID() gtid.UUID {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return gtid.UUID{w.starts}
+}
 func (w *fakeEnv) Init(ctx context.Context, _ bool) error { return w.slow(ctx, "init") }
 func (w *fakeEnv) Start(ctx context.Context, exited func(error)) error {
 	err := w.slow(ctx, "start")
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.exited, w.running, w.replica = exited, err == nil, false
+	w.starts++
 	return err
 }
 func (w *fakeEnv) exit(reason string) { w.exitWith(errors.New(reason)) }
@@ -350,6 +356,29 @@ func TestSoleVoterIsPromotedWithoutVerification(t *testing.T) {
 		settle()
 		if s := l.last.Load(); s.Unverified || !s.Serves() {
 			t.Errorf("unverified %v, gate %d", s.Unverified, s.View.Gate)
+		}
+	})
+}
+
+// Interrupted commits are looked up by the UUID in the epoch's entry. With an outdated UUID, a
+// committed statement would seem not to have been executed, and the proxy would repeat it.
+func TestEpochNamesServerUUIDAfterCrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, l := newTestLoop(t)
+		w.mu.Lock()
+		w.members.List = w.members.List[:1]
+		w.mu.Unlock()
+		settle()
+		w.elect(1)
+		settle()
+		before := w.ServerUUID()
+		w.exit("signal: killed")
+		settle()
+		uuid := w.ServerUUID()
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if !l.last.Load().Serves() || uuid == before || w.epoch.ServerUUID != uuid {
+			t.Errorf("serves: %v; the server has the UUID %v, and epoch %d names %v", l.last.Load().Serves(), uuid, w.epoch.Epoch, w.epoch.ServerUUID)
 		}
 	})
 }

@@ -114,6 +114,11 @@ func (l *loop) refreshEpoch() {
 		l.log.Info("epoch started", telemetry.KeyEpoch, l.lead.epoch.Own, telemetry.KeyInstance, uint64(l.lead.epochAt))
 		l.waitApplied()
 	}
+	// The server gets a new UUID after a crash. The epoch must name that UUID, because
+	// journal.Commits recognizes the transactions of the master's clients by it.
+	if l.lead.serverUUID != l.o.Server.ServerUUID() {
+		l.lead.endEpoch()
+	}
 	if !l.caughtUp {
 		all, known := l.o.StartupPosition()
 		l.caughtUp = known && read >= all
