@@ -246,7 +246,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	reads := freshness.New(a.group, a.journal, a.db)
 	po.Fresh, po.AwaitCompleteGTIDSet = reads.Wait, a.db.Batches.Settle
 	po.Credentials = a.frontend.serveCredentials()
-	po.Writable = func() bool { return g.term() != paxos.Ballot{} || a.db.WritesLocally() }
+	po.Writable, po.WritesLocally = func() bool { return g.term() != paxos.Ballot{} }, a.db.WritesLocally
 	a.staleness, a.forwarder = freshness.NewMonitor(a.group, a.appliedThrough), newReadForwarder(a)
 	po.Staleness = func() time.Duration {
 		if g.allows() { // the master has every acknowledged write

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
@@ -136,5 +137,13 @@ func TestPromotionToleratesErrantTransactionThatChangedNoData(t *testing.T) {
 	}
 	if left, err := d.executed(ctx); err != nil || !left.Empty() {
 		t.Errorf("transactions that count as changes: %v, %v", left, err)
+	}
+
+	// The same applies to a normal restart.
+	if err := errors.Join(d.Binlog.DisableSemiSync(ctx), d.Exec(ctx, "flush", "FLUSH STATUS"), d.Stop(ctx), d.Start(ctx, func(error) {})); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := d.executed(ctx); err != nil || !left.Empty() {
+		t.Errorf("transactions that count as changes after a restart: %v, %v", left, err)
 	}
 }

@@ -198,6 +198,11 @@ func (d *localServer) Stop(ctx context.Context) error {
 	case <-d.alters.Cancel():
 	case <-time.After(time.Second):
 	}
+	// Record the harmless errant transactions, because the next start deletes the binary log. If that
+	// fails, the worst outcome is a needless rebuild.
+	check, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_, _ = d.executed(check)
 	return d.Shutdown(ctx)
 }
 
@@ -272,7 +277,7 @@ func (d *localServer) MakeWritable(ctx context.Context) error {
 	}
 	d.applyOptions(ctx)
 	d.reloadGrants(ctx)
-	if err := d.GTIDTable.Protect(ctx); err != nil {
+	if err := errors.Join(d.RenewUUIDAfterCrash(), d.GTIDTable.Protect(ctx)); err != nil {
 		return err
 	}
 	if err := d.Binlog.EnableSemiSync(ctx); err != nil {

@@ -97,6 +97,9 @@ type Options struct {
 	// writes on the read-only port. Writable is called for each command on that port, and must be
 	// cheap. If it is nil, only the server refuses writes.
 	Writable func() bool
+	// WritesLocally is like Writable, but reports that a follower has cleared super_read_only for
+	// the node's own changes. The proxy then also refuses statements such as FLUSH STATUS.
+	WritesLocally func() bool
 	// OnConnection, if set, is called for each login, failed login and end of a session. It must not
 	// block or call the proxy.
 	OnConnection func(ConnectionEvent)

@@ -7,11 +7,12 @@ import "github.com/phxsql/phxsql/internal/proxy/state"
 func (d *dispatcher) refuseWrites(c *state.Command) error {
 	s := d.s
 	p := s.port.proxy
-	switch {
-	case s.port.rw:
+	if s.port.rw {
 		return nil
-	case p.opt.Writable == nil || !p.opt.Writable():
+	}
+	local := p.opt.WritesLocally != nil && p.opt.WritesLocally()
+	if !local && (p.opt.Writable == nil || !p.opt.Writable()) {
 		return c.EndForcedReadOnly(d)
 	}
-	return c.RefuseWrites(d, p.opt.Programs, func() *state.Inventory { return p.inspections.local(s) })
+	return c.RefuseWrites(d, p.opt.Programs, local, func() *state.Inventory { return p.inspections.local(s) })
 }

@@ -3,6 +3,7 @@ package proxy
 import (
 	"database/sql"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -75,6 +76,15 @@ func TestReadOnlyPortOfMasterRefusesWhatFollowerRefuses(t *testing.T) {
 				t.Errorf("%s: error %d, but %d on a follower", command, got[i], want[i])
 			}
 		}
+	}
+	// A follower that writes locally is protected in the same way, and also refuses what it would log.
+	changing, _ := masterNode(t, func(opt *Options) {
+		s.withTracking(t, opt)
+		opt.WritesLocally = func() bool { return true }
+	})
+	const script = "DELETE FROM w|FLUSH STATUS|FLUSH LOCAL STATUS|SELECT a FROM w"
+	if got := errorCodes(t, changing.ro, script); !slices.Equal(got, []uint16{1290, 1290, 0, 0}) {
+		t.Errorf("%s: errors %v during a local write", script, got)
 	}
 	var rows string
 	if err := s.DB.QueryRow("SELECT GROUP_CONCAT(a) FROM ro.w").Scan(&rows); err != nil || rows != "1" {

@@ -64,7 +64,8 @@ func (m *markers) allocate(server gtid.UUID, used *gtid.Set) (gtid.GTID, error) 
 	// failed. Remove that mapping, and also the oldest mappings beyond keptMarkers.
 	return marker, m.update(func(of map[gtid.GTID]gtid.GTID) {
 		maps.DeleteFunc(of, func(_, old gtid.GTID) bool {
-			return old == marker || len(of) >= keptMarkers && (old.UUID != marker.UUID || old.GNO <= marker.GNO-keptMarkers)
+			superseded := old.UUID != marker.UUID && marker.GNO > 1 // a marker with the server's current UUID has committed
+			return old == marker || len(of) >= keptMarkers && (superseded || old.UUID == marker.UUID && old.GNO <= marker.GNO-keptMarkers)
 		})
 	})
 }

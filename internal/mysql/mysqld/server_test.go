@@ -232,9 +232,9 @@ func TestServerKeepsUUIDOnlyIfRestartRollsNothingBack(t *testing.T) {
 			return errors.Join(table.Exec(ctx, session, "CREATE DATABASE d", "CREATE TABLE d.t (a INT PRIMARY KEY)",
 				"XA START 'x'", "INSERT INTO d.t VALUES (1)", "XA END 'x'", "XA PREPARE 'x'"), shutdown())
 		}, false},
-		{"kill during the verification of new data", func() error {
-			return errors.Join(s.Kill(), s.cfg.writeMarker(s.cfg.path(dataName), true))
-		}, true},
+		{"first start of unverified data", func() error { return errors.Join(s.Kill(), s.cfg.writeMarker(s.cfg.path(dataName), true)) }, false},
+		{"kill during the verification", s.Kill, true},
+		{"kill after a promotion without verification", func() error { return errors.Join(s.RenewUUIDAfterCrash(), s.Kill()) }, false},
 	} {
 		before := sqltest.Scan[string](t, s, "SELECT @@server_uuid")
 		if err := c.stop(); err != nil {

@@ -20,7 +20,7 @@ const (
 	// new UUID.
 	uuidName = "auto.cnf"
 	// keepUUIDName is an empty file in the data directory. It exists from a shutdown that has
-	// preserved every transaction until the next start.
+	// preserved every transaction until the next start, and while new data is being verified.
 	keepUUIDName = "phxsql_keep_uuid"
 )
 
@@ -32,25 +32,31 @@ func (s *Server) survivesRestart(ctx context.Context) bool {
 	return err == nil && len(prepared) == 0 && !s.Evicted()
 }
 
-// keepUUID lets the next start keep the server's UUID. The server must have shut down normally.
+// keepUUID lets the next start keep the server's UUID.
 func (c Config) keepUUID() {
-	if err := datadir.WriteFile(filepath.Join(c.path(dataName), keepUUIDName), nil); err != nil {
+	if err := datadir.WriteFile(c.keepUUIDPath(), nil); err != nil {
 		c.Logger.Warn("the server gets a new UUID at its next start", telemetry.KeyError, err)
 	}
 }
 
-// renewUUID makes a stopped server generate a new UUID at its start, unless keepUUID was called
-// after its last run. Unverified data keeps its UUID too, which identifies the progress of the
-// verification. Such a server has never been the master.
+func (c Config) keepUUIDPath() string { return filepath.Join(c.path(dataName), keepUUIDName) }
+
+// renewUUID makes a stopped server generate a new UUID at its start, unless keepUUID was called.
+// Unverified data then keeps its UUID even across crashes, because the UUID identifies the progress
+// of the verification.
 func (c Config) renewUUID() error {
-	keep := filepath.Join(c.path(dataName), keepUUIDName)
-	_, missing := os.Stat(keep)
-	err := datadir.Remove(keep)
-	if err == nil && missing != nil && !c.unproved() {
-		err = datadir.Remove(filepath.Join(c.path(dataName), uuidName))
+	if _, err := os.Stat(c.keepUUIDPath()); err != nil {
+		if err := datadir.Remove(filepath.Join(c.path(dataName), uuidName)); err != nil {
+			return fmt.Errorf("renew server_uuid: %w", err)
+		}
 	}
-	if err != nil {
-		return fmt.Errorf("renew server_uuid: %w", err)
+	if c.unproved() {
+		c.keepUUID()
+		return nil
 	}
-	return nil
+	return datadir.Remove(c.keepUUIDPath())
 }
+
+// RenewUUIDAfterCrash ensures that the server gets a new UUID unless it shuts down normally. Call it
+// before the server accepts writes.
+func (s *Server) RenewUUIDAfterCrash() error { return datadir.Remove(s.cfg.keepUUIDPath()) }

@@ -72,6 +72,8 @@ func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err e
 // Meanwhile, only read_only is set, which does not stop a client with CONNECTION_ADMIN. Semi-sync is
 // therefore enabled, so that no client's commit is acknowledged. A waiting write also blocks SET
 // GLOBAL super_read_only = ON. The server is then killed, and its next start rolls the write back.
+// A waiting FLUSH can have the same effect, by blocking the applier. The proxy therefore refuses
+// both; see Admin.WritesLocally.
 //
 // All statements run to their end even if ctx is canceled. Otherwise the server might execute one of
 // them late.

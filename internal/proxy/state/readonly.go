@@ -31,13 +31,19 @@ var errWrite = errReadOnly("this is the read-only port")
 // RefuseWrites ensures that the command changes only what it could change on a follower. It returns
 // a *wire.Error if the command must be refused. For EXECUTE, it calls the function inventory to get
 // the texts of the session's prepared statements from the server. That function may return nil.
-func (c *Command) RefuseWrites(conn Conn, programs Programs, inventory func() *Inventory) error {
+//
+// If unacknowledged is set, the server's commits wait for an acknowledgement that never arrives.
+// Statements such as FLUSH STATUS are then refused too, because they would block replication.
+func (c *Command) RefuseWrites(conn Conn, programs Programs, unacknowledged bool, inventory func() *Inventory) error {
 	if code := c.Code(); code != wire.ComQuery && (code != wire.ComStmtExecute || c.prepared == nil) {
 		return c.EndForcedReadOnly(conn)
 	}
 	w := c.writes(inventory)
 	if w.Certain || c.endsOtherXA() {
 		return errWrite
+	}
+	if w.Logged && unacknowledged {
+		return errReadOnly("the node is changing its server; try again, or add LOCAL to the statement")
 	}
 	indirect, complete := programs.Effects(w.Names)
 	if w.Effects |= indirect; !complete && w.Calls {

@@ -14,6 +14,9 @@ import (
 type Writes struct {
 	// Certain is set if the text has a statement that a server with super_read_only always refuses.
 	Certain bool
+	// Logged is set if the text has a statement that even a server with super_read_only can write to
+	// its binary log, such as FLUSH STATUS.
+	Logged bool
 	// Effects can hold MayWrite and EnablesWrites.
 	Effects Effects
 	// Tables lists the tables that the text changes, except the temporary tables that it creates
@@ -113,7 +116,9 @@ func (w *writeScanner) statement(s sqltext.Tokens) {
 		}
 		w.nest(s[:start])
 	}
-	switch s = s[start:]; {
+	s = s[start:]
+	w.Logged = w.Logged || s.Is(0, "flush", "analyze", "optimize", "repair") && !s.Is(1, "local", "no_write_to_binlog")
+	switch {
 	case s.Is(0, "insert", "replace"):
 		w.table(s, s.SkipAny(1, "low_priority", "high_priority", "delayed", "ignore", "into"))
 	case s.Is(0, "update"):
