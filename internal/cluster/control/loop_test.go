@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -217,7 +218,7 @@ func (w *fakeEnv) WaitExecuted(ctx context.Context, _ *gtid.Set) error {
 		if done {
 			return nil
 		}
-		time.Sleep(time.Millisecond)
+		_ = retry.Sleep(ctx, time.Millisecond)
 	}
 	return ctx.Err()
 }
