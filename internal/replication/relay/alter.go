@@ -21,7 +21,7 @@ import (
 type Alters interface {
 	// Notice delivers the text of a log entry of kind entry.Alter. Such an entry holds no
 	// transaction; it informs followers about an ALTER TABLE that they run concurrently with the
-	// master.
+	// master. An entry is omitted if the replica already has a later transaction.
 	Notice(at paxos.Instance, text []byte, given *gtid.Set)
 	// NewEpoch reports that a new epoch has begun, so no more statements from an earlier master
 	// will arrive.

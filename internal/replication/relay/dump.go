@@ -232,7 +232,9 @@ func (d *dump) send() error {
 		return d.sendChunks(v.Txns[0])
 	case v.Kind == entry.Audit && d.s.o.HoldForAudit != nil:
 		d.s.o.HoldForAudit(d.ctx, v.Events)
-	case v.Kind == entry.Alter && d.s.o.Alters != nil:
+	case v.Kind == entry.Alter && d.s.o.Alters != nil && !d.cursor.InGap():
+		// In a gap, the replica may already have executed the statement. If the statement is still
+		// running, the master announces it again.
 		d.s.o.Alters.Notice(d.cursor.Next()-1, v.Events, d.sent)
 	case v.Kind == entry.Epoch && d.s.o.Alters != nil:
 		d.s.o.Alters.NewEpoch(d.cursor.Next() - 1)
