@@ -149,8 +149,9 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (sqla
 		Workers: p.server.Parallelism(), RewriteCascades: rowevent.RewriteCascades, SpatialIndexes: p.server.Spatial,
 		Variables: p.server.Variables, VariableColumns: p.server.Replica.VariableColumns, EndPartialRevokes: p.server.Accounts.EndPartialRevokes,
 		Options: p, Batches: p.server.Batches, BatchedApply: func() bool { return r.batched },
-		Logger:   r.o.Logger,
-		CaughtUp: func() (paxos.Instance, bool) { return p.from.Through, true },
+		Logger: r.o.Logger,
+		// The server starts once the log has reached the backup's last instance, or has ended before it.
+		CaughtUp: func() (paxos.Instance, bool) { return min(p.from.Through, p.log.Chosen()), true },
 		// Accept all errant transactions, that is, transactions that the server has but the log
 		// lacks. They come from statements that ran only on the backed-up server and changed no
 		// data.
