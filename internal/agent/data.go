@@ -5,6 +5,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/cluster/rebuild"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -26,6 +28,21 @@ func (d localData) State() (rebuild.State, bool) {
 }
 
 func (d localData) Altering(ctx context.Context) bool { return d.db.alters.Unsettled(ctx) }
+
+// Harmless returns the server's errant transactions that changed no data. If the newest ones cannot
+// be examined, it returns those that are already known, so that a complete clone is not discarded.
+func (d localData) Harmless(ctx context.Context) *gtid.Set {
+	executed, err := d.db.ExecutedSet(ctx)
+	if err == nil {
+		err = d.db.errant.Without(ctx, executed)
+	}
+	if err != nil {
+		d.log.Warn("errant transactions not examined", telemetry.KeyError, err)
+	}
+	return d.db.errant.Missing()
+}
+
+func (d localData) Inherit(harmless *gtid.Set) { d.db.errant.Inherit(harmless) }
 
 // Replaced is called after the node's data has been replaced. It discards cached state that
 // describes the previous data.

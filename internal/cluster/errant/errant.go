@@ -116,6 +116,18 @@ func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) (*gtid.Set, erro
 	return extra.Intersect(e.set), nil
 }
 
+// Inherit records the harmless errant transactions of a donor, whose binary log is not part of the
+// clone. Call it while the server is stopped, before the clone replaces the data; see Started.
+func (e *Keeper) Inherit(harmless *gtid.Set) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !e.set.ContainsSet(harmless) {
+		set := e.set.Clone()
+		set.Union(harmless)
+		e.store(set)
+	}
+}
+
 // store replaces the set of harmless GTIDs, writing it to disk first. The caller holds mu.
 func (e *Keeper) store(set *gtid.Set) {
 	if err := datadir.WriteFile(e.path(), []byte(set.String())); err != nil {
@@ -136,8 +148,9 @@ func (e *Keeper) Started(executed *gtid.Set) {
 	}
 }
 
-// missing returns the harmless GTIDs that are still not in the log.
-func (e *Keeper) missing() *gtid.Set {
+// Missing returns the GTIDs that are known to be harmless, and are still not in the log. The caller
+// must not change the set.
+func (e *Keeper) Missing() *gtid.Set {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.set.Empty() {
@@ -156,7 +169,7 @@ func (e *Keeper) Run(ctx context.Context) {
 	t := retry.NewTicker(askEvery)
 	defer t.Stop()
 	for {
-		if set := e.missing(); !set.Empty() {
+		if set := e.Missing(); !set.Empty() {
 			part := &gtid.Set{}
 			for g := range set.All() {
 				if part.Add(g); part.Count() == maxAsked {

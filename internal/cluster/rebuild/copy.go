@@ -34,6 +34,8 @@ const callLocate = "locate"
 type cloneProgress struct {
 	through atomic.Uint64
 	bytes   atomic.Int64
+	// harmless holds the donor's harmless errant transactions, once a clone is complete.
+	harmless atomic.Pointer[gtid.Set]
 
 	mu    sync.Mutex
 	phase string // empty if no clone is in progress
@@ -112,7 +114,11 @@ func (s *Rebuilder) FetchCopy(ctx context.Context) (paxos.Instance, error) {
 	err = s.o.Server.Clones.Fetch(ctx, mysqld.Donor{Host: "127.0.0.1", Port: port, Password: o.Password, Bytes: o.Bytes})
 	var at location
 	if err == nil {
-		err = s.o.Peers.Call(ctx, o.Node, callLocate, locateRequest{Any: true}, &at)
+		err = s.o.Peers.Call(ctx, o.Node, callLocate, locateRequest{Any: true, Cloned: true}, &at)
+	}
+	var harmless *gtid.Set
+	if err == nil {
+		harmless, err = gtid.ParseSet(at.Harmless)
 	}
 	if err != nil {
 		s.clone.set(copyNone, o)
@@ -122,6 +128,7 @@ func (s *Rebuilder) FetchCopy(ctx context.Context) (paxos.Instance, error) {
 		return 0, fmt.Errorf("clone member %d: %w", o.Node, err)
 	}
 	s.donors.endSearch()
+	s.clone.harmless.Store(harmless)
 	s.clone.through.Store(max(s.clone.through.Load(), uint64(at.Chosen)))
 	s.clone.set(copyApplying, o)
 	s.o.Logger.Info("clone complete", telemetry.KeyFrom, uint64(o.Node), telemetry.KeyBytes, s.o.Server.Clones.Size(), telemetry.KeyDuration, time.Since(began))
@@ -130,6 +137,9 @@ func (s *Rebuilder) FetchCopy(ctx context.Context) (paxos.Instance, error) {
 
 // AdoptCopy replaces the node's data with the clone.
 func (s *Rebuilder) AdoptCopy(ctx context.Context, keep bool) error {
+	if harmless := s.clone.harmless.Load(); harmless != nil {
+		s.o.Node.Inherit(harmless)
+	}
 	return s.replaceData(func() error { return s.o.Server.Clones.Adopt(ctx, keep) })
 }
 
@@ -225,17 +235,25 @@ func (s *Rebuilder) CopyStream(ctx context.Context) (net.Conn, error) {
 type locateRequest struct {
 	Executed string `json:"executed,omitempty"`
 	Any      bool   `json:"any,omitempty"`
+	Cloned   bool   `json:"cloned,omitempty"` // the caller has just cloned the member, and needs location.Harmless
 }
 
 type location struct {
 	Base    *baseFile      `json:"base,omitempty"` // nil if the log has no position from which the server can resume
 	Chosen  paxos.Instance `json:"chosen"`
 	Refusal string         `json:"refusal,omitempty"`
+	// Harmless holds the member's errant transactions that changed no data. The log may lack them
+	// for long, because only a writable master can add them.
+	Harmless string `json:"harmless,omitempty"`
 }
 
 // onLocate answers a locateRequest from the local journal.
-func (s *Rebuilder) onLocate(_ context.Context, _ paxos.NodeID, req locateRequest) (location, error) {
-	ans := location{Chosen: s.o.Group.Chosen()}
+func (s *Rebuilder) onLocate(ctx context.Context, _ paxos.NodeID, req locateRequest) (location, error) {
+	var ans location
+	if req.Cloned {
+		ans.Harmless = s.o.Node.Harmless(ctx).String()
+	}
+	ans.Chosen = s.o.Group.Chosen() // read this last, so that it covers the GTIDs that have entered the log meanwhile
 	base := s.o.Journal.Newest()
 	if !req.Any {
 		set, err := gtid.ParseSet(req.Executed)

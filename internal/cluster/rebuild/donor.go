@@ -17,9 +17,15 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callOffer is the peer call that asks a member whether it can be a donor. It has no request body,
-// and returns an offer.
+// callOffer is the peer call that asks a member whether it can be a donor. It takes an
+// offerRequest, and returns an offer.
 const callOffer = "copy_offer"
+
+type offerRequest struct {
+	// Inherits is set if the recipient accepts the donor's harmless errant transactions. A node of
+	// an earlier release does not: it would count as diverged, and clone again.
+	Inherits bool `json:"inherits,omitempty"`
+}
 
 // offer describes a node's availability as a donor.
 type offer struct {
@@ -36,7 +42,7 @@ type offer struct {
 }
 
 // onOffer reports whether this node can be a donor.
-func (s *Rebuilder) onOffer(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (offer, error) {
+func (s *Rebuilder) onOffer(ctx context.Context, _ paxos.NodeID, req offerRequest) (offer, error) {
 	n, _ := s.o.Node.State()
 	o := offer{Node: s.o.Self, Version: s.o.Version, Admin: s.o.Admin}
 	switch {
@@ -48,6 +54,8 @@ func (s *Rebuilder) onOffer(ctx context.Context, _ paxos.NodeID, _ peers.Nothing
 		o.Refusal = "it is the donor for another member"
 	case s.o.Node.Altering(ctx):
 		o.Refusal = "it is applying an ALTER TABLE"
+	case !req.Inherits && !s.o.Node.Harmless(ctx).Empty():
+		o.Refusal = "it has GTIDs that are not in the log yet"
 	default:
 		var err error
 		if o.Bytes, err = s.o.Server.Data.Size(); err != nil {
@@ -163,7 +171,7 @@ func (s *Rebuilder) awaitDonor(ctx context.Context) (offer, error) {
 func (s *Rebuilder) findDonor(ctx context.Context) (offer, error) {
 	now := time.Now()
 	failures, waited := s.donors.search(now)
-	offers, failed := peers.AskOthers[offer](ctx, s.o.Peers, callOffer, peers.Nothing{})
+	offers, failed := peers.AskOthers[offer](ctx, s.o.Peers, callOffer, offerRequest{Inherits: true})
 	o, err := chooseDonor(offers, s.o.Version, failures)
 	if err != nil {
 		return o, errors.Join(append([]error{err}, failed...)...)

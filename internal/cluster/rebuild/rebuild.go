@@ -47,6 +47,10 @@ type State struct {
 type Node interface {
 	// Altering reports whether a concurrent ALTER TABLE prevents cloning.
 	Altering(ctx context.Context) bool
+	// Harmless returns the server's errant transactions that changed no data; see package errant.
+	Harmless(ctx context.Context) *gtid.Set
+	// Inherit is called before a clone replaces the server's data, with the donor's Harmless.
+	Inherit(harmless *gtid.Set)
 	// State returns the state of the node's data, or false if the state is not known yet.
 	State() (State, bool)
 	// Replaced is called after the server's data has been replaced.

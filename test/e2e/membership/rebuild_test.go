@@ -109,6 +109,29 @@ func TestBothFollowersAreRebuilt(t *testing.T) {
 	fixture.AwaitRebuilt(t, "one of two followers", a, 1)
 	fixture.AwaitRebuilt(t, "the other one", b, 1)
 	fixture.RequireConverged(t, c)
+	rebuildInReadOnlyMode(t, ctx, c, b, a)
+}
+
+// rebuildInReadOnlyMode rebuilds a member for the second time, from a donor with a harmless errant
+// transaction that the log cannot get before read-only mode ends.
+func rebuildInReadOnlyMode(t *testing.T, ctx context.Context, c *drill.Cluster, donor, recipient *drill.Node) {
+	t.Helper()
+	fixture.MustRun(t, ctx, c, "read-only", "on")
+	flushed := strings.TrimSpace(fixture.MySQLClient(t, ctx, c, donor.RO, "FLUSH STATUS; SELECT @@GLOBAL.gtid_executed;"))
+	has := func(n *drill.Node) bool {
+		return strings.TrimSpace(fixture.MySQLClient(t, ctx, c, n.RO, "SELECT GTID_SUBSET('"+flushed+"', @@GLOBAL.gtid_executed);")) == "1"
+	}
+	master, err := c.Master(ctx)
+	fixture.NoError(t, err)
+	execBypassingAgent(t, recipient, "CREATE DATABASE only_here")
+	fixture.AwaitRebuilt(t, "the donor has run FLUSH STATUS", recipient, 2)
+	fixture.AwaitServing(t, c)
+	if !has(recipient) || has(master) {
+		t.Fatalf("want %s on the recipient, and not on the master", flushed)
+	}
+	fixture.NoError(t, donor.KillAll()) // only the recipient is left to report the GTID
+	fixture.MustRun(t, ctx, c, "read-only", "off")
+	testenv.Eventually(t, "the master to get the errant GTID", func() bool { return has(master) })
 }
 
 // damagedAgain checks that members are rebuilt after three more kinds of damage: a deleted row that
