@@ -21,6 +21,6 @@
 //  4. A marker that is not stored together with a GTID of the master is an errant transaction, and
 //     the member is rebuilt.
 //  5. A marker enters the log, as an empty transaction, only after the master's transaction. A
-//     server is not cloned or backed up until the server has received both transactions from the
-//     log.
+//     server is not cloned or backed up until the server has the master's GTID as well. A
+//     clone may precede the marker's entry in the log; see errant.Keeper.Inherit.
 package alter

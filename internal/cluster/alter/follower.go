@@ -235,20 +235,15 @@ func (f *Follower) Settle(ctx context.Context) (end func(), err error) {
 
 // Unsettled reports whether the server's data is currently unsafe to clone. A follower commits a
 // concurrent ALTER TABLE under a GTID of its own, the marker. A clone must not contain the marker
-// before the log does, because the recipient would treat it as an errant transaction. Cloning is
-// therefore unsafe while such a statement runs, and afterward until its marker is in the log.
+// without the master's GTID, because the recipient would execute the statement again. Cloning is
+// therefore unsafe while such a statement runs, and afterward until the server has both GTIDs.
 func (f *Follower) Unsettled(ctx context.Context) bool {
 	if f.o.Server.Alters.Holding() {
 		return true
 	}
-	unlogged := f.Markers()
-	if unlogged.Empty() {
+	if f.Markers().Empty() {
 		return false
 	}
 	executed, err := f.o.Executed(ctx)
-	if err != nil || f.markers.ahead(executed) {
-		return true
-	}
-	unlogged.Subtract(f.o.Logged())
-	return slices.ContainsFunc(slices.Collect(unlogged.All()), executed.Contains)
+	return err != nil || f.markers.ahead(executed)
 }

@@ -7,7 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/managed"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
 // A follower commits a concurrent ALTER TABLE under a GTID of its own, and crashes. After the
@@ -50,4 +52,26 @@ func TestAlterIsNotRepeatedAfterFollowerCrash(t *testing.T) {
 			t.Errorf("another statement counts as applied: %v, %v", applied, err)
 		}
 	})
+}
+
+// In read-only mode, no marker enters the log. That must not block clones and backups.
+func TestDataIsSettledOnceServerHasBothGTIDs(t *testing.T) {
+	statement, executed := gtidOf(1), &gtid.Set{}
+	f, err := NewFollower(t.Context(), Options{
+		Dir: t.TempDir(), Server: managed.Open(t, mysqld.Config{}),
+		Executed: func(context.Context) (*gtid.Set, error) { return executed.Clone(), nil }, Logged: func() *gtid.Set { return &gtid.Set{} },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	marker := gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{9, 9}}, GNO: 1}
+	if err := f.markers.record(statement, marker); err != nil {
+		t.Fatal(err)
+	}
+	if executed.Add(marker); !f.Unsettled(t.Context()) {
+		t.Error("data that lacks the master's GTID may be cloned")
+	}
+	if executed.Add(statement); f.Unsettled(t.Context()) {
+		t.Error("data with both GTIDs may not be cloned")
+	}
 }
