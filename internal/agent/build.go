@@ -123,6 +123,7 @@ func (a *Agent) claimDirectory() (err error) {
 func (a *Agent) buildDatabase() error {
 	c := a.cfg.Server(a.install)
 	c.KeepBinlog, c.Logger = func(file string) error { return a.salvage.Keep(file) }, a.component("mysqld")
+	c.ReadBinlog = func(content []byte) { a.db.errant.ReadBinlog(content) }
 	c.VolumeSize, _ = datadir.Volume(a.cfg.Node.DataDir)
 	a.frontend.configureServer(&c)
 	s, err := mysqld.Open(c)

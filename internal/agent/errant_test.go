@@ -31,7 +31,8 @@ func (unconnected) Handle(string, transport.CallHandler) {}
 func startWithKeeper(t *testing.T, log *memlog.Log) (*localServer, *journal.Journal) {
 	t.Helper()
 	logger := slog.New(slog.DiscardHandler)
-	d := &localServer{Server: managed.Open(t, mysqld.Config{MaxConnections: 20}), alters: &alter.Follower{}}
+	d := &localServer{alters: &alter.Follower{}}
+	d.Server = managed.Open(t, mysqld.Config{MaxConnections: 20, ReadBinlog: func(content []byte) { d.errant.ReadBinlog(content) }})
 	j := journal.New(log, journal.Base{}, logger)
 	var err error
 	d.errant, err = errant.New(errant.Options{
@@ -125,7 +126,7 @@ func TestPromotionToleratesErrantTransactionThatChangedNoData(t *testing.T) {
 	}
 	canceled, cancel := context.WithCancel(ctx)
 	cancel()
-	if all, err := s.ExecutedSet(ctx); err != nil || d.removeHarmless(canceled, all) == nil {
+	if all, err := s.ExecutedSet(ctx); err != nil || d.errant.Without(canceled, all) == nil {
 		t.Errorf("a transaction that could not be examined counts as a change (%v)", err)
 	}
 	pid := s.PID()
@@ -139,11 +140,12 @@ func TestPromotionToleratesErrantTransactionThatChangedNoData(t *testing.T) {
 		t.Errorf("transactions that count as changes: %v, %v", left, err)
 	}
 
-	// The same applies to a normal restart.
-	if err := errors.Join(d.Binlog.DisableSemiSync(ctx), d.Exec(ctx, "flush", "FLUSH STATUS"), d.Stop(ctx), d.Start(ctx, func(error) {})); err != nil {
-		t.Fatal(err)
+	// The same applies to a crash directly after the statement. Flushing the logs makes its GTID durable.
+	err = errors.Join(d.Binlog.DisableSemiSync(ctx), d.Exec(ctx, "flush", "FLUSH STATUS"), d.Binlog.Rotate(ctx), s.Kill(), d.Start(ctx, func(error) {}))
+	if all, failed := s.ExecutedSet(ctx); err != nil || failed != nil || all.Count() != 2 {
+		t.Fatalf("the server has executed %v, %v, want two errant transactions", all, errors.Join(err, failed))
 	}
 	if left, err := d.executed(ctx); err != nil || !left.Empty() {
-		t.Errorf("transactions that count as changes after a restart: %v, %v", left, err)
+		t.Errorf("transactions that count as changes after a crash: %v, %v", left, err)
 	}
 }

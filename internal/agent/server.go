@@ -173,11 +173,7 @@ func (d *localServer) OwnPrepared(ctx context.Context) error {
 	if l == nil {
 		return sqladmin.ErrNotRunning
 	}
-	_, err = d.Server.AdoptPrepared(ctx, func(executed *gtid.Set) error {
-		// Only the binary log can show that an errant transaction is harmless. Record that now,
-		// because the restart discards the binary log.
-		return d.removeHarmless(ctx, executed)
-	})
+	_, err = d.Server.AdoptPrepared(ctx)
 	if d.PID() == 0 {
 		l.exited(d.exitCause())
 		return errors.Join(err, sqladmin.ErrNotRunning)
@@ -198,11 +194,6 @@ func (d *localServer) Stop(ctx context.Context) error {
 	case <-d.alters.Cancel():
 	case <-time.After(time.Second):
 	}
-	// Record the harmless errant transactions, because the next start deletes the binary log. If that
-	// fails, the worst outcome is a needless rebuild.
-	check, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	_, _ = d.executed(check)
 	return d.Shutdown(ctx)
 }
 
@@ -357,7 +348,7 @@ func (d *localServer) executed(ctx context.Context) (*gtid.Set, error) {
 	if err := d.checkReuse(ctx, set); errors.Is(err, errant.ErrReused) { // after any other error, the next call checks again
 		return nil, err
 	}
-	if err := d.removeHarmless(ctx, set); err != nil {
+	if err := d.errant.Without(ctx, set); err != nil {
 		return nil, err
 	}
 	return set, nil
@@ -385,15 +376,6 @@ func (d *localServer) endReuseChecks(ctx context.Context) error {
 		d.errant.Promoted()
 	}
 	return err
-}
-
-// removeHarmless removes from a GTID set of the server the errant transactions that changed no data.
-// It also stores their GTIDs durably.
-func (d *localServer) removeHarmless(ctx context.Context, set *gtid.Set) error {
-	if d.errant == nil {
-		return nil
-	}
-	return d.errant.Without(ctx, set)
 }
 
 // Observe queries the server's GTID set, read-only mode and replication status.

@@ -116,8 +116,9 @@ func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) (*gtid.Set, erro
 	return extra.Intersect(e.set), nil
 }
 
-// Inherit records the harmless errant transactions of a donor, whose binary log is not part of the
-// clone. Call it while the server is stopped, before the clone replaces the data; see Started.
+// Inherit records harmless errant transactions that the server's binary log will not show after its
+// next start, such as those of a clone's donor. Call it while the server is stopped, and before a
+// clone replaces the data; see Started.
 func (e *Keeper) Inherit(harmless *gtid.Set) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

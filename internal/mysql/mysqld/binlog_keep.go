@@ -1,37 +1,62 @@
 package mysqld
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
+// These constants limit what readBinlogs reads. A follower's files are much smaller, because they
+// hold no replicated transactions.
+const (
+	maxReadBinlogs    = 16
+	maxReadBinlogSize = 1 << 20
+)
+
+// binlogs returns the paths of the binary log files, newest first. It ignores errors, because
+// resetBinlog reports them.
+func (s *Server) binlogs() []string {
+	data := s.cfg.path(dataName)
+	entries, _ := os.ReadDir(data)
+	var paths []string
+	for _, e := range entries {
+		ext, ok := strings.CutPrefix(e.Name(), binlogName+".")
+		if _, err := strconv.ParseUint(ext, 10, 31); ok && err == nil {
+			paths = append(paths, filepath.Join(data, e.Name()))
+		}
+	}
+	slices.SortFunc(paths, func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(b, a)) })
+	return paths
+}
+
 // keepBinlog passes the path of the newest binary log file to the callback Config.KeepBinlog,
 // before the server's start removes the file. All transactions without a semi-sync acknowledgement
 // are in that file, because the server rotates its binary log only when no commit is waiting.
-func (s *Server) keepBinlog(data string) {
-	if s.cfg.KeepBinlog == nil {
-		return
-	}
-	entries, err := os.ReadDir(data)
-	if err != nil {
-		return // ignore the error here, because resetBinlog reports it
-	}
-	var newest string
-	var last uint64
-	for _, e := range entries {
-		ext, ok := strings.CutPrefix(e.Name(), binlogName+".")
-		if n, err := strconv.ParseUint(ext, 10, 31); ok && err == nil && n >= last {
-			last, newest = n, e.Name()
+func (s *Server) keepBinlog() {
+	if paths := s.binlogs(); s.cfg.KeepBinlog != nil && len(paths) > 0 {
+		if err := s.cfg.KeepBinlog(paths[0]); err != nil {
+			s.cfg.Logger.Warn("binary log not kept", telemetry.KeyError, err)
 		}
 	}
-	if newest == "" {
-		return
-	}
-	if err := s.cfg.KeepBinlog(filepath.Join(data, newest)); err != nil {
-		s.cfg.Logger.Warn("binary log not kept", telemetry.KeyError, err)
+}
+
+// readBinlogs passes the content of the newest binary log files to the callback Config.ReadBinlog.
+func (s *Server) readBinlogs() {
+	paths := s.binlogs()
+	for _, path := range paths[:min(len(paths), maxReadBinlogs)] {
+		if info, err := os.Stat(path); s.cfg.ReadBinlog == nil || err == nil && info.Size() > maxReadBinlogSize {
+			return
+		}
+		content, err := os.ReadFile(path)
+		if err != nil {
+			s.cfg.Logger.Warn("binary log not read", telemetry.KeyError, err)
+			return
+		}
+		s.cfg.ReadBinlog(content)
 	}
 }

@@ -237,7 +237,7 @@ func (s *Server) Start(ctx context.Context) error {
 		return fmt.Errorf("start mysqld: %w", err)
 	}
 	data, version := s.cfg.path(dataName), s.cfg.Install.Version.Release()
-	s.keepBinlog(data)
+	s.keepBinlog()
 	if err := errors.Join(s.cfg.renewUUID(), resetBinlog(data, version, s.cfg.ServerID, time.Now())); err != nil {
 		return fmt.Errorf("start mysqld: %w", err)
 	}
@@ -279,7 +279,7 @@ func (s *Server) run(ctx context.Context, args ...string) error {
 	return nil
 }
 
-// beforeStart prepares everything for a start except the binary log.
+// beforeStart prepares everything for a start except the new binary log.
 func (s *Server) beforeStart(ctx context.Context) error {
 	if err := s.cfg.checkData(); err != nil {
 		return err
@@ -290,6 +290,7 @@ func (s *Server) beforeStart(ctx context.Context) error {
 	if err := s.syncData(ctx); err != nil {
 		return err
 	}
+	s.readBinlogs()
 	return s.prepareFiles()
 }
 

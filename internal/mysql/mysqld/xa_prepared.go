@@ -29,13 +29,10 @@ var errNotQuiesced = errors.New("the server is writable or replicating")
 // these transactions. The server must be read-only, with replication stopped. After an error, the
 // server might be stopped.
 //
-// The restart discards the current binary log. If inspect is not nil, it is called before that,
-// with the GTID set that the restarted server will have.
-//
 // The restart also puts the desired system time zone and full-text token sizes (the StartupOptions)
 // into effect. If the server already has those values and no transaction is prepared, AdoptPrepared
 // does nothing.
-func (s *Server) AdoptPrepared(ctx context.Context, inspect func(executed *gtid.Set) error) (restarted bool, err error) {
+func (s *Server) AdoptPrepared(ctx context.Context) (restarted bool, err error) {
 	s.Options.Pin(nil)
 	list, err := s.Prepared(ctx)
 	outdated := s.Options.outdated()
@@ -47,9 +44,6 @@ func (s *Server) AdoptPrepared(ctx context.Context, inspect func(executed *gtid.
 		return false, fmt.Errorf("adopt prepared transactions: %w", err)
 	}
 	file, err := binlog.PreparedFile(s.cfg.Install.Version.Release(), s.cfg.ServerID, time.Now(), executed, list)
-	if err == nil && inspect != nil {
-		err = inspect(executed)
-	}
 	if err != nil {
 		return false, fmt.Errorf("adopt prepared transactions: %w", err)
 	}

@@ -62,13 +62,13 @@ func TestPreparedXATransactionsSurviveReplicaPromotion(t *testing.T) {
 	if len(want) != 4 {
 		t.Fatalf("prepared: %v", want)
 	}
-	if _, err := replica.AdoptPrepared(sqltest.Context(t), nil); err == nil {
+	if _, err := replica.AdoptPrepared(sqltest.Context(t)); err == nil {
 		t.Fatal("a replica that replicates was restarted")
 	}
 	if err := replica.Replica.Stop(sqltest.Context(t), true); err != nil {
 		t.Fatal(err)
 	}
-	restarted, err := replica.AdoptPrepared(sqltest.Context(t), nil)
+	restarted, err := replica.AdoptPrepared(sqltest.Context(t))
 	if err != nil || !restarted {
 		t.Fatalf("restarted %v, %v", restarted, err)
 	}
@@ -101,7 +101,7 @@ func TestPreparedXATransactionsSurviveReplicaPromotion(t *testing.T) {
 	if set.Count() != 2 {
 		t.Errorf("the decisions are %d transactions, want 2", set.Count())
 	}
-	if restarted, err := source.AdoptPrepared(sqltest.Context(t), nil); err == nil || restarted {
+	if restarted, err := source.AdoptPrepared(sqltest.Context(t)); err == nil || restarted {
 		t.Errorf("a writable server: restarted %v, %v", restarted, err)
 	}
 }
@@ -131,7 +131,7 @@ func TestPreparedXATransactionsWithManyFormatIDsAreRecovered(t *testing.T) {
 	if err := replica.Replica.Stop(sqltest.Context(t), true); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := replica.AdoptPrepared(sqltest.Context(t), nil); err != nil || !slices.Equal(prepared(t, replica), want) {
+	if _, err := replica.AdoptPrepared(sqltest.Context(t)); err != nil || !slices.Equal(prepared(t, replica), want) {
 		t.Fatalf("promoted with %v, %v; want %v", prepared(t, replica), err, want)
 	}
 
@@ -186,7 +186,7 @@ func TestRestartBeforePromotionLosesNoCommit(t *testing.T) {
 	sqltest.Exec(t, s, "SET GLOBAL innodb_flush_log_at_trx_commit = 0, GLOBAL innodb_flush_log_at_timeout = 2700")
 	sqltest.Exec(t, s, "INSERT INTO d.t VALUES (1)")
 	sqltest.Exec(t, s, "SET GLOBAL super_read_only = ON")
-	if restarted, err := s.AdoptPrepared(sqltest.Context(t), nil); err != nil || !restarted {
+	if restarted, err := s.AdoptPrepared(sqltest.Context(t)); err != nil || !restarted {
 		t.Fatalf("restarted %v, %v", restarted, err)
 	}
 	if rows := sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM d.t"); rows != 1 {

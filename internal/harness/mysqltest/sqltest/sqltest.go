@@ -15,7 +15,6 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -34,7 +33,7 @@ type Process interface {
 	Shutdown(context.Context) error
 	Kill() error
 	PID() int
-	AdoptPrepared(context.Context, func(*gtid.Set) error) (restarted bool, err error)
+	AdoptPrepared(context.Context) (restarted bool, err error)
 }
 
 // Config holds fields of mysqld.Config. A zero field selects the default for tests.
