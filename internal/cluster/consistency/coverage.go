@@ -53,14 +53,23 @@ func merge(results, later []Result, at []int) {
 	}
 }
 
-// requireIdle prevents a member's new data from counting as verified when a locked table was
-// skipped. It returns an error if a metadata lock or DDL kept any member from computing a checksum.
-// The member with the new data then repeats its request. In other kinds of check, requireIdle
-// returns nil.
-func (p *pass) requireIdle(chunks []Chunk, results []Result) error {
+// requireCompared prevents a member's new data from counting as verified when a table was skipped.
+// It returns an error if a metadata lock or DDL kept any member from computing a checksum, or if the
+// member with the new data cannot read rows or indexes that another member can read. That member
+// then repeats its request. In other kinds of check, requireCompared returns nil.
+func (p *pass) requireCompared(chunks []Chunk, results []Result) error {
+	if p.verifying == 0 {
+		return nil
+	}
 	for _, r := range results {
-		if i := slices.IndexFunc(r.Sums, Sum.busy); i >= 0 && p.verifying != 0 {
-			return fmt.Errorf("compare %v on node %d: %s", chunks[i].Table, r.Node, r.Sums[i].Unknown)
+		for i, s := range r.Sums {
+			if s.busy() {
+				return fmt.Errorf("compare %v on node %d: %s", chunks[i].Table, r.Node, s.Unknown)
+			}
+			failed := r.Node == p.verifying && chunks[i].ofTable() && s.Unknown != "" && !s.unsupported()
+			if failed && slices.ContainsFunc(results, func(o Result) bool { return o.Sums[i].Unknown == "" }) {
+				return fmt.Errorf("node %d cannot read %v, although the master can: %s", r.Node, chunks[i].Table, s.Unknown)
+			}
 		}
 	}
 	return nil

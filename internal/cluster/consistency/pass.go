@@ -347,7 +347,7 @@ func (p *pass) compareOnce(ctx context.Context, chunks []Chunk, check bool) ([]D
 		}
 		merge(results, repeated, at)
 	}
-	if err := p.requireIdle(chunks, results); err != nil {
+	if err := p.requireCompared(chunks, results); err != nil {
 		return nil, err
 	}
 	p.noteGaps(chunks, results)

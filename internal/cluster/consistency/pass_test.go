@@ -81,7 +81,7 @@ func TestOnlyChunksWithUnknownChecksumAreRetried(t *testing.T) {
 	if len(at) != 1 || at[0] != 1 {
 		t.Fatalf("got %v", at)
 	}
-	if (&pass{verifying: 2}).requireIdle(chunks, results) == nil {
+	if (&pass{verifying: 2}).requireCompared(chunks, results) == nil {
 		t.Error("new data count as verified although a table was locked")
 	}
 	// The table has grown by the next round, which node 3 misses.
@@ -132,6 +132,34 @@ func TestRowsThatWereNotComparedAreReported(t *testing.T) {
 		p.noteMembers([]paxos.NodeID{1, 2, 3})
 		if p.res.Incomplete != (want != "") || p.res.Rows != c.rows || !strings.Contains(strings.Join(p.res.Skipped, ";"), want) {
 			t.Errorf("want %q and %d rows, got %+v", want, c.rows, p.res)
+		}
+	}
+}
+
+// New data is not verified while its node cannot read a table that the master can read. Comparisons
+// that a healthy node may never be able to make do not block the verification.
+func TestUnreadableTableBlocksVerificationOfNewData(t *testing.T) {
+	const missing = "Error 1812 (HY000): Tablespace is missing for table `shop`.`t`."
+	for _, c := range []struct {
+		rule, master, node string
+		verifying          paxos.NodeID
+		blocked            bool
+	}{
+		{verifying: 2},
+		{node: missing, verifying: 2, blocked: true},
+		{rule: indexRule, node: "Error 1712 (HY000): Index k is corrupted", verifying: 2, blocked: true},
+		{master: tableLocked, verifying: 2, blocked: true},
+		{node: missing},
+		{master: missing, verifying: 2},
+		{master: missing, node: missing, verifying: 2},
+		{rule: indexRule, node: otherVersion + "9", verifying: 2},
+		{rule: accountRule, node: keyChanged, verifying: 2}, // the answer of a release without rules
+	} {
+		p := pass{verifying: c.verifying}
+		err := p.requireCompared([]Chunk{{Table: Table{"shop", "t"}, Rule: c.rule}},
+			[]Result{{Node: 2, Sums: []Sum{{Unknown: c.node}}}, {Node: 1, Sums: []Sum{{Unknown: c.master}}}})
+		if (err != nil) != c.blocked {
+			t.Errorf("%+v: got %v", c, err)
 		}
 	}
 }
