@@ -71,17 +71,19 @@ func (w *logWriter) recordRepair(ctx context.Context, e paxos.Entry, now time.Ti
 }
 
 // lastExact estimates the last time at which a repaired table's rows were identical on all servers.
-// Rows typically begin to differ at an ALTER TABLE, so it returns the time just before the ALTER
-// that is the likely cause. If it finds no such ALTER, it returns the given time.
+// Rows typically begin to differ at an ALTER TABLE, so it returns the time just before the earliest
+// ALTER that can be the cause. An earlier repair of the table limits the result too, because a
+// member may have missed that repair and then made a full backup. If lastExact finds neither, it
+// returns the given time.
 //
 // The search runs backward from the given instance, where the repair begins, to the previous
-// consistency check of the table.
+// consistency check in which the whole table matched on all members. A comparison round alone does
+// not end the search, because the log does not show which members took part in it.
 func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, now time.Time) time.Time {
-	exact, altered, repairing := now, false, map[auditPass]bool{}
-	// reachedEnd records, for each run (pass) of a consistency check, whether the run compared the
-	// last chunk of the table. A run ends the backward search only if it compared the whole table.
-	// Runs are tracked separately, because their log entries can be interleaved.
-	reachedEnd := map[auditPass]bool{}
+	exact, firstRepair := now, notice
+	// Each run (pass) of a consistency check is tracked separately, because the log entries of
+	// several runs can be interleaved.
+	complete, differed := map[auditPass]bool{}, map[auditPass]bool{}
 	for i, size := notice, 0; i >= max(log.First(), 1) && size < maxRepairScan; i-- {
 		e, err := log.Read(i)
 		if err != nil {
@@ -90,23 +92,41 @@ func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, 
 		size += len(e.Data)
 		v := valueOf(e)
 		if at, ok := firstAlter(v, table); ok {
-			exact, altered = at.Add(-time.Microsecond), true
+			exact = at.Add(-time.Microsecond)
+		}
+		if pass, ok := completedPass(v); ok {
+			complete[pass] = true
 		}
 		round, ok := auditRound(v)
 		if !ok || !slices.ContainsFunc(round.Chunks, func(p consistency.Chunk) bool { return p.Table == table }) {
 			continue
 		}
-		pass := auditPass{round.Master, round.Pass}
-		whole := false
-		for _, p := range slices.Backward(round.Chunks) {
-			reachedEnd[pass] = reachedEnd[pass] || p.Table == table && p.Through == nil
-			whole = whole || reachedEnd[pass] && p.Table == table && p.After == nil
+		if round.Repair {
+			firstRepair = i
 		}
-		if repairing[pass] = repairing[pass] || round.Repair || round.Confirm; altered || whole && !repairing[pass] {
+		pass := auditPass{round.Master, round.Pass}
+		begins := slices.ContainsFunc(round.Chunks, func(p consistency.Chunk) bool { return p.Table == table && p.After == nil })
+		if differed[pass] = differed[pass] || round.Repair || round.Confirm; begins && complete[pass] && !differed[pass] {
 			break
 		}
 	}
+	if at := lastApplied(log, firstRepair, notice, now); at.Before(exact) {
+		return at
+	}
 	return exact
+}
+
+// completedPass reports whether v is the cluster event that ends a consistency check, and that check
+// has compared everything on all members. The event's reason lists whatever was not compared.
+func completedPass(v entry.Value) (auditPass, bool) {
+	if v.Kind != entry.Event {
+		return auditPass{}, false
+	}
+	e, err := events.Decode(v.Events, 0)
+	if err != nil || e.Kind != events.Audited || e.Audit == nil || e.Reason != "" {
+		return auditPass{}, false
+	}
+	return auditPass{e.Node, e.Audit.Round}, true
 }
 
 // lastApplied returns the last point in time that a follower is known to have reached before it

@@ -19,8 +19,9 @@ var orders = consistency.Table{Schema: "shop", Name: "orders"}
 
 // scriptedLog is a test log that is written as one word per instance. "compare1" means that run 1
 // of a consistency check compares the table "orders", and "repair1" means that the run repairs that
-// table. Any other word, such as "users", is an ALTER TABLE of the table with that name. Instance i
-// commits at second i.
+// table. "done1" means that the run has compared all members, and "partial1" that it has ended
+// without one of them. Any other word, such as "users", is an ALTER TABLE of the table with that
+// name. Instance i commits at second i.
 type scriptedLog struct {
 	*fakeLog
 	words []string
@@ -28,8 +29,15 @@ type scriptedLog struct {
 
 func (s scriptedLog) Read(i paxos.Instance) (e paxos.Entry, err error) {
 	word, v := s.words[i-1], entry.Value{Kind: entry.Audit, Epoch: 1, Node: 1}
-	if repair := strings.HasPrefix(word, "repair"); repair || strings.HasPrefix(word, "compare") {
-		round := consistency.Round{ID: word, Pass: uint64(word[len(word)-1]), Repair: repair, Chunks: []consistency.Chunk{{Table: orders}}}
+	pass := uint64(word[len(word)-1])
+	if partial := strings.HasPrefix(word, "partial"); partial || strings.HasPrefix(word, "done") {
+		end := events.Event{ID: events.ID(1, "boot", 1), At: time.Unix(1, 0), Node: 1, Kind: events.Audited, Audit: &events.Audit{Round: pass}}
+		if partial {
+			end.Reason = consistency.Uncompared([]string{"node 3: it did not take part in the check"})
+		}
+		v.Kind, v.Events = entry.Event, end.Encode()
+	} else if repair := strings.HasPrefix(word, "repair"); repair || strings.HasPrefix(word, "compare") {
+		round := consistency.Round{ID: word, Master: 1, Pass: pass, Repair: repair, Chunks: []consistency.Chunk{{Table: orders}}}
 		if strings.HasPrefix(word, "compareEnd") {
 			round.Chunks[0].Key, round.Chunks[0].After = []string{"id"}, []table.KeyValue{{Raw: []byte{1}}}
 		}
@@ -45,15 +53,21 @@ func (s scriptedLog) Read(i paxos.Instance) (e paxos.Entry, err error) {
 func TestRowRepairIsAttributedToPrecedingAlterTable(t *testing.T) {
 	const now = 99
 	for text, want := range map[string]int64{
-		"users orders compare1 repair1":                   2,
-		"old_orders orders compare1 repair1":              2,
-		"ORDERS orders compare1 repair1":                  1,
-		"orders compare1 orders compare2 repair2":         3,
-		"orders compare1 repair1 compare2 repair2":        1, // a lagging follower is repaired later
-		"orders compare1 repair1 orders compare2 repair2": 4,
-		"orders compare1 compare2 repair2":                now,
-		"orders compareEnd1 compare2 repair2":             1, // compareEnd1 covers only the end of the table, so it does not rule out the earlier ALTER
-		"users compare1 repair1":                          now,
+		"users orders compare1 repair1":                           2,
+		"old_orders orders compare1 repair1":                      2,
+		"ORDERS orders compare1 repair1":                          1,
+		"orders compare1 done1 orders compare2 repair2":           4,
+		"orders compare1 done1 compare2 repair2":                  now,
+		"orders compare1 repair1 compare2 done2 compare3 repair3": now,
+		"orders compareEnd1 done1 compare2 repair2":               1, // compareEnd1 covers only the end of the table, so it does not rule out the earlier ALTER
+		"users compare1 repair1":                                  now,
+		// A lagging follower misses the first comparisons, and is repaired later.
+		"orders compare1 repair1 compare2 repair2":          1,
+		"orders compare1 repair1 done1 compare2 repair2":    1,
+		"orders compare1 repair1 compare0 compare2 repair2": 1, // compare0 is the recheck of the repaired follower
+		"orders compare1 repair1 orders compare2 repair2":   1,
+		"orders compare1 partial1 compare2 repair2":         1,
+		"compare1 repair1 compare0 users compare2 repair2":  4,
 	} {
 		log := scriptedLog{&fakeLog{first: 1}, strings.Fields(text)}
 		got := lastExact(log, paxos.Instance(len(log.words)), orders, time.Unix(now, -1000))
