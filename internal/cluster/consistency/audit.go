@@ -36,6 +36,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -129,8 +130,11 @@ type Round struct {
 	Master paxos.NodeID `json:"master,omitempty"`
 	Chunks []Chunk      `json:"pieces"`
 	// Executed is the GTID set of all transactions that precede the log entry that announces this
-	// comparison.
-	Executed string `json:"executed"`
+	// comparison. If that set does not fit into the entry, Executed is empty and Digest identifies
+	// the set. A member of an earlier release then finds itself at the wrong position, and returns
+	// no checksums.
+	Executed string    `json:"executed"`
+	Digest   SetDigest `json:"digest,omitzero"`
 	// Rate is the maximum number of rows per second that a member reads.
 	Rate int `json:"rate"`
 }
@@ -145,6 +149,16 @@ func (r *Round) Encode() ([]byte, error) {
 		return nil, fmt.Errorf("encode round: %d bytes, the limit is %d", len(b), MaxRound)
 	}
 	return b, nil
+}
+
+// encodeAt sets the round's log position to the given GTID set, and encodes the round.
+func (r *Round) encodeAt(executed *gtid.Set) ([]byte, error) {
+	r.Executed = executed.String()
+	if text, err := r.Encode(); err == nil {
+		return text, nil
+	}
+	r.Executed, r.Digest = "", digestOf(executed)
+	return r.Encode()
 }
 
 // DecodeRound decodes the output of Encode.

@@ -8,10 +8,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
-	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -160,18 +158,18 @@ func (a *Auditor) Hold(ctx context.Context, text []byte) {
 // runLocalRound performs this member's part of a round at the round's log position. Checksums are
 // computed in the background, from a snapshot.
 func (a *Auditor) runLocalRound(ctx context.Context, t *localRound, r *Round) {
-	set, err := gtid.ParseSet(r.Executed)
+	at, err := r.position()
 	if err != nil {
-		t.fail(fmt.Errorf("read round: %w", err))
+		t.fail(err)
 		return
 	}
 	if r.Repair && r.Master != a.o.Self {
-		t.res, t.err = a.repair(ctx, r, set)
+		t.res, t.err = a.repair(ctx, r, at)
 		close(t.done)
 		t.end()
 		return
 	}
-	sessions, end, err := a.snapshot(ctx, set, readersFor(r))
+	sessions, end, err := a.snapshot(ctx, at, readersFor(r))
 	if err != nil {
 		t.fail(err)
 		return
@@ -201,51 +199,21 @@ func (a *Auditor) runLocalRound(ctx context.Context, t *localRound, r *Round) {
 	}()
 }
 
-// errWrongPosition means that a server is not at the round's log position.
-var errWrongPosition = errors.New("the server's GTID set differs from that of the round")
-
-// snapshot returns n sessions that see exactly the transactions in the given GTID set. The server
+// snapshot returns n sessions that see exactly the transactions before the given position. The server
 // must not execute any other transaction during the call.
-func (a *Auditor) snapshot(ctx context.Context, set *gtid.Set, n int) (readers, func(), error) {
-	if err := awaitExecuted(ctx, a.o.Server, set); err != nil {
+func (a *Auditor) snapshot(ctx context.Context, at logPosition, n int) (readers, func(), error) {
+	if err := at.await(ctx, a.o.Server); err != nil {
 		return nil, nil, fmt.Errorf("take snapshot: %w", err)
 	}
 	sessions, end, err := openSnapshots(ctx, a.o.Server, n)
 	if err != nil {
 		return nil, nil, fmt.Errorf("take snapshot: %w", err)
 	}
-	if err := a.checkExecuted(ctx, set); err != nil {
+	if err := at.check(ctx, a.o.Server); err != nil {
 		end()
 		return nil, nil, fmt.Errorf("take snapshot: %w", err)
 	}
 	return sessions, end, nil
-}
-
-// checkExecuted returns nil if the server has executed exactly the given set.
-func (a *Auditor) checkExecuted(ctx context.Context, set *gtid.Set) error {
-	have, err := a.o.Server.Executed(ctx)
-	if err == nil && !have.Equal(set) {
-		err = errWrongPosition
-	}
-	return err
-}
-
-// awaitExecuted waits until the server has executed the given GTID set. It only waits: it does not
-// kill client sessions that block replication.
-func awaitExecuted(ctx context.Context, s Database, set *gtid.Set) error {
-	for {
-		have, err := s.Executed(ctx)
-		if err != nil {
-			return err
-		}
-		if have.ContainsSet(set) {
-			return nil
-		}
-		if retry.Sleep(ctx, 2*time.Millisecond) != nil {
-			left := set.Minus(have)
-			return fmt.Errorf("wait for %d transactions: %w", left.Count(), ctx.Err())
-		}
-	}
 }
 
 // onResult returns this member's checksums for a round, once they are computed.

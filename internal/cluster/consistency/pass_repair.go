@@ -12,7 +12,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
-	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -200,12 +199,12 @@ func (v *Verdict) add(o Verdict) {
 }
 
 // repair performs this member's part of a repair round, while its replication is paused.
-func (a *Auditor) repair(ctx context.Context, r *Round, set *gtid.Set) (res Result, err error) {
+func (a *Auditor) repair(ctx context.Context, r *Round, at logPosition) (res Result, err error) {
 	began := time.Now()
-	if err := awaitExecuted(ctx, a.o.Server, set); err != nil {
+	if err := at.await(ctx, a.o.Server); err != nil {
 		return res, fmt.Errorf("repair rows: %w", err)
 	}
-	if err := a.checkExecuted(ctx, set); err != nil {
+	if err := at.check(ctx, a.o.Server); err != nil {
 		return res, fmt.Errorf("repair rows: %w", err)
 	}
 	if time.Since(began) > repairBudget { // postpone the repair, because too little time is left; a timeout would wrongly suggest that the chunk is too large

@@ -54,7 +54,7 @@ func (notNow) Repair(context.Context, func(*sql.Conn, func([]string) error) erro
 func TestRefusedOrMissedRepairIsPostponed(t *testing.T) {
 	a := &Auditor{o: Options{Self: 1, Server: notNow{}, Logger: slog.New(slog.DiscardHandler)}}
 	batch := []Chunk{{Table: Table{"s", "t"}}}
-	refused, err := a.repair(t.Context(), &Round{Chunks: batch}, new(gtid.Set))
+	refused, err := a.repair(t.Context(), &Round{Chunks: batch}, logPosition{set: new(gtid.Set)})
 	if err != nil {
 		t.Fatal(err)
 	}

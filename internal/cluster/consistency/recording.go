@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -116,11 +115,11 @@ func (r *Recording) Compare(ctx context.Context, s Database, text []byte, rate i
 	if !known {
 		return 0, "", nil
 	}
-	set, err := gtid.ParseSet(round.Executed)
+	at, err := round.position()
 	if err != nil {
-		return 0, "", fmt.Errorf("read round: %w", err)
+		return 0, "", err
 	}
-	if err := awaitExecuted(ctx, s, set); err != nil {
+	if err := at.await(ctx, s); err != nil {
 		return 0, "", err
 	}
 	session, end, err := s.Session(ctx)

@@ -158,8 +158,7 @@ func (a *Auditor) appendRound(ctx context.Context, own *localRound, r *Round) er
 		return fmt.Errorf("pause commits: %w", err)
 	}
 	defer open()
-	r.Executed = executed.String()
-	text, err := r.Encode()
+	text, err := r.encodeAt(executed)
 	if err != nil {
 		return err
 	}
