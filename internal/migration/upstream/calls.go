@@ -109,8 +109,11 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 	if err != nil {
 		return 0, err
 	}
+	if st.GTIDs, err = storeSet(ctx, f.o.Change, st.GTIDs); err != nil {
+		return 0, err
+	}
 	return f.change(ctx, func(now *journal.Settings) (entry.Change, error) {
-		if err := checkNotReplicating(now); err != nil {
+		if err := cmp.Or(checkNotReplicating(now), checkStored(now, st.GTIDs)); err != nil {
 			return entry.Change{}, err
 		}
 		if err := f.o.CheckSupport(!st.Filter.Empty()); err != nil {
@@ -208,7 +211,7 @@ func (f *Replicator) checkNoErrantTransactions(ctx context.Context, st State, sr
 	if err != nil {
 		return err
 	}
-	had, err := gtid.ParseSet(st.GTIDs)
+	had, err := st.initial()
 	if err != nil {
 		return err
 	}

@@ -71,7 +71,7 @@ func NewFailback(j *journal.Journal, p *peers.Peers,
 
 func (b *Failback) cutover() (e Ended, former formerSource, ok bool) {
 	s, _ := b.journal.Settings()
-	e, ok = endedKey.Lookup(s)
+	e, ok = lastCutover(s)
 	return e, formerKey.Get(s), ok
 }
 

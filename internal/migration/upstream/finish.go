@@ -40,7 +40,7 @@ type Ended struct {
 	Position uint64    `json:"position"`
 	At       time.Time `json:"at"` // when writes stopped
 	// GTIDs is the set of all transactions that the cluster had at the cut-over, including the
-	// initial copy.
+	// initial copy. The stored setting may hold a reference instead; see lastCutover.
 	GTIDs   string        `json:"gtids"`
 	Lost    string        `json:"lost,omitempty"`
 	Notices []api.Problem `json:"notices,omitempty"`
@@ -88,10 +88,12 @@ func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source
 	if err == nil {
 		h, err = c.mirror.synchronize(ctx, st, stopped)
 	}
+	if err == nil && stopped && r.readsCluster() {
+		var notices []api.Problem
+		notices, err = supersedeOutcome(src.supersede(ctx), st.Force)
+		h.notices = append(h.notices, notices...)
+	}
 	if err == nil {
-		if stopped && r.readsCluster() {
-			h.notices = append(h.notices, src.supersede(ctx)...)
-		}
 		err = c.conclude(ctx, st, stopped, h, src.sourceAtCutover(ctx, st.Filter))
 	}
 	switch {
@@ -201,7 +203,7 @@ func (n *node) logContains(st State, last binlogEnd, r *stream) bool {
 		file, pos := r.reached()
 		return !binlogPos{file: last.file, position: last.position}.after(binlogPos{file: file, position: pos}) && r.feed.empty()
 	}
-	have, err := gtid.ParseSet(st.GTIDs)
+	have, err := st.initial()
 	if err != nil {
 		return false
 	}
@@ -219,10 +221,7 @@ func await(ctx context.Context, limit time.Duration, met func() bool) error {
 	return nil
 }
 
-// maxSetText limits the length in bytes of each GTID set in the record of a completed cut-over
-// (Ended). Without the limit, a very large set could prevent the cut-over.
-const maxSetText = 24 << 10
-
+// truncateSet shortens a GTID set that is only displayed, so that it fits into a setting.
 func truncateSet(set string) string {
 	if len(set) > maxSetText {
 		return set[:strings.LastIndexByte(set[:maxSetText], ',')+1] + "..."
@@ -237,11 +236,15 @@ func (c *cutover) conclude(ctx context.Context, st State, complete bool, h hando
 		return err
 	}
 	all, have := c.o.Journal.Executed(), historyOf(c.o.Journal).inEffect()
-	if before, err := gtid.ParseSet(st.GTIDs); err == nil {
+	if before, err := st.initial(); err == nil {
 		all.Union(before)
 		have.Union(before)
 	}
-	e := Ended{Source: st.Addr(), At: st.Since, GTIDs: truncateSet(all.String()), Notices: append(h.notices, st.Notices...)}
+	stored, err := storeSet(ctx, c.o.Change, all.String())
+	if err != nil {
+		return err
+	}
+	e := Ended{Source: st.Addr(), At: st.Since, GTIDs: stored, Notices: append(h.notices, st.Notices...)}
 	if !complete {
 		e.Lost, e.Notices = truncateSet(c.lost(st, have)), append(c.forcedNotices(st), e.Notices...)
 	}
@@ -249,12 +252,12 @@ func (c *cutover) conclude(ctx context.Context, st State, complete bool, h hando
 		last := b.Files[len(b.Files)-1]
 		e.File, e.Position = journal.FileName(last.Number), last.Size
 	}
-	_, err := c.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
+	_, err = c.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if is, ok := Followed(now); !ok || !is.Finishing {
 			return entry.Change{}, errStateChanged
 		}
 		change := endImport(systemAuthor, now)
-		err := errors.Join(endedKey.Set(&change, e), h.apply(now, &change), recordCutover(c, st, left, now, &change))
+		err := errors.Join(checkStored(now, stored), endedKey.Set(&change, e), h.apply(now, &change), recordCutover(c, st, left, now, &change))
 		return change, err
 	})
 	if err == nil {

@@ -3,12 +3,15 @@ package upstream
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/filter"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
 )
 
@@ -56,18 +59,29 @@ func (s *source) sourceAtCutover(ctx context.Context, f filter.Filter) sourceAtC
 }
 
 // supersede tells a source that is a PhxSQL cluster that this cluster has replaced it as the
-// primary, so that it must stay in read-only mode. It returns a notice if the request fails, for
-// example because the source cluster runs an earlier release.
-func (s *source) supersede(ctx context.Context) []api.Problem {
+// primary, so that it must stay in read-only mode. The request is idempotent.
+func (s *source) supersede(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	if _, err := s.db.ExecContext(ctx, binlogserver.SupersedeStatement); err != nil {
+	_, err := s.db.ExecContext(ctx, binlogserver.SupersedeStatement)
+	return err
+}
+
+// supersedeOutcome takes the result of source.supersede, and returns an error if the cut-over must
+// fail. Only that request proves that the primary cluster stays read-only: its master also sets
+// super_read_only temporarily, for example while its log volume is full. A failure is a mere notice
+// if the cut-over is forced, or if the primary runs a release that does not support the request.
+func supersedeOutcome(err error, force bool) ([]api.Problem, error) {
+	switch {
+	case err == nil:
+		return nil, nil
+	case force, wire.HasCode(err, wire.CodeUnknownVariable):
 		return []api.Problem{{
 			Name: "source_not_told", Reason: "the former primary cluster has not recorded the cut-over: " + err.Error(),
-			Hint: "never run 'phxsql read-only off' there, because both clusters would accept writes",
-		}}
+			Hint: "run 'phxsql read-only on' there, and never 'phxsql read-only off', because both clusters would accept writes",
+		}}, nil
 	}
-	return nil
+	return nil, hint.Add(fmt.Errorf("record the cut-over in the primary cluster: %w", err), "run 'phxsql read-only on' there, then repeat the command")
 }
 
 // forcedNotices returns the warnings about a cut-over that has not stopped the source's writes.

@@ -46,7 +46,7 @@ func (n *node) change(ctx context.Context, change func(now *journal.Settings) (e
 // ended returns the result of the latest cut-over, or nil.
 func (n *node) ended() *api.FollowResult {
 	s, _ := n.o.Journal.Settings()
-	e, ok := endedKey.Lookup(s)
+	e, ok := lastCutover(s)
 	if !ok {
 		return nil
 	}

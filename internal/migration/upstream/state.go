@@ -29,7 +29,7 @@ type State struct {
 	Others []string `json:"others,omitempty"`
 
 	// GTIDs is the GTID set that the data contained when replication began; empty if the source has
-	// no GTIDs.
+	// no GTIDs. For a large set, it is a reference; see State.initial.
 	GTIDs string `json:"gtids,omitempty"`
 	// File, Position, UUID and Numbers are used only if the source has no GTIDs. File and Position
 	// are the binary log position at which replication began. UUID is the source's server_uuid. The
@@ -91,7 +91,8 @@ type State struct {
 	Refused string `json:"refused,omitempty"`
 	Hint    string `json:"hint,omitempty"`
 
-	at paxos.Instance // log position of this setting
+	at       paxos.Instance    // log position of this setting
+	settings *journal.Settings // the settings that this one was read from; nil if it is not stored yet
 }
 
 // Mark is a checkpoint for a source without GTIDs. It records the file and position at which a
@@ -108,7 +109,7 @@ type Mark struct {
 // source.
 func Followed(s *journal.Settings) (State, bool) {
 	st := stateKey.Get(s)
-	st.at = stateKey.ChangedAt(s)
+	st.at, st.settings = stateKey.ChangedAt(s), s
 	// Report an active import even if the setting cannot be decoded. Otherwise, a member would
 	// become the master and accept writes.
 	return st, stateKey.IsSet(s)
@@ -128,6 +129,9 @@ func (st State) Addr() string { return net.JoinHostPort(st.Host, strconv.Itoa(st
 
 // Addrs returns the addresses of the source and, if it is a cluster, of its other members.
 func (st State) Addrs() []string { return append([]string{st.Addr()}, st.Others...) }
+
+// initial returns the GTID set that the data contained when replication began.
+func (st State) initial() (*gtid.Set, error) { return gtid.ParseSet(loadSet(st.settings, st.GTIDs)) }
 
 // byPosition reports whether the source is read by file and position, so that the cluster assigns
 // the GTIDs.

@@ -306,7 +306,7 @@ func (f *Replicator) dump(ctx context.Context, st State, creds login, a sourceIn
 		}
 		r.number, r.file, r.pos, at = m.Number, m.File, m.Position, dumpStart{file: m.File, position: m.Position}
 	} else {
-		if at.executed, err = gtid.ParseSet(st.GTIDs); err != nil {
+		if at.executed, err = st.initial(); err != nil {
 			return nil, fmt.Errorf("resume replication: %w", err)
 		}
 		at.executed.Union(r.history.inEffect())
