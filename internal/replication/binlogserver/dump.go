@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 	"time"
@@ -230,12 +231,10 @@ func (s *Server) reaches(p journal.Position) bool {
 // log reader has sent. It ignores server UUIDs that do not occur in the log, because a replica may
 // also have its own transactions.
 func (s *Server) containsReaderSet(set *gtid.Set) bool {
-	executed := s.o.Journal.Binlog().Executed
+	executed := maps.Collect(s.o.Journal.Binlog().Executed.Sources())
 	for src, theirs := range set.Sources() {
-		for known, ours := range executed.Sources() {
-			if known == src && theirs[len(theirs)-1].Last > ours[len(ours)-1].Last {
-				return false
-			}
+		if ours, known := executed[src]; known && theirs[len(theirs)-1].Last > ours[len(ours)-1].Last {
+			return false
 		}
 	}
 	return true
