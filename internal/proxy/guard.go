@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -48,19 +49,20 @@ type GuardedSession struct {
 	Definitions []string
 }
 
-// maxGuardedStatements limits the prepared statements that are remembered for a session. At the
-// limit, the oldest statement is forgotten, and the Guard no longer sees its executions.
-const maxGuardedStatements = 1024
-
 // guardState is the session state that is kept for the Guard, which checks statements before the
 // local server executes them. Only the goroutine that has acquired the dispatcher may use it,
 // except while a response is pending: the session's mu then guards it.
 type guardState struct {
 	GuardedSession
-	prepared map[uint32]string // texts of the prepared statements that the Guard must see, by ID; only for a forwarded session
-	ctx      context.Context   // canceled when the session ends; created on first use
-	done     func()            // the Guard's callback for the current command, or nil; always guarded by the session's mu
-	reset    time.Time         // see Variables.Reset; always guarded by the session's mu
+	// prepared holds the texts of a forwarded session's prepared statements, by ID. The server's
+	// max_prepared_stmt_count limits its size. The map concerning holds those that the Guard must
+	// see even if the session is not watched.
+	prepared, concerning map[uint32]string
+
+	watch atomic.Bool     // set by Proxy.WatchSessions, from any goroutine
+	ctx   context.Context // canceled when the session ends; created on first use
+	done  func()          // the Guard's callback for the current command, or nil; always guarded by the session's mu
+	reset time.Time       // see Variables.Reset; always guarded by the session's mu
 }
 
 // commandEnded calls the function that Guard.Admit returned for the current command, if there is
@@ -74,20 +76,22 @@ func (g *guardState) commandEnded() {
 
 // observePrepare returns an observer that records the text of a statement that a forwarded session
 // prepares.
-func (g *guardState) observePrepare(text string) protocol.Observer {
+func (g *guardState) observePrepare(text string, concerns bool) protocol.Observer {
 	return &prepareObserver{record: func(id uint32) {
 		if g.prepared == nil {
-			g.prepared = map[uint32]string{}
+			g.prepared, g.concerning = map[uint32]string{}, map[uint32]string{}
 		}
-		if len(g.prepared) == maxGuardedStatements {
-			oldest := id
-			for other := range g.prepared {
-				oldest = min(oldest, other)
-			}
-			delete(g.prepared, oldest)
+		if g.prepared[id] = text; concerns {
+			g.concerning[id] = text
 		}
-		g.prepared[id] = text
 	}}
+}
+
+// WatchSessions sets GuardedSession.Watched for all current sessions, from their next command on.
+func (p *Proxy) WatchSessions() {
+	for _, s := range append(p.rw.all(), p.ro.all()...) {
+		s.dispatcher.guard.watch.Store(true)
+	}
 }
 
 // admitGuarded passes a command to the Guard, and returns the observer for the command's response.
@@ -100,6 +104,13 @@ func (d *dispatcher) admitGuarded(payload []byte, c *state.Command) (protocol.Ob
 	s, guard := d.s, d.s.port.proxy.opt.Guard
 	if guard == nil || len(payload) == 0 || len(payload) == wire.MaxPayload {
 		return observer, nil
+	}
+	if d.guard.watch.Load() {
+		d.guard.Watched = true
+	}
+	prepares := payload[0] == wire.ComStmtPrepare
+	if prepares && c == nil && s.target.Kind == RouteLocal { // record every text, because the session may be watched later
+		observer = d.guard.observePrepare(string(payload[1:]), guard.Concerns(payload[1:]))
 	}
 	text := d.guardedText(guard, payload, c)
 	if text == "" {
@@ -118,7 +129,6 @@ func (d *dispatcher) admitGuarded(payload []byte, c *state.Command) (protocol.Ob
 	s.mu.Lock()
 	open := s.conversation.Status()&wire.StatusInTransaction != 0
 	s.mu.Unlock()
-	prepares := payload[0] == wire.ComStmtPrepare
 	done, err := guard.Admit(d.guard.ctx, &GuardedCommand{
 		Connection: s.handshake.Greeting.Connection, Text: text, Executes: s.port.rw && !prepares, InTransaction: open,
 		Session: &d.guard.GuardedSession, Query: d.countRows,
@@ -130,9 +140,6 @@ func (d *dispatcher) admitGuarded(payload []byte, c *state.Command) (protocol.Ob
 		if _, lost := d.Do([]byte{wire.ComPing}); lost != nil {
 			return observer, lost
 		}
-	}
-	if prepares && c == nil {
-		observer = d.guard.observePrepare(text)
 	}
 	return observer, err
 }
@@ -149,14 +156,20 @@ func (d *dispatcher) guardedText(guard Guard, payload []byte, c *state.Command) 
 	case wire.ComStmtPrepare:
 		text = payload[1:]
 	case wire.ComStmtExecute:
-		if c == nil {
+		if c == nil && d.guard.Watched {
 			return d.guard.prepared[id]
+		}
+		if c == nil {
+			return d.guard.concerning[id]
 		}
 		if d.guard.Watched || !c.Analysis.Has(statement.Select, statement.Insert, statement.Update) {
 			text = []byte(c.Text)
 		}
 	case wire.ComStmtClose:
 		delete(d.guard.prepared, id)
+		delete(d.guard.concerning, id)
+	case wire.ComReset, wire.ComChangeUser:
+		d.guard.prepared, d.guard.concerning = nil, nil
 	}
 	if d.guard.Watched || len(text) > 0 && guard.Concerns(text) {
 		return string(text)
