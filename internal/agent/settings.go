@@ -33,8 +33,9 @@ func (a *Agent) buildSettings() (err error) {
 		Check: func(ctx context.Context, set map[string]string) error {
 			return errors.Join(a.frontend.checkAccounts(ctx, set), a.backups.CheckTarget(ctx, set["backup.target"]), a.checkVirtualIP(ctx, set))
 		},
-		Applied: func(ctx context.Context) bool { return a.serves() && a.inputs.ReadGlobals(ctx, time.Now()) == nil },
-		Logger:  a.log,
+		Applied:   func(ctx context.Context) bool { return a.serves() && a.inputs.ReadGlobals(ctx, time.Now()) == nil },
+		Dependent: a.dependentTable, PinnedChanged: a.distrustSessions,
+		Logger: a.log,
 	})
 	a.db.configure, a.db.recordOptions = a.settings.CatchUp, a.settings.RecordRunning
 	a.keys, err = membership.NewKeys(membership.KeysOptions{
@@ -43,6 +44,22 @@ func (a *Agent) buildSettings() (err error) {
 		Settings: a.journal.Settings, Change: a.settings.Change, Logger: a.log,
 	})
 	return err
+}
+
+// dependentTable implements settings.Options.Dependent.
+func (a *Agent) dependentTable(ctx context.Context, variable string) (string, error) {
+	if a.witness() {
+		return "", errors.New("the leader is a witness")
+	}
+	return a.inputs.Dependent(ctx, variable)
+}
+
+// distrustSessions implements settings.Options.PinnedChanged. Existing sessions keep the former
+// value, and must not open a table that is created with the new one.
+func (a *Agent) distrustSessions() {
+	a.proxy.WatchSessions()
+	a.db.Alters.RenewSessions()
+	a.inspector.RenewSessions()
 }
 
 // replicaOptions implements relay.ServerOptions for the node's server.

@@ -103,9 +103,29 @@ func (m *Master) Observe(s journal.Statement) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	none := c.current != nil && !c.current.any()
-	if !none || mayDepend(s.Query.Text) {
+	// An index or a constraint makes followers compute the table's existing virtual columns.
+	if !none || mayDepend(s.Query.Text) || containsAny(s.Query.Text, "index", "key", "unique", "check") {
 		c.current, c.after = nil, s.GTID
 	}
+}
+
+// Dependent returns a table that depends on a pinned variable, or that DDL in progress will make
+// depend on it. It returns "" if there is none.
+func (m *Master) Dependent(ctx context.Context, variable string) (string, error) {
+	announced, err := m.allAnnounced(ctx)
+	if err != nil {
+		return "", err
+	}
+	d, err := m.readDependents(ctx)
+	if err != nil {
+		return "", err
+	}
+	for i, p := range pinned {
+		if tables := slices.AppendSeq(slices.Collect(maps.Values(d[i])), maps.Values(announced[i])); p.Name == variable && len(tables) > 0 {
+			return slices.Min(tables), nil
+		}
+	}
+	return "", nil
 }
 
 type dependentsResult struct {
@@ -276,7 +296,7 @@ func (m *Master) checkPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 		}
 		if differs {
 			return refusal(fmt.Sprintf("%s must have its global value, %s, for this statement: %s has expressions that depend on it, and followers "+
-				"compute them with that value; set it to DEFAULT, or change the option for the whole cluster", p.Name, global[p.Name], table))
+				"compute them with that value; set it to DEFAULT", p.Name, global[p.Name], table))
 		}
 	}
 	return nil

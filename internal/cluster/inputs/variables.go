@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
@@ -65,7 +66,8 @@ func (m *Master) globalsAt(t time.Time) (values variables) {
 // session returns the session variables of a connection that is waiting for the semi-sync
 // acknowledgment of its commit. If the variables cannot be read now, session derives them (see
 // derive), and verifies them in the background. If the verification fails, the given tables are
-// scheduled for a consistency check.
+// scheduled for a consistency check. After DDL they always are, because a procedure or a
+// multi-statement text may have restored a variable by the time that it can be read.
 func (a *Amender) session(ctx context.Context, connection uint32, names []string, tables []table.Name) variables {
 	server := a.m.o.Server
 	read := func(ctx context.Context) (variables, error) {
@@ -80,14 +82,19 @@ func (a *Amender) session(ctx context.Context, connection uint32, names []string
 		return values
 	}
 	values = a.derive(connection, names)
+	logged := values
+	if !slices.Equal(names, rowVariables) {
+		logged = nil
+	}
 	if len(tables) > 0 {
-		go a.m.verify(ctx, values, read, tables, err)
+		go a.m.verify(ctx, logged, read, tables, err)
 	}
 	return values
 }
 
 // verify requests a consistency check of tables, unless a session's variables turn out to have the
 // values that were logged. The parameter cause is why they could not be read at the commit.
+// If logged is nil, verify always requests the check, once the server can be queried again.
 //
 // Only one verification reads at a time. Every commit can need one while a lock blocks the reads,
 // and their connections would otherwise use up those that the server reserves for the agent.
@@ -103,7 +110,7 @@ func (m *Master) verify(ctx context.Context, logged variables, read func(context
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
-	if err != nil || !maps.Equal(actual, logged) {
+	if err != nil || logged == nil || !maps.Equal(actual, logged) {
 		m.o.Logger.Warn("session variables were not logged; the tables will be compared",
 			telemetry.KeyName, fmt.Sprint(tables), telemetry.KeyError, errors.Join(cause, err))
 		m.o.Suspect(tables)

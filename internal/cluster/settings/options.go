@@ -93,6 +93,9 @@ func (sh *Shared) apply(ctx context.Context) (left []string, restart bool, err e
 	now := sh.now.Load()
 	sh.loading.Unlock()
 	left, restart, err = sh.o.Server.Options.Apply(ctx)
+	if err == nil && sh.applied.Load() != now {
+		sh.notePinned(now)
+	}
 	if err == nil && sh.o.Applied != nil && sh.applied.Load() != now && sh.o.Applied(ctx) {
 		sh.applied.Store(now)
 	}
@@ -125,6 +128,9 @@ func (k optionKeeper) agree(ctx context.Context) error {
 	want := agreed(CommonKey.Get(now), all, complete)
 	if want == nil {
 		return nil
+	}
+	if err := k.checkPinned(ctx, now, want, sharedValues(now)); err != nil {
+		return err
 	}
 	// Validate the options first: if they prevent mysqld from starting, they must not reach the
 	// other members.

@@ -66,6 +66,10 @@ type Options struct {
 	// Applied, if set, is called after changed settings have been applied to the running server. If
 	// it returns false, it is called again later.
 	Applied func(ctx context.Context) bool
+	// Dependent returns a table whose expressions depend on one of table.PinnedVariables, or "".
+	Dependent func(ctx context.Context, variable string) (table string, err error)
+	// PinnedChanged is called after one of table.PinnedVariables has been changed on the server.
+	PinnedChanged func()
 	// Describe maps the key of a setting to a function that formats its value. The history of
 	// settings shows the formatted text instead of the stored value.
 	Describe map[string]func(value string) string
@@ -78,7 +82,8 @@ type Shared struct {
 	changing sync.Mutex // serializes changes on the leader
 	loading  sync.Mutex // serializes calls of reload, so that older settings never replace newer ones
 	now      atomic.Pointer[effective]
-	applied  atomic.Pointer[effective] // the settings for which Options.Applied has last succeeded
+	applied  atomic.Pointer[effective]         // the settings for which Options.Applied has last succeeded
+	pinned   atomic.Pointer[map[string]string] // the values of table.PinnedVariables that were last applied
 	// resumedAt is the log position of the last pause that an operator has ended; see Pause.
 	resumedAt atomic.Uint64
 	unapplied atomic.Pointer[[]string] // the common options that the running server does not use yet
@@ -97,6 +102,7 @@ type effective struct {
 func New(o Options) *Shared {
 	s := &Shared{o: o}
 	s.reload()
+	s.pinned.Store(new(pinnedValues(s.Now())))
 	peers.Handle(o.Peers, callSettings, s.onSettings)
 	peers.Handle(o.Peers, callPause, s.onPause)
 	peers.Handle(o.Peers, callAwaitRead, s.onAwaitRead)
@@ -329,16 +335,18 @@ func (sh *Shared) onSettings(ctx context.Context, _ paxos.NodeID, req api.Settin
 			return entry.Change{}, err
 		}
 		c, err := settingsChange(sh.o.File, now, req)
-		if err != nil || !changesServer(c) || sh.o.Witness {
+		if err != nil || !changesServer(c) {
 			return c, err
 		}
 		values := sharedValues(now)
 		maps.Copy(values, c.Set)
 		maps.DeleteFunc(values, func(key, _ string) bool { return slices.Contains(c.Unset, key) })
-		if err := sh.validate(ctx, CommonKey.Get(now), values); err != nil {
-			return c, api.BadRequest("bad_setting", err.Error(), "nothing was changed")
+		if !sh.o.Witness {
+			if err := sh.validate(ctx, CommonKey.Get(now), values); err != nil {
+				return c, api.BadRequest("bad_setting", err.Error(), "nothing was changed")
+			}
 		}
-		return c, nil
+		return c, sh.checkPinned(ctx, now, CommonKey.Get(now), values)
 	})
 	if err != nil {
 		return api.SettingsResult{}, err

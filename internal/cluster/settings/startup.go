@@ -126,7 +126,8 @@ func (sh *Shared) pinForStart() {
 
 // NeedsRestart reports whether the server's startup options differ from those that the transactions
 // at a log position need. If so, the server must restart before it applies these transactions.
-func (sh *Shared) NeedsRestart(_ context.Context, at journal.Point) (bool, error) {
+// Otherwise NeedsRestart applies the dynamic options that they need; see applyPinned.
+func (sh *Shared) NeedsRestart(ctx context.Context, at journal.Point) (bool, error) {
 	r := &sh.replica
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -135,6 +136,9 @@ func (sh *Shared) NeedsRestart(_ context.Context, at journal.Point) (bool, error
 	}
 	if !maps.Equal(sh.effectiveStartup(at), sh.o.Server.Options.Running()) {
 		return true, nil
+	}
+	if err := sh.applyPinned(ctx, at); err != nil {
+		return false, err
 	}
 	r.epoch, r.settings = at.Epoch, at.Settings
 	return false, nil

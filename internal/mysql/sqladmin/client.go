@@ -231,3 +231,10 @@ func agentSessionVariables() map[string]string {
 		"wait_timeout":          "28800",
 	}
 }
+
+// RenewSessions closes the pooled sessions, so that later queries run with the current global
+// variables. A session that is in use is closed too, if it is released within a second.
+func (c *Client) RenewSessions() {
+	c.db.SetMaxIdleConns(0)
+	time.AfterFunc(time.Second, func() { c.db.SetMaxIdleConns(idleConnections) })
+}

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -236,6 +237,10 @@ func TestMembersComputeSameValuesAsStandaloneServer(t *testing.T) {
 	shared.Run("AUTO_INCREMENT under writes", autoIncrementUnderWrites)
 	shared.Run("time zones beside account statements", timeZonesDuringGrants)
 	shared.Run("variables behind an account statement", variablesBehindGrant)
+	// The next three subtests need a cluster in which no table depends on div_precision_increment.
+	shared.Run("a variable set after a prepare", variableSetAfterPrepare)
+	shared.Run("an index on an existing virtual column", indexOnVirtualColumn)
+	shared.Run("a changed global variable", changedGlobalVariable)
 	shared.Run("refusals", refusedComputations)
 	shared.Run("rows that FULLTEXT indexes omit", omittedFullTextRows)
 	shared.Run("deadlocks in cascades", deadlocksInCascades)
@@ -323,7 +328,9 @@ func variablesBehindGrant(t *testing.T, c *drill.Cluster) {
 	db, err := c.Open(m.RW, "")
 	monitor := sessionOn(t, ctx, db, err, "behind")
 	execAll(t, ctx, monitor, "CREATE USER latecomer", "CREATE PROCEDURE weeks() SET default_week_format = 4",
-		"CREATE TABLE zoned (at TIMESTAMP, day DATE AS (DATE(at)) STORED)")
+		"CREATE PROCEDURE restores() BEGIN SET default_week_format = 3; ALTER TABLE restored ADD w INT DEFAULT (WEEK(day)); "+
+			"SET default_week_format = DEFAULT; END",
+		"CREATE TABLE restored (day DATE PRIMARY KEY)", "CREATE TABLE zoned (at TIMESTAMP, day DATE AS (DATE(at)) STORED)")
 	session := func(n *drill.Node, statements ...string) *sql.Conn { // unlike sessionOn, it runs no DDL, at which the master would read the variables
 		db, err := c.Open(n.RW, "behind", multiStatements)
 		if err != nil {
@@ -373,7 +380,9 @@ func variablesBehindGrant(t *testing.T, c *drill.Cluster) {
 		execAll(t, ctx, reader, "SELECT * FROM "+name)
 		start(conn, map[string]string{"batched": "SET default_week_format = 7; "}[name]+fmt.Sprintf(alter, name))
 	}
-	await(len(alters), "state", "Waiting for table metadata lock")
+	execAll(t, ctx, reader, "SELECT * FROM restored")
+	start(session(m), "CALL restores()")
+	await(len(alters)+1, "state", "Waiting for table metadata lock")
 
 	func() { // without followers, the GRANT keeps its lock
 		for _, n := range followers {
@@ -386,13 +395,83 @@ func variablesBehindGrant(t *testing.T, c *drill.Cluster) {
 		await(1, "state", "Waiting for semi-sync ACK")
 		start(writer, "COMMIT")
 		execAll(t, ctx, reader, "ROLLBACK")
-		await(len(alters)+1, "state", "waiting for handler commit")
+		await(len(alters)+2, "state", "waiting for handler commit")
 		await(1, "info", "MAX_EXECUTION_TIME(200)") // the master's third attempt to read variables
 	}()
 	running.Wait()
 	for _, name := range append(slices.Collect(maps.Keys(alters)), "zoned") {
 		membersAgree(t, ctx, c, db, "behind", fmt.Sprintf("SELECT '%[1]s', t.* FROM %[1]s t ORDER BY day", name))
 	}
+	testenv.Eventually(t, "the table that the procedure has altered is compared", func() bool {
+		log, _ := os.ReadFile(m.LogFile)
+		return slices.ContainsFunc(strings.Split(string(log), "\n"), func(line string) bool {
+			return strings.Contains(line, "the tables will be compared") && strings.Contains(line, "restored")
+		})
+	})
+}
+
+const thirds = "CREATE TABLE q (a INT PRIMARY KEY, b DOUBLE AS (a / 3) STORED)"
+
+// expectRefusal checks that a statement has failed for the given reason.
+func expectRefusal(t *testing.T, statement string, err error, reason string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), reason) {
+		t.Errorf("%s: got %v, want an error about %q", statement, err, reason)
+	}
+}
+
+func variableSetAfterPrepare(t *testing.T, c *drill.Cluster) {
+	ctx := fixture.Timeout(t, 2*time.Minute)
+	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE prepared", "USE prepared", thirds, "INSERT INTO q (a) VALUES (100)"))
+	for _, n := range c.Nodes {
+		db, err := c.Open(n.RW, "")
+		conn := sessionOn(t, ctx, db, err, "prepared")
+		insert, err := conn.PrepareContext(ctx, "INSERT INTO q (a) VALUES (?)")
+		fixture.NoError(t, err)
+		defer insert.Close()
+		execAll(t, ctx, conn, "FLUSH LOCAL TABLES", "SET div_precision_increment = 12")
+		_, err = insert.ExecContext(ctx, n.ID)
+		expectRefusal(t, fmt.Sprint("INSERT on node ", n.ID), err, "prepared.q")
+	}
+	fixture.NoError(t, c.Exec(ctx, "DROP DATABASE prepared"))
+}
+
+func indexOnVirtualColumn(t *testing.T, c *drill.Cluster) {
+	ctx := fixture.Timeout(t, 2*time.Minute)
+	db, err := c.Open(fixture.Master(t, c, ctx).RW, "")
+	conn := sessionOn(t, ctx, db, err, "indexed")
+	execAll(t, ctx, conn, "CREATE TABLE t (a INT, v DOUBLE AS (a / 3))", "SET div_precision_increment = 12", "SELECT * FROM t")
+	fixture.NoError(t, c.Exec(ctx, "CREATE INDEX i ON indexed.t (v)"))
+	_, err = conn.ExecContext(ctx, "INSERT INTO t (a) VALUES (1)")
+	expectRefusal(t, "INSERT", err, "indexed.t")
+	execAll(t, ctx, conn, "DROP DATABASE indexed")
+}
+
+// changedGlobalVariable changes div_precision_increment for the cluster, and at once creates a table
+// that depends on it.
+func changedGlobalVariable(t *testing.T, c *drill.Cluster) {
+	ctx := fixture.Timeout(t, 2*time.Minute)
+	var earlier []*sql.Conn
+	for _, n := range c.Nodes {
+		db, err := c.Open(n.RW, "")
+		earlier = append(earlier, sessionOn(t, ctx, db, err, "changed"))
+	}
+	db, err := c.Open(fixture.Master(t, c, ctx).RW, "")
+	conn := sessionOn(t, ctx, db, err, "changed")
+	execAll(t, ctx, conn, "SET GLOBAL div_precision_increment = 12", "SET div_precision_increment = DEFAULT", thirds)
+	for i := range 32 { // new sessions, because each of the server's 16 table caches serves some connection IDs
+		fixture.NoError(t, c.Exec(ctx, fmt.Sprintf("INSERT INTO changed.q (a) VALUES (%d)", 3*i+1)))
+	}
+	checkResultOnMembers(t, ctx, c, "changed", "SELECT COUNT(*) FROM q WHERE ABS(b - a / 3e0) < 1e-11", "{32 true}")
+	for i, conn := range earlier {
+		_, err := conn.ExecContext(ctx, fmt.Sprintf("INSERT INTO q (a) VALUES (%d)", 3*i+2))
+		expectRefusal(t, "INSERT in an earlier session", err, "div_precision_increment must have")
+	}
+	for _, change := range []string{"SET GLOBAL div_precision_increment = 8", "SET GLOBAL div_precision_increment = DEFAULT"} {
+		_, err := conn.ExecContext(ctx, change)
+		expectRefusal(t, change, err, "while changed.q has expressions")
+	}
+	execAll(t, ctx, conn, "SET GLOBAL div_precision_increment = 12", "DROP DATABASE changed", "SET GLOBAL div_precision_increment = DEFAULT")
 }
 
 func refusedComputations(t *testing.T, c *drill.Cluster) {
@@ -401,9 +480,8 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 	conn := sessionOn(t, ctx, db, err, "refused")
 	refused := func(statement, reason string) {
 		t.Helper()
-		if _, err := conn.ExecContext(ctx, statement); err == nil || !strings.Contains(err.Error(), reason) {
-			t.Errorf("%s: got %v, want an error about %q", statement, err, reason)
-		}
+		_, err := conn.ExecContext(ctx, statement)
+		expectRefusal(t, statement, err, reason)
 	}
 	execAll(t, ctx, conn, shuffled(200, "LOCK TABLES t WRITE")...)
 	refused(addKey, "UNLOCK TABLES")
