@@ -103,8 +103,8 @@ func (m *Master) Observe(s journal.Statement) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	none := c.current != nil && !c.current.any()
-	// An index or a constraint makes followers compute the table's existing virtual columns.
-	if !none || mayDepend(s.Query.Text) || containsAny(s.Query.Text, "index", "key", "unique", "check") {
+	// An index, a constraint or a stored column can make followers compute existing virtual columns.
+	if !none || mayDepend(s.Query.Text) || containsAny(s.Query.Text, "index", "key", "unique", "check", "stored") {
 		c.current, c.after = nil, s.GTID
 	}
 }

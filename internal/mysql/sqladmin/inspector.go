@@ -232,12 +232,13 @@ func (i *Inspector) objectTexts(ctx context.Context, query string) (list []Objec
 
 // StoredExpressions returns the expressions of stored generated columns, functional indexes and
 // check constraints. Those expressions can refer to virtual columns, so the result includes the
-// virtual columns of each table that has a check constraint or an index on a generated column. If
-// the parameter virtual is true, it includes all virtual columns. Quotes in the expressions are
-// escaped with a backslash.
+// virtual columns of each table that has a stored generated column, a check constraint or an index
+// on a generated column. If the parameter virtual is true, it includes all virtual columns. Quotes
+// in the expressions are escaped with a backslash.
 func (i *Inspector) StoredExpressions(ctx context.Context, virtual bool) ([]ObjectText, error) {
 	return i.objectTexts(ctx, `SELECT table_schema, table_name, generation_expression FROM information_schema.columns
-		WHERE generation_expression <> '' AND (`+strconv.FormatBool(virtual)+` OR extra LIKE '%STORED%' OR (table_schema, table_name) IN
+		WHERE generation_expression <> '' AND (`+strconv.FormatBool(virtual)+` OR (table_schema, table_name) IN
+			(SELECT table_schema, table_name FROM information_schema.columns WHERE extra LIKE '%STORED%') OR (table_schema, table_name) IN
 			(SELECT s.table_schema, s.table_name FROM information_schema.statistics s JOIN information_schema.columns c
 			USING (table_schema, table_name, column_name) WHERE c.generation_expression <> '')
 			OR (table_schema, table_name) IN (SELECT table_schema, table_name FROM information_schema.table_constraints WHERE constraint_type = 'CHECK'))

@@ -239,7 +239,7 @@ func TestMembersComputeSameValuesAsStandaloneServer(t *testing.T) {
 	shared.Run("variables behind an account statement", variablesBehindGrant)
 	// The next three subtests need a cluster in which no table depends on div_precision_increment.
 	shared.Run("a variable set after a prepare", variableSetAfterPrepare)
-	shared.Run("an index on an existing virtual column", indexOnVirtualColumn)
+	shared.Run("a virtual column that is used later", virtualColumnUsedLater)
 	shared.Run("a changed global variable", changedGlobalVariable)
 	shared.Run("refusals", refusedComputations)
 	shared.Run("rows that FULLTEXT indexes omit", omittedFullTextRows)
@@ -436,15 +436,17 @@ func variableSetAfterPrepare(t *testing.T, c *drill.Cluster) {
 	fixture.NoError(t, c.Exec(ctx, "DROP DATABASE prepared"))
 }
 
-func indexOnVirtualColumn(t *testing.T, c *drill.Cluster) {
+func virtualColumnUsedLater(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 2*time.Minute)
 	db, err := c.Open(fixture.Master(t, c, ctx).RW, "")
-	conn := sessionOn(t, ctx, db, err, "indexed")
-	execAll(t, ctx, conn, "CREATE TABLE t (a INT, v DOUBLE AS (a / 3))", "SET div_precision_increment = 12", "SELECT * FROM t")
-	fixture.NoError(t, c.Exec(ctx, "CREATE INDEX i ON indexed.t (v)"))
-	_, err = conn.ExecContext(ctx, "INSERT INTO t (a) VALUES (1)")
-	expectRefusal(t, "INSERT", err, "indexed.t")
-	execAll(t, ctx, conn, "DROP DATABASE indexed")
+	conn := sessionOn(t, ctx, db, err, "used")
+	for _, ddl := range []string{"CREATE INDEX i ON t (v)", "ALTER TABLE t ADD CHECK (v > 0)", "ALTER TABLE t ADD s DOUBLE AS (v) STORED"} {
+		execAll(t, ctx, conn, "CREATE TABLE t (a INT, v DOUBLE AS (a / 3))", "SET div_precision_increment = 12", "SELECT * FROM t")
+		fixture.NoError(t, c.Exec(ctx, "USE used", ddl))
+		_, err = conn.ExecContext(ctx, "INSERT INTO t (a) VALUES (1)")
+		expectRefusal(t, "INSERT after "+ddl, err, "used.t")
+		execAll(t, ctx, conn, "SET div_precision_increment = DEFAULT", "DROP TABLE t")
+	}
 }
 
 // changedGlobalVariable changes div_precision_increment for the cluster, and at once creates a table
