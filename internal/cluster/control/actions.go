@@ -128,7 +128,10 @@ func (l *loop) tailGone() {
 // master. The epoch stays in the state EpochProposed while the outcome is unknown, and is proposed
 // again only if the proposal has failed.
 func (l *loop) proposeEpoch(number uint64) {
-	l.report.setPreviousMaster(l.lead.epoch.Node)
+	// An epoch that has ended only because of a new server UUID had no master.
+	if l.lead.epoch.State != decide.EpochEnded || l.lead.serverUUID == l.o.Server.ServerUUID() {
+		l.report.setPreviousMaster(l.lead.epoch.Node)
+	}
 	l.lead.propose(number, l.o.Server.ServerUUID())
 	term := l.lead.term
 	val := entry.Value{Kind: entry.Epoch, Epoch: number, Node: uint64(l.members.self), ServerUUID: l.lead.serverUUID}

@@ -58,6 +58,34 @@ func TestOnlyUnplannedOutageIncludesLeaseDuration(t *testing.T) {
 	}
 }
 
+// A leader that is elected before its server has started needs a second epoch, which is no failover.
+func TestFirstMasterIsReportedAsFirstDespiteEarlyEpoch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, l := newTestLoop(t)
+		var began events.Event
+		l.post(func() {
+			l.report.to = Reporter{Commit: func(func(gtid.GTID)) {}, Record: func(e events.Event) {
+				if e.Kind == events.MasterStarted {
+					began = e
+				}
+			}}
+		})
+		settle()
+		started := make(chan struct{})
+		w.mu.Lock()
+		w.hold["start"] = started
+		w.mu.Unlock()
+		w.exit("signal: killed")
+		w.elect(1)
+		settle()
+		close(started)
+		settle()
+		if began.Epoch != 2 || began.Cause != events.CauseFirst {
+			t.Errorf("epoch %d began with the cause %s (%s)", began.Epoch, began.Cause, began.Reason)
+		}
+	})
+}
+
 // A master that is elected again reports its own outage, and not the earlier loss of another leader.
 func TestReelectedMasterReportsItsOwnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
