@@ -2,6 +2,7 @@ package settings
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -51,7 +52,7 @@ func (k optionKeeper) run(ctx context.Context) {
 		}
 		if k.loop.Last().Serves() {
 			if err := k.agree(ctx); err != nil && ctx.Err() == nil {
-				k.o.Logger.Debug("common options not recorded", telemetry.KeyError, err)
+				k.logNotRecorded(err)
 			}
 		}
 		left, restart := k.applyOptions(ctx)
@@ -70,6 +71,17 @@ func (k optionKeeper) run(ctx context.Context) {
 			since = time.Time{}
 		}
 	}
+}
+
+// logNotRecorded logs an error from agree. A refusal is a warning, because it lasts until an
+// operator acts. Other errors are transient.
+func (k optionKeeper) logNotRecorded(err error) {
+	if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Name == "bad_setting" {
+		k.o.Logger.Warn("changed options in the configuration files are not applied", telemetry.KeyError, err, telemetry.KeyHint,
+			"correct or revert this option in the files; until then, the other options that all members share also keep their values")
+		return
+	}
+	k.o.Logger.Debug("common options not recorded", telemetry.KeyError, err)
 }
 
 // applyOptions sets the configured mysqld options on the running server. It returns the options
