@@ -47,6 +47,9 @@ type GuardedSession struct {
 	// Definitions holds the SQL texts that a later EXECUTE may run. The Guard must check these
 	// texts when the session sends EXECUTE.
 	Definitions []string
+	// Named holds what the Guard knows about the texts of the session's PREPARE statements, by
+	// statement name.
+	Named map[string]string
 }
 
 // guardState is the session state that is kept for the Guard, which checks statements before the
@@ -64,6 +67,9 @@ type guardState struct {
 	done  func()          // the Guard's callback for the current command, or nil; always guarded by the session's mu
 	reset time.Time       // see Variables.Reset; always guarded by the session's mu
 }
+
+// watched reports whether the Guard must check every statement of the session.
+func (g *guardState) watched() bool { return g.Watched || g.watch.Load() }
 
 // commandEnded calls the function that Guard.Admit returned for the current command, if there is
 // one. The caller holds the session's mu.
@@ -105,9 +111,7 @@ func (d *dispatcher) admitGuarded(payload []byte, c *state.Command) (protocol.Ob
 	if guard == nil || len(payload) == 0 || len(payload) == wire.MaxPayload {
 		return observer, nil
 	}
-	if d.guard.watch.Load() {
-		d.guard.Watched = true
-	}
+	d.guard.Watched = d.guard.watched()
 	prepares := payload[0] == wire.ComStmtPrepare
 	if prepares && c == nil && s.target.Kind == RouteLocal { // record every text, because the session may be watched later
 		observer = d.guard.observePrepare(string(payload[1:]), guard.Concerns(payload[1:]))

@@ -25,7 +25,8 @@ import (
 //   - In a transaction, the master's session holds the metadata locks of the query's tables.
 //   - In a transaction with a snapshot, none of the query's tables has changed since that snapshot.
 //
-// Otherwise the master runs the query, which is always correct.
+// Otherwise the master runs the query, which is always correct. The master also runs all queries of
+// a session that the Guard watches, because a follower does not pass them to its Guard.
 
 // Cluster connects the splitting port to the other members and to the log. Its methods must be safe for
 // concurrent use.
@@ -115,7 +116,7 @@ func (d *dispatcher) offload(c *state.Command) (answered bool, err error) {
 	}
 	generation := p.opt.Split.Changes.Generation()
 	o := c.Offload(p.opt.Split.Catalog, generation)
-	if o != nil && time.Now().After(split.excluded[shapeOf(o)]) {
+	if o != nil && !d.guard.watched() && time.Now().After(split.excluded[shapeOf(o)]) {
 		if answered, err = d.tryFollower(o, generation); answered || err != nil {
 			return answered, err
 		}

@@ -48,12 +48,13 @@ type running struct {
 	connection uint32
 	text       string
 	assigned   map[string]assignment
+	dynamic    bool // the command contains PREPARE or EXECUTE, so it may open tables that its text does not name
 }
 
 // track records that a client's command is running, so that announce can interrupt it. The record
 // is removed when the caller calls done, or when the client's session ends.
 func (m *Master) track(ctx context.Context, c *proxy.GuardedCommand, s script) (done func()) {
-	r, cache := &running{c.Connection, c.Text, s.assigned}, &m.dependents
+	r, cache := &running{c.Connection, c.Text, s.assigned, len(s.dynamic) > 0}, &m.dependents
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	cache.running[r] = true
@@ -158,13 +159,13 @@ func (m *Master) announce(q queryevent.Query, g gtid.GTID) (interrupt func(conte
 // non-global value of a pinned variable on which the table will depend. The result is also true if
 // the session's values cannot be read.
 func (m *Master) conflicts(ctx context.Context, r *running, name table.Name, a announcement) bool {
-	if !containsAny(r.text, strings.ToLower(name.Name)) {
+	if !r.dynamic && !containsAny(r.text, strings.ToLower(name.Name)) {
 		return false
 	}
 	server := m.o.Server
 	differs, err := sqladmin.Inspect(ctx, server, func(ctx context.Context) (bool, error) {
 		schema, _, err := server.Activity(ctx, r.connection)
-		if err != nil || dependentIn(r.text, schema, map[string]string{qualifiedKey(name.Schema, name.Name): name.String()}) == "" {
+		if err != nil || !r.dynamic && dependentIn(r.text, schema, map[string]string{qualifiedKey(name.Schema, name.Name): name.String()}) == "" {
 			return false, err
 		}
 		for i, p := range pinned {

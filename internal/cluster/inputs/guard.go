@@ -55,6 +55,8 @@ func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(
 	if c.Session.Definitions = definitions[max(0, len(definitions)-maxNotes):]; s.executes {
 		s.expressions = append(s.expressions, expressionsOf(c.Session.Definitions...)...)
 	}
+	// Deferred, because the checks need the texts from before the command.
+	defer func() { notePrepared(c.Session, s, s.single && c.Query != nil && err == nil) }()
 	if c.Query == nil {
 		return nil, nil
 	}

@@ -268,7 +268,8 @@ func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 		return done, refusal(err.Error())
 	}
 	return done, m.checkPinned(ctx, c, s, func(i int) string {
-		return cmp.Or(dependentIn(c.Text, schema, d[i]), dependentIn(c.Text, schema, announced[i]))
+		return cmp.Or(dependentIn(c.Text, schema, d[i]), dependentIn(c.Text, schema, announced[i]),
+			dependentInDynamic(c.Session, s, d[i]), dependentInDynamic(c.Session, s, announced[i]))
 	})
 }
 

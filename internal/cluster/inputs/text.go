@@ -29,6 +29,7 @@ type script struct {
 	single           bool                // the command is a single statement
 	onlySets         bool                // all statements are SET statements without a subquery
 	executes         bool                // the command contains an EXECUTE
+	dynamic          []dynamicStatement  // the PREPARE and EXECUTE statements outside stored programs
 	calls            []string            // names of the called procedures, in lowercase
 	definesProcedure bool
 	setsInsertID     bool
@@ -76,6 +77,9 @@ func readScript(text string) script {
 				n.Schema = cmp.Or(n.Schema, schema)
 				s.numbered = append(s.numbered, n)
 			}
+		}
+		if !inProgram && t.Is(0, "prepare", "execute") {
+			s.dynamic = append(s.dynamic, readDynamic(t))
 		}
 		if !inProgram && t.Is(0, "set", "prepare") {
 			s.quotedDDL = append(s.quotedDDL, quotedDDL(t)...)

@@ -212,7 +212,7 @@ func checkResultOnMembers(t *testing.T, ctx context.Context, c *drill.Cluster, s
 func TestMembersComputeSameValuesAsStandaloneServer(t *testing.T) {
 	fixture.Parallel(t)
 	stock := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: fixture.Engine}})
-	shared := fixture.Share(t, drill.Options{Extra: fixture.LongLease + "[audit]\nenabled = false\n"})
+	shared := fixture.Share(t, drill.Options{Split: true, Extra: fixture.LongLease + "[audit]\nenabled = false\n"})
 	for i, computation := range computations {
 		shared.Run(computation.name, func(t *testing.T, c *drill.Cluster) {
 			ctx, schema := fixture.Timeout(t, 2*time.Minute), fmt.Sprint("computed", i)
@@ -237,8 +237,10 @@ func TestMembersComputeSameValuesAsStandaloneServer(t *testing.T) {
 	shared.Run("AUTO_INCREMENT under writes", autoIncrementUnderWrites)
 	shared.Run("time zones beside account statements", timeZonesDuringGrants)
 	shared.Run("variables behind an account statement", variablesBehindGrant)
-	// The next three subtests need a cluster in which no table depends on div_precision_increment.
+	// The next five subtests need a cluster in which no table depends on div_precision_increment.
 	shared.Run("a variable set after a prepare", variableSetAfterPrepare)
+	shared.Run("a variable and dynamic SQL", variableAndDynamicSQL)
+	shared.Run("a variable on the splitting port", variableOnSplittingPort)
 	shared.Run("a virtual column that is used later", virtualColumnUsedLater)
 	shared.Run("a changed global variable", changedGlobalVariable)
 	shared.Run("refusals", refusedComputations)
@@ -434,6 +436,56 @@ func variableSetAfterPrepare(t *testing.T, c *drill.Cluster) {
 		expectRefusal(t, fmt.Sprint("INSERT on node ", n.ID), err, "prepared.q")
 	}
 	fixture.NoError(t, c.Exec(ctx, "DROP DATABASE prepared"))
+}
+
+func variableAndDynamicSQL(t *testing.T, c *drill.Cluster) {
+	ctx := fixture.Timeout(t, 2*time.Minute)
+	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE dynamic", "USE dynamic", thirds))
+	const insert = "'INSERT INTO q (a) VALUES (1)'"
+	for _, n := range c.Nodes {
+		db, err := c.Open(n.RW, "", multiStatements)
+		conn := sessionOn(t, ctx, db, err, "dynamic")
+		execAll(t, ctx, conn, "SET @s = "+insert, "PREPARE literal FROM "+insert, "PREPARE variable FROM @s", "PREPARE reused FROM "+insert,
+			"PREPARE harmless FROM 'SELECT * FROM first'", "SET div_precision_increment = 12")
+		_, err = conn.ExecContext(ctx, "DO missing; PREPARE literal FROM 'DO 1'")
+		expectRefusal(t, "a command that fails before its PREPARE", err, "missing")
+		for _, statement := range []string{"PREPARE s FROM " + insert, "PREPARE s FROM @s", "EXECUTE literal", "EXECUTE variable", "USE sys; EXECUTE reused"} {
+			_, err = conn.ExecContext(ctx, statement)
+			expectRefusal(t, fmt.Sprint(statement, " on node ", n.ID), err, "dynamic.q")
+		}
+		execAll(t, ctx, conn, "EXECUTE harmless", "PREPARE reused FROM 'DO 1'", "EXECUTE reused", "PREPARE batch FROM 'DO 1'; EXECUTE batch",
+			"SET div_precision_increment = DEFAULT", "EXECUTE literal", "DELETE FROM q", "EXECUTE variable", "DELETE FROM q")
+	}
+	fixture.NoError(t, c.Exec(ctx, "DROP DATABASE dynamic"))
+}
+
+func variableOnSplittingPort(t *testing.T, c *drill.Cluster) {
+	ctx := fixture.Timeout(t, 2*time.Minute)
+	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE split", "USE split", thirds, "INSERT INTO q (a) VALUES (1), (2)"))
+	m := fixture.Master(t, c, ctx)
+	master := fixture.OpenSocket(t, m)
+	defer master.Close()
+	db, err := c.Open(m.Split, "split")
+	fixture.NoError(t, err)
+	defer db.Close()
+	conn, err := db.Conn(ctx)
+	fixture.NoError(t, err)
+	defer conn.Close()
+	const query = "SELECT b FROM q ORDER BY b"
+	sortedOnMaster := func() (rows int) {
+		const sorted = "SELECT variable_value FROM performance_schema.global_status WHERE variable_name = 'Sort_rows'"
+		fixture.NoError(t, master.QueryRowContext(ctx, sorted).Scan(&rows))
+		return rows
+	}
+	testenv.Eventually(t, "a follower runs the query", func() bool {
+		before := sortedOnMaster()
+		execAll(t, ctx, conn, query)
+		return sortedOnMaster() == before
+	})
+	execAll(t, ctx, conn, "SET div_precision_increment = 12")
+	_, err = conn.ExecContext(ctx, query)
+	expectRefusal(t, query, err, "split.q")
+	fixture.NoError(t, c.Exec(ctx, "DROP DATABASE split"))
 }
 
 func virtualColumnUsedLater(t *testing.T, c *drill.Cluster) {

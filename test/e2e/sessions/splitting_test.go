@@ -376,14 +376,14 @@ func (s *splitting) newIdentity(t *testing.T) {
 
 // A session keeps the values that the global variables had at its login.
 func (s *splitting) globalVariables(t *testing.T) {
-	const query = "SELECT k / 3 FROM split.t ORDER BY n, k LIMIT 1"
+	const query = "SELECT WEEK('2021-01-01') + n FROM split.t ORDER BY n, k LIMIT 1"
 	s.write(t, "UPDATE split.t SET n = 0")
 	early := s.connect(t, s.nodes[1].Split)
-	s.write(t, "SET GLOBAL div_precision_increment = 2")
-	defer s.write(t, "SET GLOBAL div_precision_increment = DEFAULT")
+	s.write(t, "SET GLOBAL default_week_format = 3")
+	defer s.write(t, "SET GLOBAL default_week_format = DEFAULT")
 	late := s.connect(t, s.nodes[1].Split)
-	s.onFollower(t, func() { early.require(query, "0.3333") })
-	s.onFollower(t, func() { late.require(query, "0.33") })
+	s.onFollower(t, func() { early.require(query, "0") })
+	s.onFollower(t, func() { late.require(query, "53") })
 }
 
 func (s *splitting) largeResults(t *testing.T) {
