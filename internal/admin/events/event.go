@@ -155,6 +155,9 @@ type Audit struct {
 	At     paxos.Instance `json:"at,omitempty"`
 	Tables int            `json:"tables"`
 	Rows   uint64         `json:"rows"`
+	// AllRows is true if the check has compared the rows of every table that it read, on all members.
+	// It may still have omitted indexes, definitions and gh-ost tables. Earlier releases do not set it.
+	AllRows bool `json:"all_rows,omitempty"`
 	// Table and Range locate the first difference.
 	Table  string         `json:"table,omitempty"`
 	Range  rowdata.Value  `json:"range,omitempty"`

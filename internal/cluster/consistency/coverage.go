@@ -114,7 +114,7 @@ func (p *pass) noteGaps(chunks []Chunk, results []Result) {
 		for i, s := range r.Sums {
 			switch why := s.Why(chunks[i]); {
 			case s.Indexes.Omitted != "":
-				p.miss(fmt.Sprintf("%v: %s", chunks[i].Table, s.Indexes.Omitted))
+				p.skip(fmt.Sprintf("%v: %s", chunks[i].Table, s.Indexes.Omitted))
 			case why == "":
 			case s.unsupported() || !chunks[i].ofTable():
 				p.skip(fmt.Sprintf("some accounts, definitions or indexes of node %d: %s", r.Node, why))

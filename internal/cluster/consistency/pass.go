@@ -103,12 +103,17 @@ func (a *Auditor) runPass(ctx context.Context, from *checkpoint, req api.AuditRe
 	}
 	if err == nil {
 		a.exchange(ctx, callStore, checkpoint{At: time.Now()})
-		a.o.Record(events.Event{Kind: events.Audited, Took: time.Since(began), Reason: p.remark(), Audit: &events.Audit{
-			Round: p.n, Tables: p.res.Tables, Rows: p.res.Rows, Nodes: p.res.Nodes,
-		}})
+		a.o.Record(p.event())
 		a.o.Logger.Info("audit done", telemetry.KeyCount, p.res.Rows, telemetry.KeyDuration, time.Since(began))
 	}
 	return outcome{p.res, err}
+}
+
+// event returns the cluster event that reports a completed pass.
+func (p *pass) event() events.Event {
+	return events.Event{Kind: events.Audited, Took: time.Since(p.began), Reason: p.remark(), Audit: &events.Audit{
+		Round: p.n, Tables: p.res.Tables, Rows: p.res.Rows, Nodes: p.res.Nodes, AllRows: p.missed == 0,
+	}}
 }
 
 // remark returns the notes for the operator on a completed pass.

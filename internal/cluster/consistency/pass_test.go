@@ -112,6 +112,21 @@ func TestAbsentMemberIsReported(t *testing.T) {
 	}
 }
 
+func TestEventTellsMinorOmissionsFromUncomparedRows(t *testing.T) {
+	p := pass{nodes: map[paxos.NodeID]int{}}
+	p.res.Advice = []string{"a grant differs"}
+	p.skip("definitions: a member runs an earlier release")
+	var unsearchable Sum
+	unsearchable.Indexes.Omitted = "index i: it cannot be searched"
+	p.noteGaps([]Chunk{{Rule: indexRule}}, []Result{{Node: 1, Sums: []Sum{unsearchable}}, {Node: 2, Sums: []Sum{unsearchable}}})
+	if p.noteMembers([]paxos.NodeID{1, 2}); !p.event().Audit.AllRows {
+		t.Errorf("rows count as not compared: %s", p.remark())
+	}
+	if p.noteMembers([]paxos.NodeID{1, 2, 3}); p.event().Audit.AllRows {
+		t.Error("the rows of an absent member count as compared")
+	}
+}
+
 func TestRowsThatWereNotComparedAreReported(t *testing.T) {
 	chunks := []Chunk{{Table: Table{"s", "t"}}}
 	known := func(node paxos.NodeID) Result { return Result{Node: node, Sums: []Sum{{Rows: 5}}} }

@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -105,7 +106,7 @@ func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, 
 			firstRepair = i
 		}
 		pass := auditPass{round.Master, round.Pass}
-		begins := slices.ContainsFunc(round.Chunks, func(p consistency.Chunk) bool { return p.Table == table && p.After == nil })
+		begins := slices.ContainsFunc(round.Chunks, func(p consistency.Chunk) bool { return p.Table == table && beginsExactComparison(p) })
 		if differed[pass] = differed[pass] || round.Repair || round.Confirm; begins && complete[pass] && !differed[pass] {
 			break
 		}
@@ -116,14 +117,20 @@ func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, 
 	return exact
 }
 
+// beginsExactComparison reports whether a chunk is the first of its table, and has a checksum that
+// detects every kind of difference.
+func beginsExactComparison(c consistency.Chunk) bool {
+	return c.After == nil && c.Checksum != table.ChecksumCRC32
+}
+
 // completedPass reports whether v is the cluster event that ends a consistency check, and that check
-// has compared everything on all members. The event's reason lists whatever was not compared.
+// has compared the rows on all members. Earlier releases show this only by an event without remarks.
 func completedPass(v entry.Value) (auditPass, bool) {
 	if v.Kind != entry.Event {
 		return auditPass{}, false
 	}
 	e, err := events.Decode(v.Events, 0)
-	if err != nil || e.Kind != events.Audited || e.Audit == nil || e.Reason != "" {
+	if err != nil || e.Kind != events.Audited || e.Audit == nil || !e.Audit.AllRows && e.Reason != "" {
 		return auditPass{}, false
 	}
 	return auditPass{e.Node, e.Audit.Round}, true

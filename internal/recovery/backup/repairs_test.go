@@ -20,7 +20,8 @@ var orders = consistency.Table{Schema: "shop", Name: "orders"}
 // scriptedLog is a test log that is written as one word per instance. "compare1" means that run 1
 // of a consistency check compares the table "orders", and "repair1" means that the run repairs that
 // table. "done1" means that the run has compared all members, and "partial1" that it has ended
-// without one of them. Any other word, such as "users", is an ALTER TABLE of the table with that
+// without one of them. "doneRemark1" has a remark that does not concern rows, and "compareCRC1" uses
+// the CRC-32 checksum. Any other word, such as "users", is an ALTER TABLE of the table with that
 // name. Instance i commits at second i.
 type scriptedLog struct {
 	*fakeLog
@@ -34,10 +35,15 @@ func (s scriptedLog) Read(i paxos.Instance) (e paxos.Entry, err error) {
 		end := events.Event{ID: events.ID(1, "boot", 1), At: time.Unix(1, 0), Node: 1, Kind: events.Audited, Audit: &events.Audit{Round: pass}}
 		if partial {
 			end.Reason = consistency.Uncompared([]string{"node 3: it did not take part in the check"})
+		} else if strings.HasPrefix(word, "doneRemark") {
+			end.Reason, end.Audit.AllRows = "a grant differs", true
 		}
 		v.Kind, v.Events = entry.Event, end.Encode()
 	} else if repair := strings.HasPrefix(word, "repair"); repair || strings.HasPrefix(word, "compare") {
 		round := consistency.Round{ID: word, Master: 1, Pass: pass, Repair: repair, Chunks: []consistency.Chunk{{Table: orders}}}
+		if !strings.HasPrefix(word, "compareCRC") {
+			round.Chunks[0].Checksum = table.LatestChecksum
+		}
 		if strings.HasPrefix(word, "compareEnd") {
 			round.Chunks[0].Key, round.Chunks[0].After = []string{"id"}, []table.KeyValue{{Raw: []byte{1}}}
 		}
@@ -60,6 +66,8 @@ func TestRowRepairIsAttributedToPrecedingAlterTable(t *testing.T) {
 		"orders compare1 done1 compare2 repair2":                  now,
 		"orders compare1 repair1 compare2 done2 compare3 repair3": now,
 		"orders compareEnd1 done1 compare2 repair2":               1, // compareEnd1 covers only the end of the table, so it does not rule out the earlier ALTER
+		"orders compare1 doneRemark1 compare2 repair2":            now,
+		"orders compareCRC1 doneRemark1 compare2 repair2":         1,
 		"users compare1 repair1":                                  now,
 		// A lagging follower misses the first comparisons, and is repaired later.
 		"orders compare1 repair1 compare2 repair2":          1,
