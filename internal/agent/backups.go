@@ -35,6 +35,7 @@ func buildBackups(a *Agent) {
 	a.backups.Backup = backup.New(backup.Options{
 		Log: a.group, Journal: a.journal.Journal, Server: a.db.Server, Size: a.db.Data.Size, Engine: a.install.Version.Release(), Cluster: a.roster.Cluster,
 		Config: a.backups.config, Elected: a.backups.sends, Chosen: a.backups.chosen,
+		ConfigThrough: a.backups.configThrough, KeyChanged: a.backups.keyChanged,
 		Self: a.cfg.Node.ID, CredentialsFile: a.cfg.Backup.CredentialsFile, StagingDir: config.StagingDirOf(&a.cfg),
 		UsedByOthers: a.backups.usedByOthers, Repaired: a.backups.repaired,
 		Settle: a.db.alters.Settle, Pace: a.rebuild.BeginBackup, Logger: a.component("backup"),
@@ -77,6 +78,20 @@ func (b *backups) elected() bool {
 func (b *backups) named() bool {
 	member := b.a.settings.Now().Backup.Member
 	return member != "" && (member == b.a.cfg.DisplayName() || member == strconv.FormatUint(uint64(b.a.cfg.Node.ID), 10))
+}
+
+// configThrough implements backup.Options.ConfigThrough.
+func (b *backups) configThrough() paxos.Instance {
+	read := b.a.journal.Point()
+	if at := b.a.settings.At(); at < read.Settings.At {
+		return at // the journal has read a change that is not in effect yet
+	}
+	return read.Instance
+}
+
+// keyChanged implements backup.Options.KeyChanged.
+func (b *backups) keyChanged() paxos.Instance {
+	return b.a.journal.Point().Settings.Values["backup.public_key"].Instance
 }
 
 // state returns this node's state.

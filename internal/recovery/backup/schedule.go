@@ -7,7 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
+	"github.com/phxsql/phxsql/paxos"
 )
 
 // The bounds on the time between two checks of the schedule.
@@ -15,6 +17,10 @@ const (
 	minIdle = 10 * time.Second
 	maxIdle = time.Hour
 )
+
+// catchUpTimeout limits how long a sweep waits for this node's settings to catch up. At the limit,
+// the sweep deletes nothing.
+const catchUpTimeout = 10 * time.Second
 
 // makeCopies takes full backups and runs test restores when they are due or requested. It returns
 // at the first error.
@@ -74,15 +80,33 @@ func (s *session) copyIfDue(ctx context.Context, asked requestSet) (archive.Full
 
 // sweep deletes expired objects and returns an inventory of the remaining objects.
 func (s *session) sweep(ctx context.Context) (*archive.Inventory, error) {
-	c, now := s.config, time.Now()
-	if s.b.o.Config() != c { // skip the deletion: the settings have changed, and the new settings may retain more backups
+	if !s.configIsCurrent(ctx) { // skip the deletion, because newer settings may retain more backups
 		return s.refreshInventory(ctx)
 	}
+	c, now := s.config, time.Now()
 	r := archive.Retention{Horizon: now.Add(-c.Keep.D()), Daily: c.KeepDaily, Weekly: c.KeepWeekly, Monthly: c.KeepMonthly, Zone: c.Zone()}
 	if err := s.archive.Sweep(ctx, r, now); err != nil {
 		return nil, err
 	}
 	return s.refreshInventory(ctx)
+}
+
+// configIsCurrent reports whether the session's settings are known to be those of the master. A
+// member that returns after an outage has outdated settings until it has read the log. The call
+// waits up to catchUpTimeout for that.
+func (s *session) configIsCurrent(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	o := &s.b.o
+	var chosen paxos.Instance
+	var known bool
+	err := retry.Until(ctx, pollInterval/4, func() bool {
+		if !known {
+			chosen, _, known = o.Chosen()
+		}
+		return known && o.ConfigThrough() >= chosen
+	})
+	return err == nil && o.Config() == s.config
 }
 
 // untilDue returns the time until the next scheduled full backup. The completion time of the last
@@ -112,7 +136,8 @@ func (s *session) idleFor(newest archive.FullBackup) time.Duration {
 const replacementsPerHour = 10
 
 // replacement tracks whether an unscheduled full backup is needed, because the newest full backup
-// cannot restore the latest archived point in time. It is safe for concurrent use.
+// cannot restore the latest archived point in time, or precedes the current public key. It is safe
+// for concurrent use.
 type replacement struct {
 	mu     sync.Mutex
 	needed bool

@@ -63,7 +63,8 @@ func (s *session) refreshInventory(ctx context.Context) (*archive.Inventory, err
 	}
 	s.b.recordResult("archive", reason)
 	all := v.Coverage()
-	s.replacement.set(len(all) == 0 || all[len(all)-1].Limit != nil)
+	oldKey := newestCopy(v).Through < s.b.o.KeyChanged()
+	s.replacement.set(len(all) == 0 || all[len(all)-1].Limit != nil || oldKey)
 	if s.replacement.due() {
 		s.b.requests.add(requestSet{}) // add an empty request, only to wake makeCopies
 	}

@@ -32,7 +32,8 @@ func newSender(dataDir, target string, log *fakeLog, usedByOthers bool) *Backup 
 		Config: func() config.Backup {
 			return config.Backup{Target: target, PublicKey: config.NoKey, Keep: config.Duration(time.Hour), Interval: config.Duration(time.Hour)}
 		},
-		Chosen:       func() (paxos.Instance, time.Time, bool) { return log.end, time.Now(), true },
+		Chosen:        func() (paxos.Instance, time.Time, bool) { return log.end, time.Now(), true },
+		ConfigThrough: log.Chosen, KeyChanged: func() paxos.Instance { return 0 },
 		UsedByOthers: func(string) bool { return usedByOthers }, Logger: slog.New(slog.DiscardHandler),
 	})
 }
@@ -70,17 +71,77 @@ func TestBackupRequestSurvivesSettingsChange(t *testing.T) {
 	})
 }
 
+// A sender that starts after a change of the public key attempts a full backup, unless the newest
+// one already follows that change.
+func TestNewSenderReplacesBackupWithOldKey(t *testing.T) {
+	for changed, want := range map[paxos.Instance]bool{7: false, 8: true} {
+		synctest.Test(t, func(t *testing.T) {
+			dir := t.TempDir()
+			b := newSender(dir, backedUp(t, dir), &fakeLog{first: 1, end: 9, size: 10}, false)
+			b.o.KeyChanged = func() paxos.Instance { return changed }
+			defer run(t, b)()
+			if attempted := strings.Contains(reasons(b), errDown.Error()); attempted != want {
+				t.Errorf("key set at instance %d: problems %q", changed, reasons(b))
+			}
+		})
+	}
+}
+
+func TestFullBackupNoticesKeyChangeBeforeItsPosition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var through paxos.Instance // the settings advance by one instance per call; instance 3 changes the key
+		s := session{config: config.Backup{PublicKey: "old"}, b: New(Options{
+			ConfigThrough: func() paxos.Instance { through++; return through },
+			Config: func() config.Backup {
+				if through < 3 {
+					return config.Backup{PublicKey: "old"}
+				}
+				return config.Backup{PublicKey: "new"}
+			},
+		})}
+		if before, at := s.checkKey(t.Context(), 1), s.checkKey(t.Context(), 3); before != nil || !errors.Is(at, errKeyChanged) {
+			t.Errorf("before the change: %v; at the change: %v", before, at)
+		}
+	})
+}
+
+// The part of the log that a returning sender has not read may extend the retention period.
+func TestSenderDeletesNothingUntilItsSettingsAreCurrent(t *testing.T) {
+	for name, c := range map[string]struct {
+		master paxos.Instance // the master's last chosen instance; 0 if there is no master
+		kept   int
+	}{"current": {9, 1}, "behind": {20, 2}, "no master": {0, 2}} {
+		synctest.Test(t, func(t *testing.T) {
+			dir := t.TempDir()
+			target := backedUp(t, dir)
+			time.Sleep(time.Minute)
+			putFullBackup(t, target)
+			time.Sleep(2 * time.Hour)
+			b := newSender(dir, target, &fakeLog{first: 1, end: 9, size: 10}, false)
+			b.o.Chosen = func() (paxos.Instance, time.Time, bool) { return c.master, time.Now(), c.master != 0 }
+			defer run(t, b)()
+			if got := b.Status().FullBackups; got != c.kept {
+				t.Errorf("%s: %d full backups are left, want %d", name, got, c.kept)
+			}
+		})
+	}
+}
+
 // backedUp returns a target with the log through instance 7 and a full backup.
 func backedUp(t *testing.T, dataDir string) string {
 	target := t.TempDir()
 	_, stop := runSender(t, dataDir, target, &fakeLog{first: 1, end: 7, size: 10}, false)
 	stop()
+	putFullBackup(t, target)
+	return target
+}
+
+func putFullBackup(t *testing.T, target string) {
 	_, err := archive.Of(open(t, target), "C").PutFullBackup(t.Context(), archive.FullBackup{Next: 1, Through: 7, Newest: time.Now()},
 		archive.Manifest{}, archive.Recipients{}, func(io.Writer) error { return nil })
 	if err != nil {
 		t.Fatal(err)
 	}
-	return target
 }
 
 func reasons(b *Backup) string {
