@@ -134,6 +134,8 @@ func (d *disk) fork(o ForkOptions) (Outcome, error) {
 		return Discarded, datadir.Discard(dir)
 	case !member || joins || m.Role == paxos.Witness:
 		return "", hint.Add(fmt.Errorf("fork: node %d is a witness or not a full member", d.Self), "use the copy of another member")
+	case d.CheckLog() != nil:
+		return "", fmt.Errorf("fork: %w", d.CheckLog())
 	}
 	return Forked, d.createCluster(o.From, m)
 }

@@ -47,6 +47,8 @@ type Report struct {
 	// Damaged is the number of unreadable log records.
 	Damaged int     `json:"damaged,omitempty"`
 	Others  []Other `json:"others"`
+
+	unusable error // see CheckLog
 }
 
 // Survivor is the open log of a stopped node.
@@ -86,8 +88,10 @@ func (s *Survivor) Close() error { return s.log.Close() }
 func (s *Survivor) inspect() error {
 	st, err := replica.Recover(s.log, datadir.LogGroup)
 	if err != nil {
-		return err
+		return s.explainDamage(err)
 	}
+	_, err = replica.Assess(s.log, datadir.LogGroup, s.log.Damages())
+	s.unusable = s.explainDamage(err)
 	if st.Members.Blank() {
 		return fmt.Errorf("node %d %w", s.cfg.Node.ID, ErrNoCluster)
 	}
@@ -117,6 +121,19 @@ func (s *Survivor) inspect() error {
 		}
 	}
 	return nil
+}
+
+// explainDamage replaces replica.ErrDamaged, whose hint is to empty the data directory. After a loss
+// of quorum, that directory may hold the last copy of the data. Other errors are returned unchanged.
+func (s *Survivor) explainDamage(err error) error {
+	if !errors.Is(err, replica.ErrDamaged) {
+		return err
+	}
+	cause := replica.ErrDamaged
+	if corrupt, ok := errors.AsType[*wal.CorruptError](err); ok {
+		cause = fmt.Errorf("%w: %w", cause, corrupt)
+	}
+	return hint.Add(fmt.Errorf("node %d cannot start: %w", s.cfg.Node.ID, cause), "keep this directory; use another member, or restore a backup")
 }
 
 func (s *Survivor) read(i paxos.Instance) (e paxos.Entry, ok bool) {
@@ -191,6 +208,9 @@ func (r *Report) others() []paxos.Member {
 	return list
 }
 
+// CheckLog returns an error if the log has damage with which the node refuses to start.
+func (r *Report) CheckLog() error { return r.unusable }
+
 // CheckRecoverable returns an error if the member must not continue as a single-member cluster. A
 // nil result means only that no obstacle is visible from this machine.
 func (r *Report) CheckRecoverable() error {
@@ -200,6 +220,8 @@ func (r *Report) CheckRecoverable() error {
 		return hint.Add(fmt.Errorf("node %d is no longer a member of cluster %s", r.Self, r.Members.Cluster), "use a node that is still a member")
 	case m.Role == paxos.Witness:
 		return hint.Add(fmt.Errorf("node %d is a witness and has no data", r.Self), "use a member that has data")
+	case r.CheckLog() != nil:
+		return r.CheckLog()
 	}
 	return checkOthersDown(r.Others)
 }

@@ -1,20 +1,30 @@
 package quorumloss
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/consensus/replica"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
+	"github.com/phxsql/phxsql/vfs"
+	"github.com/phxsql/phxsql/wal"
 )
 
 func voters(ids ...paxos.NodeID) paxos.Members {
@@ -132,5 +142,53 @@ func TestProbeClassifiesMembersAsUpDownOrUnknown(t *testing.T) {
 	}
 	if checkOthersDown([]Other{{ID: 2, Unknown: true}}) == nil {
 		t.Error("recovery is allowed on a machine without a network")
+	}
+}
+
+// survivorWithDamage creates node 1 of 3, whose log has two chosen entries and two votes. It flips a
+// bit at the given offset from the value of one instance, and returns the node's configuration.
+func survivorWithDamage(t *testing.T, instance, offset int) (cfg config.Config) {
+	cfg.Node.ID, cfg.Node.DataDir = 1, t.TempDir()
+	dir := datadir.LogDir(cfg.Node.DataDir)
+	log, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: dir})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range uint64(4) {
+		e := paxos.Entry{Instance: paxos.Instance(i + 1), Ballot: paxos.Ballot{Round: 1, Node: 1}, Kind: paxos.Normal, Data: fmt.Append(nil, "value ", i+1)}
+		if _, err := log.Append(wal.Record{Group: datadir.LogGroup, Kind: wal.KindEntry, Index: i + 1, Payload: paxos.AppendEntry(nil, e)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := errors.Join(replica.Install(log, datadir.LogGroup, 2, voters(1, 2, 3)), log.Close()); err != nil {
+		t.Fatal(err)
+	}
+	segment := filepath.Join(dir, "000000000001.wal")
+	b, err := os.ReadFile(segment)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b[bytes.Index(b, fmt.Append(nil, "value ", instance))+offset] ^= 1
+	if err := os.WriteFile(segment, b, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return cfg
+}
+
+func TestRecoveryIsRejectedIfNodeCannotStartWithItsLog(t *testing.T) {
+	const header = -40 // offset from a value into its record's header
+	for name, c := range map[string]struct {
+		instance, offset int
+		rejected         bool
+	}{"chosen value": {2, 0, false}, "unidentified record": {4, header, true}, "vote": {3, 0, true}} {
+		s, err := Open(survivorWithDamage(t, c.instance, c.offset))
+		if err == nil {
+			_, err = s.ForceNewCluster([]paxos.NodeID{2, 3})
+			err = errors.Join(err, s.Close())
+		}
+		keep := errors.Is(err, replica.ErrDamaged) && strings.Contains(hint.Of(err), "keep this directory") && !strings.Contains(err.Error(), "empty data")
+		if (err != nil) != c.rejected || keep != c.rejected {
+			t.Errorf("damaged %s: %v", name, err)
+		}
 	}
 }
