@@ -24,7 +24,8 @@ func newReplicator(a *Agent) *upstream.Replicator {
 		Peers: a.peers, Secret: a.secret, Server: a.db,
 		Audit: func() config.Audit { return a.settings.Now().Audit }, Leads: o.leads, Transfer: a.group.Transfer,
 		Behind: func() uint64 { return o.last().View.Engine.Behind }, Lag: lag, Expedite: a.db.WaitExecuted,
-		Replicates: o.replicates, WhyNotPromotable: o.unfit,
+		Replicates: o.replicates, KeepsData: o.keepsData, WhyNotPromotable: o.unfit,
+		Members: func() []paxos.Member { return a.group.Leader().Members.List },
 		Clients: func() upstream.Clients {
 			rw := a.proxy.Stats().RW
 			return upstream.Clients{Sessions: rw.Open + rw.Waiting, Bytes: rw.FromClient}
@@ -58,6 +59,13 @@ func (n upstreamNode) last() *control.Snapshot {
 func (n upstreamNode) replicates() bool {
 	e := n.last().View.Engine
 	return e.State == decide.EngineRunning && e.Replica != decide.ReplicaOff && (e.Replica != decide.ReplicaBroken || e.Retrying)
+}
+
+// keepsData reports whether this node has a server whose data is not about to be replaced. It is
+// true while the node starts.
+func (n upstreamNode) keepsData() bool {
+	v := &n.last().View
+	return v.Role != paxos.Witness && (v.Rebuild.Need == decide.NeedNothing || v.Rebuild.Need == decide.NeedReposition)
 }
 
 // unfit returns the reason why this node cannot become the master, or "" if it can.

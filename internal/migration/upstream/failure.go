@@ -24,7 +24,7 @@ import (
 // transactions. Members apply a voided transaction as an empty transaction; see journal.VoidKey.
 // The leader voids a transaction only after every running server has repeatedly failed to apply it.
 // If any server has applied the transaction, the failure is local to one member, and is handled
-// like any other applier error.
+// like any other applier error. If a member is up but cannot tell, the leader waits for a limited time.
 
 const (
 	// callFailure is the RPC that asks a member whether it has applied a transaction. It takes a
@@ -33,6 +33,9 @@ const (
 	// persistsAfter is how long a server's retries must keep failing before the failure is
 	// considered permanent.
 	persistsAfter = time.Second
+	// unknownTimeout is how long after a failure the leader waits for a member that is up, but cannot
+	// tell whether it has applied the transaction. After that, the member counts as down.
+	unknownTimeout = time.Minute
 	// maxVoidedText limits the length in bytes of the GTID set that lists the voided (canceled)
 	// transactions, because the set must fit into one replicated setting.
 	maxVoidedText = 48 << 10
@@ -164,12 +167,18 @@ type verdict struct {
 	// Pending means that the member's server is running, but has neither applied the transaction
 	// nor failed to apply it.
 	Pending bool `json:"pending,omitempty"`
+	// Unknown means that the member may have applied the transaction, but cannot tell now, for
+	// example because its server is restarting.
+	Unknown bool `json:"unknown,omitempty"`
 }
 
 func (a *applier) onFailure(ctx context.Context, _ paxos.NodeID, text string) (verdict, error) {
 	g, err := gtid.Parse(text)
-	if err != nil || !a.o.Replicates() {
+	if err != nil {
 		return verdict{}, err
+	}
+	if !a.o.Replicates() {
+		return verdict{Unknown: a.o.KeepsData()}, nil
 	}
 	have, err := a.o.Server.Executed(ctx)
 	if err == nil && have.Contains(g) {
@@ -177,6 +186,26 @@ func (a *applier) onFailure(ctx context.Context, _ paxos.NodeID, text string) (v
 	}
 	cur := a.failure.get()
 	return verdict{Pending: !cur.persists || cur.txn != g}, nil
+}
+
+// askMembers asks the other data members that are up whether they have applied a transaction, and
+// combines their answers. Until the failure has lasted for unknownTimeout, a member that cannot tell
+// or does not answer counts as pending.
+func (a *applier) askMembers(ctx context.Context, g gtid.GTID, failingFor time.Duration) (all verdict) {
+	var up []paxos.NodeID
+	for _, m := range a.o.Members() {
+		if _, alive := a.o.Peers.Alive(m.ID); m.ID != a.o.Self && m.Role != paxos.Witness && (alive || a.o.Peers.Reaches(m.ID)) {
+			up = append(up, m.ID)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, peers.AskLimit)
+	defer cancel()
+	for _, r := range peers.CallEach[verdict](ctx, a.o.Peers, up, callFailure, g.String()) {
+		unknown := r.Err != nil || r.Value.Unknown
+		all.Applied = all.Applied || r.Value.Applied
+		all.Pending = all.Pending || r.Value.Pending || unknown && failingFor < unknownTimeout
+	}
+	return all
 }
 
 // watchFailures periodically calls resolve while this node's server fails to apply a transaction.
@@ -202,11 +231,7 @@ func (a *applier) resolve(ctx context.Context, cur applyFailure) error {
 	if g, named := failedGTID(cur.message); named && g != first.GTID || journal.Voided(a.o.Journal).Contains(first.GTID) {
 		return nil // the applier will get past this transaction when it restarts
 	}
-	verdicts, _ := peers.AskOthers[verdict](ctx, a.o.Peers, callFailure, first.GTID.String())
-	var all verdict
-	for _, v := range verdicts {
-		all.Applied, all.Pending = all.Applied || v.Applied, all.Pending || v.Pending
-	}
+	all := a.askMembers(ctx, first.GTID, time.Since(cur.since))
 	a.failure.update(cur.executed, func(is *applyFailure) { is.txn, is.appliedElsewhere = first.GTID, is.appliedElsewhere || all.Applied })
 	st, _ := a.state()
 	epoch, leads := a.o.Leads()

@@ -63,6 +63,10 @@ type Options struct {
 	Expedite func(ctx context.Context, set *gtid.Set) error
 	// Replicates reports whether this node's server is running and applies the log.
 	Replicates func() bool
+	// KeepsData reports whether this node has a server whose data is not about to be replaced.
+	KeepsData func() bool
+	// Members returns the members of the cluster.
+	Members func() []paxos.Member
 	// WhyNotPromotable returns why this node could not become the master, or "".
 	WhyNotPromotable func() string
 	// Change changes the replicated settings. It succeeds only on the leader.
