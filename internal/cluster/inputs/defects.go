@@ -99,9 +99,15 @@ func mappedTables(events []byte) (tables []table.Name) {
 func (a *Amender) mayHaveDeadlocked(ctx context.Context, begin []byte) bool {
 	server, connection := a.m.o.Server, queryevent.Connection(begin)
 	count, err := sqladmin.Inspect(ctx, server, server.LockConflicts)
-	if err != nil {
-		return true
-	}
+	return err != nil || a.noteConflicts(connection, count)
+}
+
+// Reconnected implements relay.Amender. It discards the counts of lock conflicts, because a resent
+// transaction would otherwise be compared with the count that was stored for that same transaction.
+func (a *Amender) Reconnected() { clear(a.conflicts) }
+
+// noteConflicts stores the count of lock conflicts for a session, and reports whether it has changed.
+func (a *Amender) noteConflicts(connection uint32, count uint64) bool {
 	previous := a.conflicts[connection]
 	if len(a.conflicts) == maxCached {
 		clear(a.conflicts)

@@ -20,6 +20,9 @@ type Amender interface {
 	// GTID event, and must not modify them. The last argument is false if these events are only the
 	// first part of the transaction. An error rejects the transaction.
 	Amend(ctx context.Context, events []byte, whole bool) (Amendment, error)
+	// Reconnected is called at the start of each connection to the server. The server then resends
+	// the transactions that were not proposed, including those that Amend has already seen.
+	Reconnected()
 }
 
 // Amendment is a change to a transaction. The zero value changes nothing.

@@ -74,6 +74,9 @@ func (s *stream) first() error { return s.next() }
 
 // run reads events until the connection ends or an error occurs.
 func (s *stream) run() error {
+	if s.t.o.Amender != nil {
+		s.t.o.Amender.Reconnected()
+	}
 	for {
 		if s.idle() && !s.awaitMore() {
 			// Propose the transactions collected so far. Further transactions accumulate while
