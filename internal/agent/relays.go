@@ -14,19 +14,23 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/flowcontrol"
 	"github.com/phxsql/phxsql/internal/cluster/inputs"
 	"github.com/phxsql/phxsql/internal/cluster/rebuild"
+	"github.com/phxsql/phxsql/internal/consensus/replica"
 	"github.com/phxsql/phxsql/internal/migration/upstream"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/internal/replication/relay"
 	"github.com/phxsql/phxsql/paxos"
+	"github.com/phxsql/phxsql/wal"
 )
 
 // The server IDs that the agent itself uses in replication. They cannot collide with the server ID
@@ -132,6 +136,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		Variables: a.db.Variables, VariableColumns: a.db.Replica.VariableColumns, EndPartialRevokes: a.db.Accounts.EndPartialRevokes,
 		OmitSkipped: func() bool { s := a.loop.Last(); return s != nil && s.View.Rebuild.Accepted },
 		Options:     replicaOptions{a.settings, a},
+		SyncLog:     func(ctx context.Context) error { return syncChosen(ctx, a.wal, a.group.Chosen()) },
 		CaughtUp:    a.caughtUp, Errant: a.db.errant.Harmless, OnRefuse: a.sourceRefused,
 		HoldForAudit: func(ctx context.Context, text []byte) { a.auditor.Hold(ctx, text) }, Logger: a.component("source"),
 	})
@@ -169,6 +174,24 @@ func (a *Agent) caughtUp() (paxos.Instance, bool) {
 	an, ok := a.peers.Alive(v.Leader)
 	reads := an.Member.Follow != nil && (an.Member.Follow.Connected || an.Member.Follow.Leading)
 	return max(an.Member.Log.Chosen, a.rebuild.Through()), ok && (an.Member.Master || reads)
+}
+
+// syncChosen returns when the log durably records that all entries through the given instance are
+// chosen. An idle member appends that record only at its next heartbeat, so a sync alone is not enough.
+func syncChosen(ctx context.Context, log *wal.Log, through paxos.Instance) error {
+	for {
+		stored, err := replica.RecoverMetadata(log, datadir.LogGroup)
+		if err != nil {
+			return err
+		}
+		if stored.Chosen >= through {
+			_, err := log.Sync()
+			return err
+		}
+		if err := retry.Sleep(ctx, 10*time.Millisecond); err != nil {
+			return err
+		}
+	}
 }
 
 // sourceRefused is called when the node refuses a replication request from its own mysqld. It tells

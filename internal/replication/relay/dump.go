@@ -42,6 +42,7 @@ type dump struct {
 	clock    binlog.Clock
 	packed   []byte    // buffer for the result of pack
 	sent     *gtid.Set // transactions that the replica has executed or has been sent
+	synced   *gtid.Set // the result of journal.Voided before the latest sync of the log
 
 	serial         rowevent.SerialDetector
 	keyless        *rowevent.KeylessRewriter // rewrites row events of tables without a key; writes to dump.omitter, which writes to dump.out
@@ -263,7 +264,7 @@ func (d *dump) sendWhole(v *entry.Value) error {
 
 func (d *dump) sendEvents(t *entry.Txn, events []byte) error {
 	if d.cursor.Voided(t.GTID) {
-		return d.sendEmpty(events)
+		return d.sendVoided(events)
 	}
 	if d.cursor.InGap() {
 		forgotten, err := d.shouldSendEmpty(t, bytes.NewReader(events), events)
@@ -300,6 +301,19 @@ func (d *dump) sendEvents(t *entry.Txn, events []byte) error {
 	return nil
 }
 
+// sendVoided sends an empty transaction in place of a voided one. It first makes sure that this node
+// still knows of the voiding after a power failure. Otherwise the replica could keep the first empty
+// transactions, and receive the originals of the others after the restart.
+func (d *dump) sendVoided(events []byte) error {
+	if voided := journal.Voided(d.s.journal); voided != d.synced && d.s.o.SyncLog != nil {
+		if err := d.s.o.SyncLog(d.ctx); err != nil {
+			return err
+		}
+		d.synced = voided
+	}
+	return d.sendEmpty(events)
+}
+
 // sendChunks sends a transaction that is split into chunks, once its last chunk is chosen. It
 // rereads the chunks from the log one at a time.
 func (d *dump) sendChunks(t entry.Txn) error {
@@ -311,8 +325,11 @@ func (d *dump) sendChunks(t entry.Txn) error {
 	if err != nil {
 		return err
 	}
-	empty := d.cursor.Voided(t.GTID)
-	if !empty && d.cursor.InGap() {
+	if d.cursor.Voided(t.GTID) {
+		return errors.Join(d.sendVoided(events), d.finishTxn(&t))
+	}
+	empty := false
+	if d.cursor.InGap() {
 		if empty, err = d.shouldSendEmpty(&t, d.cursor.Chunks(), events); err != nil {
 			return err
 		}

@@ -66,6 +66,8 @@ type SourceOptions struct {
 	// cluster, or false if that instance is not known yet. The source reports a replica as diverged
 	// only after the journal has reached that instance.
 	CaughtUp func() (paxos.Instance, bool)
+	// SyncLog, if set, makes this node's log durable, including which entries are chosen.
+	SyncLog func(ctx context.Context) error
 	// Errant, if set, identifies the errant transactions that the replica is allowed to have.
 	Errant ErrantFunc
 	// RewriteCascades rewrites the events of a complete transaction, excluding its GTID event, so that

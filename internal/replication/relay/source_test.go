@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -189,6 +190,45 @@ func TestSourceSendsOnlyMissingTransactions(t *testing.T) {
 	}
 	if !bytes.Equal(got, want) || !added {
 		t.Error("the events differ from what was chosen")
+	}
+}
+
+// A replica receives no replacement of a voided transaction until the voiding is durable. One sync
+// covers all transactions that were voided together.
+func TestLogIsSyncedBeforeVoidedTransactionIsReplaced(t *testing.T) {
+	for _, chunkSize := range []int{3000, 1 << 20} {
+		l, f := memlog.New(t), newFakeServer()
+		f.txn(true, 5000, 31)
+		f.txn(true, 5000, 31)
+		l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
+		for _, v := range values(t, f, chunkSize) {
+			l.Add(&v)
+		}
+		change, err := entry.Change{By: "ann", Set: map[string]string{string(journal.VoidKey): memlog.GTID(1).String() + "-2"}}.Encode()
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.Add(&entry.Value{Kind: entry.Settings, Node: 1, Events: change})
+		for _, failure := range []error{io.ErrShortWrite, nil} {
+			var syncs atomic.Int32
+			w := dialReplica(t, newTestSource(l, SourceOptions{SyncLog: func(context.Context) error { syncs.Add(1); return failure }}))
+			if err := w.Send(appendDumpRequest(nil, 5, &gtid.Set{})); err != nil {
+				t.Fatal(err)
+			}
+			received := 0
+			for received < 2 {
+				b, err := w.ReadPacket()
+				if err != nil {
+					break
+				}
+				if binlog.Event(b[1:]).Type() == binlog.GTID {
+					received++
+				}
+			}
+			if want := map[bool]int{true: 2}[failure == nil]; received != want || syncs.Load() != 1 {
+				t.Errorf("chunks of %d bytes, sync error %v: %d transactions after %d syncs", chunkSize, failure, received, syncs.Load())
+			}
+		}
 	}
 }
 
