@@ -317,7 +317,7 @@ type memberPosition struct {
 	self    bool
 	engine  bool // the member votes and has a mysqld
 	witness bool // the member votes and has no mysqld
-	copying bool // the member is alive and is receiving a clone, so it needs the later entries
+	copying bool // the member is alive and is receiving a clone or catching up after one, so it needs the later entries
 	// unverified is set while the member is being rebuilt or its data is being verified. Its data
 	// then does not count as a reliable copy.
 	unverified bool
@@ -336,14 +336,24 @@ func (r *Retention) memberPositions() []memberPosition {
 			s := r.o.Loop.Last()
 			h.unverified = s == nil || s.Unverified
 		} else if an, age, ok := r.o.Peers.Get(m.ID, now); ok {
-			h.held = an.Member.Log.Durable
-			h.alive, h.exhausted = age < peers.AliveFor, reportsExhaustion(an.Member)
-			h.copying = h.alive && an.Member.Rebuild != nil
-			h.unverified = an.Member.Rebuild != nil || an.Member.State == api.StateVerifying
+			h.setAnnounced(&an, age)
 		}
 		hs = append(hs, h)
 	}
 	return hs
+}
+
+// setAnnounced fills in the state of another member from its latest announcement.
+//
+// A member announces no rebuild progress after its agent has restarted, although its clone may still
+// be unverified. Such a member holds back a forced trim only while it is replicating. Otherwise a
+// server that never starts again would make the log grow without limit.
+func (h *memberPosition) setAnnounced(an *peers.Announcement, age time.Duration) {
+	rebuilding := an.Member.Rebuild != nil
+	h.held = an.Member.Log.Durable
+	h.alive, h.exhausted = age < peers.AliveFor, reportsExhaustion(an.Member)
+	h.copying = h.alive && (rebuilding || an.Unverified && an.CatchingUp && !an.Member.EngineStalled())
+	h.unverified = rebuilding || an.Unverified || an.Member.State == api.StateVerifying
 }
 
 func lowest(hs []memberPosition) paxos.Instance {

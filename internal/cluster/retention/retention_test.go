@@ -3,7 +3,10 @@ package retention
 import (
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -33,6 +36,33 @@ func TestForcedTrimRemovesOnlyEntriesDurableOnMajority(t *testing.T) {
 		{"one with data among witnesses", []memberPosition{self(90), {witness: true, held: 90}, {witness: true, held: 90}}, 0},
 	} {
 		if got := forcedTrimPosition(c.hs); got != c.want {
+			t.Errorf("%s: trimmed through %d, want %d", c.name, got, c.want)
+		}
+	}
+}
+
+// A member whose agent has restarted announces an unverified clone without any rebuild progress.
+// The clone is not a reliable copy, and it holds back a forced trim only while it can catch up.
+func TestForcedTrimWithUnverifiedCloneAfterRestart(t *testing.T) {
+	for _, c := range []struct {
+		name        string
+		replicating bool
+		problems    []api.Problem
+		age         time.Duration
+		third, want paxos.Instance
+	}{
+		{name: "the clone is not a reliable copy", third: 10, want: 10},
+		{name: "it is catching up", replicating: true, third: 80, want: 50},
+		{name: "it does not replicate", third: 80, want: 80},
+		{name: "its server hangs", replicating: true, problems: []api.Problem{{Name: "engine_stalled"}}, third: 80, want: 80},
+		{name: "it is down", replicating: true, age: peers.AliveFor, third: 80, want: 80},
+	} {
+		an := peers.Announcement{Unverified: true, CatchingUp: c.replicating}
+		an.Member.State, an.Member.Log.Durable, an.Member.Problems = api.StateStarting, 50, c.problems
+		clone := memberPosition{engine: true}
+		clone.setAnnounced(&an, c.age)
+		hs := []memberPosition{{engine: true, self: true, held: 90}, clone, {engine: true, held: c.third}}
+		if got := forcedTrimPosition(hs); got != c.want {
 			t.Errorf("%s: trimmed through %d, want %d", c.name, got, c.want)
 		}
 	}
