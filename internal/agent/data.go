@@ -21,10 +21,17 @@ func (d localData) State() (rebuild.State, bool) {
 	}
 	v := &s.View
 	return rebuild.State{
-		State: s.State(), Behind: v.Engine.Behind, Intact: s.Intact(),
+		State: s.State(), AwaitsEpoch: awaitsEpoch(v), Behind: v.Engine.Behind, Intact: s.Intact(),
 		Witness: v.Role == paxos.Witness || v.Wants == paxos.Witness, Runs: v.Engine.State == decide.EngineRunning, Executed: s.Seen.Executed,
 		Data: s.Data, Unverified: s.Unverified, CaughtUp: s.CaughtUp, FromLog: s.FromLog,
 	}, true
+}
+
+// awaitsEpoch implements rebuild.State.AwaitsEpoch. It does not depend on Lead.Ready, because a
+// ready leader also needs a new epoch after its server has restarted.
+func awaitsEpoch(v *decide.View) bool {
+	return v.Lead.Self && v.Epoch.State != decide.EpochChosen && v.Ineligible() == "" &&
+		!v.Engine.Dirty && v.Engine.Replica == decide.ReplicaRunning
 }
 
 func (d localData) Altering(ctx context.Context) bool { return d.db.alters.Unsettled(ctx) }

@@ -32,7 +32,7 @@ type offer struct {
 	Node     paxos.NodeID `json:"node"`
 	Refusal  string       `json:"refusal,omitempty"` // why the node cannot be a donor; if this is set, the fields after Lacks may be empty
 	Lacks    bool         `json:"lacks,omitempty"`   // the node needs a clone itself
-	Master   bool         `json:"master"`
+	Master   bool         `json:"master"`            // the node is the master, or is about to become the master
 	Behind   uint64       `json:"behind"`
 	Bytes    int64        `json:"bytes"`
 	Rate     int64        `json:"rate"` // maximum transfer rate, in bytes per second
@@ -42,13 +42,18 @@ type offer struct {
 }
 
 // onOffer reports whether this node can be a donor.
+//
+// A leader that waits for its epoch can be a donor. Otherwise the cluster would have no master for
+// as long as the majority depends on the recipient, which votes but accepts no log entries until it
+// has the clone.
 func (s *Rebuilder) onOffer(ctx context.Context, _ paxos.NodeID, req offerRequest) (offer, error) {
 	n, _ := s.o.Node.State()
 	o := offer{Node: s.o.Self, Version: s.o.Version, Admin: s.o.Admin}
+	leads := n.State == api.StateMaster || n.State == api.StatePromoting && n.AwaitsEpoch
 	switch {
 	case !n.Intact:
 		o.Refusal, o.Lacks = "its own data is being replaced", true
-	case n.State != api.StateFollower && n.State != api.StateMaster:
+	case n.State != api.StateFollower && !leads:
 		o.Refusal = "it is " + string(n.State)
 	case s.account.streams.Load() > 0: // MySQL serves one clone at a time
 		o.Refusal = "it is the donor for another member"
@@ -62,7 +67,7 @@ func (s *Rebuilder) onOffer(ctx context.Context, _ paxos.NodeID, req offerReques
 			return o, err
 		}
 		o.Rate = s.pacer.limited()
-		o.Master, o.Behind, o.Password = n.State == api.StateMaster, n.Behind, s.o.Server.Clones.Password()
+		o.Master, o.Behind, o.Password = leads, n.Behind, s.o.Server.Clones.Password()
 	}
 	return o, nil
 }

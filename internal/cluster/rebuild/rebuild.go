@@ -32,6 +32,9 @@ type State struct {
 	Intact  bool   // neither the log nor the data needs a rebuild
 	Witness bool   // the node is a witness, or is joining as a witness
 	Runs    bool   // the server is running
+	// AwaitsEpoch is set if the node is a leader whose epoch is not chosen yet, and whose data is
+	// eligible for promotion. Its server still runs as a replica, and has no in-doubt transactions.
+	AwaitsEpoch bool
 	// Executed is the server's executed GTID set, or nil if it is unknown.
 	Executed *gtid.Set
 	// Data is the data generation, which increases whenever the data is replaced. Results for an

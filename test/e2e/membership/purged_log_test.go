@@ -1,9 +1,11 @@
 package membership
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -11,37 +13,48 @@ import (
 )
 
 // TestMemberBehindPurgedLogIsRebuilt keeps a member down until the log entries that it needs are
-// purged. When the member restarts, it must clone another member.
+// purged. When the member restarts, it must clone another member. The master has failed by then, so
+// the only donor is a leader that cannot become the master without the recipient. The long suite
+// repeats the rebuild with all members up.
 func TestMemberBehindPurgedLogIsRebuilt(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + fixture.SmallLog})
 	ctx := fixture.Timeout(t, 4*time.Minute)
 	w := fixture.Load(t, c)
 	master, err := c.Master(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fixture.NoError(t, err)
 	late := fixture.OtherNode(c, master)
-	if err := late.KillAll(); err != nil {
-		t.Fatal(err)
+	donor := fixture.OtherNode(c, master, late)
+	purgeWithout := func() {
+		fixture.NoError(t, late.KillAll())
+		fixture.FillAndPurgeLog(t, c, 20)
+		fixture.NoError(t, master.KillAll())
+		fixture.NoError(t, donor.KillAll()) // a restart also clears the log entries that a node caches in memory
+		fixture.NoError(t, donor.Start())
 	}
-	fixture.FillAndPurgeLog(t, c, 20)
-	for _, n := range c.Nodes { // a restart also clears the log entries that the nodes cache in memory
-		if n == late {
-			continue
+
+	purgeWithout()
+	fixture.NoError(t, late.Start())
+	fixture.NoError(t, drill.Eventually(ctx, late.PauseServer)) // delay the clone until after the election
+	fixture.NoError(t, drill.Eventually(ctx, func() error {
+		m, err := donor.Self(ctx)
+		if err == nil && m.State != api.StatePromoting {
+			err = fmt.Errorf("node %d is %s", donor.ID, m.State)
 		}
-		if err := n.KillAll(); err != nil {
-			t.Fatal(err)
-		}
-		if err := n.Start(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := late.Start(); err != nil {
-		t.Fatal(err)
-	}
-	fixture.AwaitRebuilt(t, "the log was trimmed meanwhile", late, 1)
+		return err
+	}))
+	fixture.NoError(t, late.ResumeServer())
+	fixture.AwaitRebuilt(t, "the log was trimmed, and the master has failed", late, 1)
 	checkCloned(t, late)
+	fixture.NoError(t, drill.Eventually(ctx, func() error { return c.Exec(ctx, "INSERT INTO fill.t (b) VALUES ('')") }))
+	fixture.NoError(t, master.Start())
+	if testenv.Long() {
+		fixture.AwaitServing(t, c)
+		purgeWithout()
+		fixture.NoError(t, master.Start())
+		fixture.NoError(t, late.Start())
+		fixture.AwaitRebuilt(t, "the log was trimmed", late, 2)
+	}
 	fixture.VerifyWorkload(t, c, w)
 }
 
