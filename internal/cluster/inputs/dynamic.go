@@ -68,12 +68,7 @@ func dependentInDynamic(session *proxy.GuardedSession, s script, names map[strin
 	if len(s.dynamic) == 0 || len(names) == 0 {
 		return ""
 	}
-	anywhere := maps.Clone(names)
-	for key, table := range names {
-		_, name, _ := strings.Cut(key, "\x00")
-		anywhere[qualifiedKey("", name)] = table
-	}
-	checked := map[string]bool{}
+	anywhere, checked := inAnySchema(names), map[string]bool{}
 	for _, d := range s.dynamic {
 		text := d.text
 		if !d.prepares {

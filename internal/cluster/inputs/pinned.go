@@ -74,6 +74,21 @@ func (d *dependents) any() bool {
 	return slices.ContainsFunc(d[:], func(names map[string]string) bool { return len(names) > 0 })
 }
 
+// mayBeIn reports whether SQL text could open one of the objects, with some default schema.
+func (d *dependents) mayBeIn(text string) bool {
+	return slices.ContainsFunc(d[:], func(names map[string]string) bool { return dependentIn(text, "", inAnySchema(names)) != "" })
+}
+
+// inAnySchema returns a copy of a map of dependents that also has each object under the empty schema.
+func inAnySchema(names map[string]string) map[string]string {
+	anywhere := maps.Clone(names)
+	for key, table := range names {
+		_, name, _ := strings.Cut(key, "\x00")
+		anywhere[qualifiedKey("", name)] = table
+	}
+	return anywhere
+}
+
 // dependentsCache is a cache of the objects that depend on pinned variables. DDL that could change
 // these objects invalidates the cache. The cache is safe for concurrent use.
 type dependentsCache struct {
@@ -261,7 +276,7 @@ func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 		d, err = m.readDependents(ctx)
 	}
 	var schema string
-	if err == nil && (d.any() || announced.any()) {
+	if err == nil && (d.mayBeIn(c.Text) || announced.mayBeIn(c.Text)) { // the default schema costs a query
 		schema, _, err = m.o.Server.Activity(ctx, c.Connection)
 	}
 	if err != nil {
