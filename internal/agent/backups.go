@@ -34,7 +34,7 @@ func buildBackups(a *Agent) {
 	a.backups = &backups{a: a}
 	a.backups.Backup = backup.New(backup.Options{
 		Log: a.group, Journal: a.journal.Journal, Server: a.db.Server, Size: a.db.Data.Size, Engine: a.install.Version.Release(), Cluster: a.roster.Cluster,
-		Config: a.backups.config, Elected: a.backups.sends, Chosen: a.backups.chosen,
+		Config: a.backups.config, Elected: a.backups.sends, Chosen: a.backups.chosen, CaughtUp: a.caughtUp,
 		ConfigThrough: a.backups.configThrough, KeyChanged: a.backups.keyChanged,
 		Self: a.cfg.Node.ID, CredentialsFile: a.cfg.Backup.CredentialsFile, StagingDir: config.StagingDirOf(&a.cfg),
 		UsedByOthers: a.backups.usedByOthers, Repaired: a.backups.repaired,

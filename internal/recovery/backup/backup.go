@@ -90,6 +90,9 @@ type Options struct {
 	// Chosen returns the last chosen instance that the master has reported, and the time of that
 	// report. It returns false if no report is available.
 	Chosen func() (paxos.Instance, time.Time, bool)
+	// CaughtUp returns the log position that this node must reach to be current, or false if that is
+	// unknown. Unlike Chosen, it also works in a standby cluster, which has no master.
+	CaughtUp func() (paxos.Instance, bool)
 	// Pace throttles the upload of a full backup; see rebuild.Rebuilder.BeginBackup.
 	Pace func() (pace func(ctx context.Context, bytes int), done func())
 	// Trials configures test restores. The zero value disables them.

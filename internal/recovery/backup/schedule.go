@@ -81,6 +81,7 @@ func (s *session) copyIfDue(ctx context.Context, asked requestSet) (archive.Full
 // sweep deletes expired objects and returns an inventory of the remaining objects.
 func (s *session) sweep(ctx context.Context) (*archive.Inventory, error) {
 	if !s.configIsCurrent(ctx) { // skip the deletion, because newer settings may retain more backups
+		s.b.o.Logger.Warn("expired backups are kept for now: this node's settings may be outdated")
 		return s.refreshInventory(ctx)
 	}
 	c, now := s.config, time.Now()
@@ -91,7 +92,7 @@ func (s *session) sweep(ctx context.Context) (*archive.Inventory, error) {
 	return s.refreshInventory(ctx)
 }
 
-// configIsCurrent reports whether the session's settings are known to be those of the master. A
+// configIsCurrent reports whether the session's settings are known to be those of the leader. A
 // member that returns after an outage has outdated settings until it has read the log. The call
 // waits up to catchUpTimeout for that.
 func (s *session) configIsCurrent(ctx context.Context) bool {
@@ -102,7 +103,7 @@ func (s *session) configIsCurrent(ctx context.Context) bool {
 	var known bool
 	err := retry.Until(ctx, pollInterval/4, func() bool {
 		if !known {
-			chosen, _, known = o.Chosen()
+			chosen, known = o.CaughtUp()
 		}
 		return known && o.ConfigThrough() >= chosen
 	})

@@ -33,6 +33,7 @@ func newSender(dataDir, target string, log *fakeLog, usedByOthers bool) *Backup 
 			return config.Backup{Target: target, PublicKey: config.NoKey, Keep: config.Duration(time.Hour), Interval: config.Duration(time.Hour)}
 		},
 		Chosen:        func() (paxos.Instance, time.Time, bool) { return log.end, time.Now(), true },
+		CaughtUp:      func() (paxos.Instance, bool) { return log.end, true },
 		ConfigThrough: log.Chosen, KeyChanged: func() paxos.Instance { return 0 },
 		UsedByOthers: func(string) bool { return usedByOthers }, Logger: slog.New(slog.DiscardHandler),
 	})
@@ -108,9 +109,9 @@ func TestFullBackupNoticesKeyChangeBeforeItsPosition(t *testing.T) {
 // The part of the log that a returning sender has not read may extend the retention period.
 func TestSenderDeletesNothingUntilItsSettingsAreCurrent(t *testing.T) {
 	for name, c := range map[string]struct {
-		master paxos.Instance // the master's last chosen instance; 0 if there is no master
+		leader paxos.Instance // the leader's last chosen instance; 0 if there is no leader
 		kept   int
-	}{"current": {9, 1}, "behind": {20, 2}, "no master": {0, 2}} {
+	}{"current": {9, 1}, "behind": {20, 2}, "no leader": {0, 2}} {
 		synctest.Test(t, func(t *testing.T) {
 			dir := t.TempDir()
 			target := backedUp(t, dir)
@@ -118,7 +119,8 @@ func TestSenderDeletesNothingUntilItsSettingsAreCurrent(t *testing.T) {
 			putFullBackup(t, target)
 			time.Sleep(2 * time.Hour)
 			b := newSender(dir, target, &fakeLog{first: 1, end: 9, size: 10}, false)
-			b.o.Chosen = func() (paxos.Instance, time.Time, bool) { return c.master, time.Now(), c.master != 0 }
+			b.o.Chosen = func() (paxos.Instance, time.Time, bool) { return 0, time.Time{}, false } // as in a standby cluster
+			b.o.CaughtUp = func() (paxos.Instance, bool) { return c.leader, c.leader != 0 }
 			defer run(t, b)()
 			if got := b.Status().FullBackups; got != c.kept {
 				t.Errorf("%s: %d full backups are left, want %d", name, got, c.kept)
