@@ -176,7 +176,8 @@ func TestSingleNodeLifecycle(t *testing.T) {
 	if err := n.end(); err != nil {
 		t.Fatal(err)
 	}
-	if got := queryAfterSlowStart(t, ctx, cfg, "SELECT CONCAT(@@system_time_zone, ' ', @@innodb_ft_min_token_size)"); got != "CST 2" {
+	got, kept, _ := strings.Cut(queryAfterSlowStart(t, ctx, cfg, "SELECT CONCAT(@@system_time_zone, ' ', @@innodb_ft_min_token_size, ';', @@server_uuid)"), ";")
+	if got != "CST 2" {
 		t.Errorf("the server has started without the cluster's options: %s", got)
 	}
 	if err := os.Remove(cfg.Cluster.SecretFile); err != nil {
@@ -195,12 +196,20 @@ func TestSingleNodeLifecycle(t *testing.T) {
 	if err := db.QueryRowContext(ctx, "SELECT COUNT(*) FROM t.x").Scan(&rows); err != nil || rows != 2 {
 		t.Errorf("%d rows after a restart, %v", rows, err)
 	}
-	kinds := map[string]int{}
-	if err := api.DumpLog.Call(ctx, n.client, api.LogRange{}, func(e api.LogEntry) error { kinds[e.Kind]++; return nil }); err != nil {
-		t.Fatal(err)
+	kinds, uuids := map[string]int{}, []string{}
+	err = api.DumpLog.Call(ctx, n.client, api.LogRange{}, func(e api.LogEntry) error {
+		if kinds[e.Kind]++; e.Kind == "epoch" {
+			uuids = append(uuids, e.ServerUUID)
+		}
+		return nil
+	})
+	if err != nil || kinds["epoch"] != 4 || kinds["membership"] != 1 || kinds["transactions"] < 5 {
+		t.Fatalf("the log holds %v: %v", kinds, err)
 	}
-	if kinds["epoch"] != 3 || kinds["membership"] != 1 || kinds["transactions"] < 5 {
-		t.Errorf("the log holds %v", kinds)
+	// The second epoch begins while the killed server is down, and the third when it has a new UUID.
+	// The normal stop of the node has kept that UUID.
+	if uuids[1] != uuids[0] || uuids[2] == uuids[1] || uuids[2] != kept {
+		t.Errorf("the epochs name the servers %v, and the server restarted as %s", uuids, kept)
 	}
 }
 
