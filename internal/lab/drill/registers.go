@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -129,17 +130,23 @@ func (r *Registers) execute(conn *sql.Conn, port string, client int, op register
 	defer cancel()
 	call := r.now()
 	var got int64
-	var err error
+	var err, unfinished error
 	if op.write {
 		_, err = conn.ExecContext(ctx, fmt.Sprintf("INSERT INTO r VALUES (%d, %d) ON DUPLICATE KEY UPDATE v = %d", op.key, op.value, op.value))
 	} else {
-		got, err = readRegister(ctx, conn, op.key, r.readFormOf(port, client))
+		form := r.readFormOf(port, client)
+		if got, err = readRegister(ctx, conn, op.key, form); form == readInTransaction {
+			// The result must be checked even if this fails, because the client has seen it. The
+			// failure still counts now. Otherwise the next operation would find a broken connection,
+			// possibly during another fault.
+			_, unfinished = conn.ExecContext(ctx, "ROLLBACK")
+		}
 	}
 	end := r.now()
 	r.record(op, call, end, got, err)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.noteOutcome(port, client, err); err == nil {
+	if r.noteOutcome(port, client, cmp.Or(err, unfinished)); err == nil {
 		r.lastResponse[port] = max(r.lastResponse[port], end)
 	}
 	switch {
@@ -155,7 +162,7 @@ func (r *Registers) execute(conn *sql.Conn, port string, client int, op register
 		r.splitReads++
 	}
 	r.history = append(r.history, porcupine.Operation{ClientId: client, Input: op, Call: call, Output: got, Return: end})
-	return err
+	return cmp.Or(err, unfinished)
 }
 
 func (r *Registers) isSplitPort(port string) bool {
@@ -179,7 +186,8 @@ func (r *Registers) readFormOf(port string, client int) readForm {
 	return readForm(client) % readForms
 }
 
-// readRegister returns the value of a register, which is 0 until it is written.
+// readRegister returns the value of a register, which is 0 until it is written. The caller must end
+// the transaction of the form readInTransaction.
 func readRegister(ctx context.Context, conn *sql.Conn, key int, form readForm) (value int64, err error) {
 	text, args := fmt.Sprintf("SELECT v FROM r WHERE k = %d", key), []any(nil)
 	switch form {
@@ -189,7 +197,6 @@ func readRegister(ctx context.Context, conn *sql.Conn, key int, form readForm) (
 		if _, err := conn.ExecContext(ctx, "START TRANSACTION READ ONLY"); err != nil {
 			return 0, err
 		}
-		defer endReadOnly(ctx, conn)
 	}
 	if err = conn.QueryRowContext(ctx, text, args...).Scan(&value); errors.Is(err, sql.ErrNoRows) {
 		return 0, nil
