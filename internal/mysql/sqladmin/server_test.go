@@ -43,9 +43,14 @@ func forward(t *testing.T, s *Server) Source {
 // pair starts a writable server without semi-sync, and a replica of it.
 func pair(t *testing.T) (source, replica *Server) {
 	t.Helper()
+	return pairWith(t, sqltest.Config{})
+}
+
+// pairWith is like pair, with the given configuration for the replica.
+func pairWith(t *testing.T, cfg sqltest.Config) (source, replica *Server) {
+	t.Helper()
 	source = startServer(t, sqltest.Config{})
 	sqltest.SetWritable(t, source, true)
-	var cfg sqltest.Config
 	cfg.ServerID = 8
 	replica = startServer(t, cfg)
 	if err := replica.Replica.Start(sqltest.Context(t), forward(t, source)); err != nil {

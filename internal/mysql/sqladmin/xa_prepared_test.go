@@ -1,6 +1,7 @@
 package sqladmin
 
 import (
+	"database/sql"
 	"errors"
 	"math"
 	"math/rand/v2"
@@ -10,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
@@ -104,6 +106,38 @@ func TestPreparedXATransactionsSurviveReplicaPromotion(t *testing.T) {
 	if restarted, err := source.AdoptPrepared(sqltest.Context(t)); err == nil || restarted {
 		t.Errorf("a writable server: restarted %v, %v", restarted, err)
 	}
+}
+
+// A restart of the master releases a prepared transaction's metadata locks on the tables that it has
+// not changed, such as those of a trigger that did nothing. DDL on them then precedes the decision.
+func TestPreparedXATransactionThatBlocksDDLIsEvicted(t *testing.T) {
+	t.Parallel()
+	ctx := sqltest.Context(t)
+	source, replica := pairWith(t, sqltest.Config{LeanPerformanceSchema: true})
+	for _, q := range []string{
+		"CREATE DATABASE d", "CREATE TABLE d.t (a INT PRIMARY KEY)", "CREATE TABLE d.u (a INT PRIMARY KEY)",
+		"CREATE TRIGGER d.idle AFTER INSERT ON d.t FOR EACH ROW DELETE FROM d.u",
+	} {
+		sqltest.Exec(t, source, q)
+	}
+	prepare(t, source, "'x'", 1)
+	caughtUp(t, source, replica)
+	if waits, err := replica.WaitsForPrepared(ctx); waits || err != nil {
+		t.Errorf("an idle applier waits: %v, %v", waits, err)
+	}
+	unlogged := func(conn *sql.Conn) error { return ExecOn(ctx, conn, "release the locks", "XA ROLLBACK 'x'") }
+	if err := source.WriteLocally(ctx, unlogged); err != nil {
+		t.Fatal(err)
+	}
+	sqltest.Exec(t, source, "ALTER TABLE d.u ADD b INT")
+	testenv.Eventually(t, "the applier waits for the prepared transaction", func() bool {
+		waits, _ := replica.WaitsForPrepared(ctx)
+		return waits
+	})
+	if err := replica.EvictPrepared(ctx); err != nil {
+		t.Fatal(err)
+	}
+	caughtUp(t, source, replica)
 }
 
 // This test covers a defect of MySQL: crash recovery confuses XA identifiers that have different

@@ -82,10 +82,11 @@ func removeGTIDs(gtids map[string]gtid.GTID) []string {
 	return append(statements, "COMMIT")
 }
 
-// WaitsForPrepared reports whether the applier waits for a row lock that a prepared XA transaction
+// WaitsForPrepared reports whether the applier waits for a lock that a prepared XA transaction
 // holds. The applier would wait forever, because the XA COMMIT or XA ROLLBACK comes later in the
-// log. This can happen because a replica may need more locks than the master did: in a table
-// without a key, it locks every row that it scans.
+// log. This can happen because a replica may hold more locks than the master did. In a table without
+// a key, it locks every row that it scans. It also keeps the metadata locks on unchanged tables,
+// which a master releases when it restarts.
 func (s *Admin) WaitsForPrepared(ctx context.Context) (bool, error) {
 	if prepared, err := s.Prepared(ctx); err != nil || len(prepared) == 0 {
 		return false, err
@@ -95,10 +96,18 @@ func (s *Admin) WaitsForPrepared(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	c, err := s.Sessions.Contention(ctx, processes)
+	isApplier := func(id uint32) bool { return processes[id].User == "system user" }
+	isSession := func(id uint32) bool { return id != 0 && !isApplier(id) }
 	for id, w := range c.Waits {
+		switch {
+		case !isApplier(id):
 		// Without the Performance Schema, the blockers are unknown, so any row lock wait of the
 		// applier counts.
-		if processes[id].User == "system user" && w.Lock == RowLock && (slices.Contains(w.Blockers, 0) || !s.cfg.PerformanceSchema) {
+		case w.Lock == RowLock && (slices.Contains(w.Blockers, 0) || !s.cfg.PerformanceSchema):
+			return true, nil
+		// A prepared transaction's metadata locks still name the worker that has applied it. No worker
+		// holds such a lock for itself, because DDL is applied alone.
+		case w.Lock == MetadataLock && !slices.ContainsFunc(w.Blockers, isSession):
 			return true, nil
 		}
 	}
