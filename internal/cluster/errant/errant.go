@@ -107,11 +107,8 @@ func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) (*gtid.Set, erro
 		if !found.Empty() {
 			e.o.Logger.Info("the read-only server has logged statements that change nothing", telemetry.KeyGTIDs, found.String())
 		}
-		if found.Union(unknown.Minus(statements)); !found.Empty() {
-			set := e.set.Clone()
-			set.Union(found)
-			e.store(set)
-		}
+		found.Union(unknown.Minus(statements))
+		e.add(found)
 	}
 	return extra.Intersect(e.set), nil
 }
@@ -122,6 +119,11 @@ func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) (*gtid.Set, erro
 func (e *Keeper) Inherit(harmless *gtid.Set) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	e.add(harmless)
+}
+
+// add stores further harmless GTIDs. The caller holds mu.
+func (e *Keeper) add(harmless *gtid.Set) {
 	if !e.set.ContainsSet(harmless) {
 		set := e.set.Clone()
 		set.Union(harmless)

@@ -32,5 +32,5 @@
 //   - Amend never waits for a lock that a later commit can hold. If it cannot read a session's
 //     variables, it takes the global values at the session's login and the changes that the proxy
 //     has seen since. The proxy can miss a change, so Amend verifies the values afterward. If they
-//     were wrong, it requests a consistency check of the tables.
+//     were wrong, and always after DDL, it requests a consistency check of the tables.
 package inputs
