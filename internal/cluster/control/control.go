@@ -90,6 +90,6 @@ func (c *Control) RowsDiffer(reason string) { c.l.post(func() { c.l.rowsDiffer(r
 
 // Skipped tells the loop that the server has skipped a transaction with row changes. The node then
 // stops replicating and serving reads, and cannot be promoted. It is rebuilt from a clone, and its
-// old data is kept. This state is not durable: the caller must report the skipped transaction again
-// after a restart.
+// old data is kept. The report is stored as a Diverged event, which the caller must pass to
+// RowsDiffer after a restart. A reused GTID leaves no other evidence.
 func (c *Control) Skipped(reason string) { c.l.post(func() { c.l.skipped(reason) }) }

@@ -86,6 +86,30 @@ func TestFirstMasterIsReportedAsFirstDespiteEarlyEpoch(t *testing.T) {
 	})
 }
 
+// After a restart, the node knows of a reused GTID only from a Diverged event whose Peer is the node itself.
+func TestSkippedTransactionIsRecordedAsOwnDivergence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, l := newTestLoop(t)
+		var diverged []paxos.NodeID
+		l.post(func() {
+			l.report.to = Reporter{Record: func(e events.Event) {
+				if e.Kind == events.Diverged {
+					diverged = append(diverged, e.Peer)
+				}
+			}}
+		})
+		settle()
+		w.mu.Lock()
+		w.hold["fetch"] = make(chan struct{})
+		w.mu.Unlock()
+		(&Control{l}).Skipped("a GTID was reused")
+		settle()
+		if !slices.Equal(diverged, []paxos.NodeID{1}) {
+			t.Errorf("the Diverged events name the members %v, want only node 1", diverged)
+		}
+	})
+}
+
 // A master that is elected again reports its own outage, and not the earlier loss of another leader.
 func TestReelectedMasterReportsItsOwnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -32,7 +32,8 @@ func (l *loop) skipped(reason string) {
 		return
 	}
 	l.log.Error("mysqld has skipped a transaction", telemetry.KeyReason, reason, telemetry.KeyHint, "the node is rebuilt from a clone, and its data is kept")
-	l.report.record(events.Event{Kind: events.Diverged, Cause: events.CauseDiverged, Reason: reason})
+	// Peer makes eventlog.Log.Divergence find the event after a restart.
+	l.report.record(events.Event{Kind: events.Diverged, Peer: l.members.self, Cause: events.CauseDiverged, Reason: reason})
 	l.data.skip(reason)
 }
 
