@@ -245,7 +245,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.Members, po.Evicting = sessions.Members{Peers: a.peers}, a.db.evicting.Load
 	a.frontend.configureProxy(&po)
 	reads := freshness.New(a.group, a.journal, a.db)
-	po.Fresh, po.AwaitCompleteGTIDSet = reads.Wait, a.db.Batches.Settle
+	po.Fresh, po.AwaitCompleteGTIDSet = a.freshReads(reads), a.db.Batches.Settle
 	po.Credentials = a.frontend.serveCredentials()
 	po.Writable, po.WritesLocally = func() bool { return g.term() != paxos.Ballot{} }, a.db.WritesLocally
 	a.staleness, a.forwarder = freshness.NewMonitor(a.group, a.appliedThrough), newReadForwarder(a)

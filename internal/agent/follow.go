@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/migration/upstream"
+	"github.com/phxsql/phxsql/internal/proxy/freshness"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -111,6 +114,21 @@ func (j journalAdapter) upstreamAddr() (string, bool) {
 	s, _ := j.Settings()
 	st, ok := upstream.Followed(s)
 	return strings.Join(st.Addrs(), ","), ok && st.Host != ""
+}
+
+// freshReads returns the value of proxy.Options.Fresh. It refuses a fresh read while the cluster
+// replicates from a source server. The read-write ports then forward writes to the source, which
+// acknowledges them before they are in this cluster's log.
+func (a *Agent) freshReads(reads *freshness.Reads) func(ctx context.Context, lag time.Duration) error {
+	return func(ctx context.Context, lag time.Duration) error {
+		if err := reads.Wait(ctx, lag); err != nil || lag > 0 {
+			return err
+		}
+		if _, replicates := a.journal.upstreamAddr(); replicates {
+			return errors.New("the cluster replicates asynchronously from a source server; read through the read-write port, or set @phxsql_reads = 'any'")
+		}
+		return nil
+	}
 }
 
 // isMemberAddr reports whether addr is a client port of a member.

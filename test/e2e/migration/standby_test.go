@@ -54,6 +54,19 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 			t.Fatalf("%v; %+v, %+v", err, st, st.Problem)
 		}
 	}
+	freshRead := func(c *drill.Cluster) error {
+		t.Helper()
+		db, err := c.Open(c.Nodes[0].RO, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Close()
+		db.SetMaxOpenConns(1)
+		if _, err := db.ExecContext(ctx, "SET @phxsql_reads = 'fresh'"); err != nil {
+			t.Fatal(err)
+		}
+		return db.QueryRowContext(ctx, "SELECT COUNT(*) FROM shop.t").Scan(new(int))
+	}
 	follow := func(c, other *drill.Cluster, gtids string, back bool) error {
 		t.Helper()
 		host, port, err := net.SplitHostPort(other.Nodes[0].RW)
@@ -101,8 +114,14 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	rows(second, 2)
+	if err := freshRead(second); err == nil || !strings.Contains(err.Error(), "replicates asynchronously") {
+		t.Errorf("a fresh read on the standby returned %v, want a refusal", err)
+	}
 	awaitSourceComparison(t, ctx, second, "")
 	res := takeOver(second, first)
+	if err := freshRead(second); err != nil {
+		t.Errorf("a fresh read after the promotion: %v", err)
+	}
 	if res.Lost != "" {
 		t.Errorf("it lacks %s", res.Lost)
 	}
