@@ -48,23 +48,36 @@ func withMark(attribute string, m mark) string {
 	return encode(object)
 }
 
-// secret returns the key under which Reconciler caches an account's password, once it has been
-// hashed for an authentication plugin of the cluster. For mysql_native_password, the key is just
-// the source's hash. That hash is unsalted, so accounts with the same password share the cache
-// entry.
-func (a *Account) secret() string {
+// secrets returns the keys under which Reconciler caches an account's passwords, once they have been
+// hashed for an authentication plugin of the cluster: first that of the primary password, and then
+// that of the secondary password, if any. For mysql_native_password, the first key is just the
+// source's hash. That hash is unsalted, so accounts with the same password share the cache entry.
+// The second key covers both hashes, so that it changes when either password does.
+func (a *Account) secrets() []string {
+	primary := a.quoted() + a.Plugin + a.Hash
 	if a.Plugin == nativePassword {
-		return a.Hash
+		primary = a.Hash
 	}
-	return a.quoted() + a.Plugin + a.Hash
+	if a.Secondary == "" {
+		return []string{primary}
+	}
+	return []string{primary, primary + "\x00" + a.Secondary}
+}
+
+// secretOf returns the element of secrets for a password that the account accepts.
+func (a *Account) secretOf(password string) string {
+	if a.Secondary != "" && !(Credentials{Plugin: a.Plugin, Hash: a.Hash}).accepts(password) {
+		return a.secrets()[1]
+	}
+	return a.secrets()[0]
 }
 
 // fingerprint returns a hash of an account's original credentials on the source server and of its
 // converted credentials in the cluster. It is stored in the account's ATTRIBUTE, so that a later
 // reconciliation can tell whether the password has changed on either side since the conversion. The
 // converted password hash serves as the salt.
-func fingerprint(source *Account, converted Credentials) string {
-	sum := sha256.Sum256([]byte(converted.Hash + "\x00" + source.secret()))
+func fingerprint(secret string, converted Credentials) string {
+	sum := sha256.Sum256([]byte(converted.Hash + "\x00" + secret))
 	return fmt.Sprintf("%x", sum[:16])
 }
 

@@ -56,7 +56,7 @@ func (a *Account) Imports() bool { return !a.root() }
 // for use by one goroutine.
 type Reconciler struct {
 	refused   map[string]error       // errors of rejected statements, by statement text
-	passwords map[string]Credentials // converted credentials, by Account.secret
+	passwords map[string]Credentials // converted credentials, by Account.secrets
 }
 
 // Retry makes the next run try again the statements that failed in earlier runs.
@@ -194,28 +194,36 @@ func (r *Reconciler) credentials(j *Job, t *target, source *Account) (c Credenti
 	if have := t.accounts[source.Name]; have != nil && have.convertedFrom(source) {
 		candidates = []*Account{have}
 	}
-	if i := slices.IndexFunc(candidates, func(a *Account) bool { return a.convertedFrom(source) }); i >= 0 {
-		c = candidates[i].Credentials
-		return c, fingerprint(source, c), true
+	if source.Plugin == nativePassword && source.accepts(j.Password) {
+		if _, known := r.passwords[source.secretOf(j.Password)]; !known {
+			r.cachePassword(source, j.Password)
+		}
 	}
-	if _, known := r.passwords[source.secret()]; !known && source.Plugin == nativePassword && source.accepts(j.Password) {
-		r.cachePassword(source, j.Password)
-	}
-	if c, ok = r.passwords[source.secret()]; ok {
-		return c, fingerprint(source, c), true
+	for _, secret := range source.secrets() {
+		c, ok = r.passwords[secret]
+		if i := slices.IndexFunc(candidates, func(a *Account) bool { return a.hasFingerprint(secret) }); i >= 0 {
+			c, ok = candidates[i].Credentials, true
+		}
+		if ok {
+			return c, fingerprint(secret, c), true
+		}
 	}
 	return noPassword, "", false
 }
 
 func (a *Account) convertedFrom(source *Account) bool {
-	return strings.Contains(a.Attribute, fingerprint(source, a.Credentials))
+	return slices.ContainsFunc(source.secrets(), a.hasFingerprint)
+}
+
+func (a *Account) hasFingerprint(secret string) bool {
+	return strings.Contains(a.Attribute, fingerprint(secret, a.Credentials))
 }
 
 func (r *Reconciler) cachePassword(source *Account, password string) {
 	if r.passwords == nil {
 		r.passwords = map[string]Credentials{}
 	}
-	r.passwords[source.secret()] = hashPassword(password)
+	r.passwords[source.secretOf(password)] = hashPassword(password)
 }
 
 // The errors of SetPassword.

@@ -299,6 +299,20 @@ func (p *fixture) passwords() {
 	p.expect(PasswordNeeded, "web@local% (mysql_native_password)")
 	p.checkAccess(true, "shop", long, "DO 1")
 	p.checkAccess(false, "web", "wp", "DO 1")
+	if p.series == "5.7" {
+		return
+	}
+
+	// DISCARD OLD PASSWORD invalidates a converted secondary password, but not a converted primary one.
+	p.source.Exec(p.t, "CREATE USER early"+native+"'e1', late"+native+"'l1'",
+		"ALTER USER early IDENTIFIED BY 'e2' RETAIN CURRENT PASSWORD, late IDENTIFIED BY 'l2' RETAIN CURRENT PASSWORD")
+	p.setPassword(Name{"early", ""}, "e2", nil)
+	p.setPassword(Name{"late", ""}, "l1", nil)
+	p.checkAccess(true, "late", "l1", "DO 1")
+	p.source.Exec(p.t, "ALTER USER early DISCARD OLD PASSWORD, late DISCARD OLD PASSWORD")
+	p.expect(PasswordNeeded, "late@% (mysql_native_password), web@local% (mysql_native_password)")
+	p.checkAccess(true, "early", "e2", "DO 1")
+	p.checkAccess(false, "late", "l1", "DO 1")
 }
 
 func (p *fixture) privileges() {
