@@ -35,7 +35,7 @@ func (f *Replicator) AbortFollow(ctx context.Context, req api.FollowAbort) (api.
 	if last.Release {
 		res.Problem = &api.Problem{
 			Name: "source_read_only", Reason: "the source was unreachable, and may still be read-only from the interrupted cut-over",
-			Hint: "run 'SET GLOBAL read_only = OFF' on " + last.Addr(),
+			Hint: "run 'SET GLOBAL read_only = OFF' on " + last.Addr() + ", and on MySQL 8.0 or later 'RESET PERSIST IF EXISTS super_read_only'",
 		}
 	}
 	if err := f.awaitMaster(ctx); err != nil {

@@ -88,6 +88,12 @@ func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source
 	if err == nil {
 		h, err = c.mirror.synchronize(ctx, st, stopped)
 	}
+	if err == nil && !st.Force {
+		err = c.checkNothingFollows(ctx, st, r, src)
+	}
+	if err == nil && stopped && !r.readsCluster() {
+		h.notices = append(h.notices, src.persistReadOnly(ctx)...)
+	}
 	if err == nil && stopped && r.readsCluster() {
 		var notices []api.Problem
 		notices, err = supersedeOutcome(src.supersede(ctx), st.Force)
@@ -98,9 +104,6 @@ func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source
 	}
 	switch {
 	case err == nil:
-		if err := src.persistReadOnly(ctx, st); err != nil {
-			c.o.Logger.Info("the source becomes writable again at its next restart", telemetry.KeyAddr, st.Addr(), telemetry.KeyError, err)
-		}
 		return errStateChanged
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
@@ -135,6 +138,17 @@ func (c *cutover) drain(ctx context.Context, st State, r *stream, src *source, d
 		}
 	}
 	return stopped, nil
+}
+
+// checkNothingFollows returns an error if the source has logged anything since drain. Read-only mode
+// does not stop replication appliers, nor, without super_read_only, privileged accounts.
+func (c *cutover) checkNothingFollows(ctx context.Context, st State, r *stream, src *source) error {
+	end, err := src.end(ctx)
+	if err != nil || c.logContains(st, end, r) {
+		return err
+	}
+	return api.Refused("source_writes", fmt.Sprintf("the source's binary log has grown to %s:%d although it is read-only", end.file, end.position),
+		"find the writer with SHOW BINLOG EVENTS there, stop it, and repeat the command")
 }
 
 // isUnreachable reports whether an error means that the source did not answer.

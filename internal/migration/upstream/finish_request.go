@@ -113,11 +113,8 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 // service. The result hadReadOnly is the source's current value of read_only.
 func (c *cutover) checkFencing(ctx context.Context, st State, force bool) (readOnly, hadReadOnly bool, err error) {
 	err = c.account.withSource(st, func(src *source) error {
-		if replica, err := src.replicates(ctx); err != nil && !force {
+		if err := src.checkSoleWriter(ctx); err != nil && !force {
 			return err
-		} else if replica && !force {
-			return hint.Add(errors.New("the source is a replica and still applies transactions, which the cluster would lose"),
-				"stop writes on its own source, let it catch up, and stop its replication; for a PhxSQL cluster, specify the read-write ports")
 		}
 		a, err := src.info(ctx)
 		if readOnly, hadReadOnly = a.superRO, a.readOnly; err != nil || readOnly {

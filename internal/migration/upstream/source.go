@@ -3,6 +3,7 @@ package upstream
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -118,19 +119,31 @@ func (s *source) quiesce(ctx context.Context) error {
 	return nil
 }
 
-// persistReadOnly keeps the source read-only across restarts. Otherwise, an application that still
-// connects to the source could make writes that are never replicated. MySQL releases before 8.0
-// cannot persist the setting.
-func (s *source) persistReadOnly(ctx context.Context, st State) error {
-	if st.ReadOnly {
-		return nil // the source was not made read-only by the cluster
-	}
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+// persistReadOnly keeps the source read-only across restarts, and returns a notice if it cannot, as
+// on MySQL 5.7. Otherwise, an application that still connects to the source could make writes that
+// are never replicated. The statement does not change the current value, because another leader may
+// have made the source writable again. Like quiesce, it ignores the cancellation of ctx.
+func (s *source) persistReadOnly(ctx context.Context) []api.Problem {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), queryTimeout)
 	defer cancel()
-	if _, err := s.db.ExecContext(ctx, "SET PERSIST super_read_only = ON"); err != nil {
-		return fmt.Errorf("keep the source read-only: %w", err)
+	var a sourceInfo
+	_, err := s.db.ExecContext(ctx, "SET PERSIST super_read_only = @@GLOBAL.super_read_only")
+	if err == nil {
+		a, err = s.info(ctx)
 	}
-	return nil
+	reason := "super_read_only is off"
+	switch {
+	case a.superRO:
+		return nil
+	case wire.HasCode(err, wire.CodeSyntax):
+		reason = "its MySQL version lacks SET PERSIST"
+	case err != nil:
+		reason = err.Error()
+	}
+	return []api.Problem{{
+		Name: "read_only_not_persisted", Reason: "the source may accept writes again after a restart: " + reason,
+		Hint: "add super_read_only = ON to its option file; on a hosted service, keep the read_only parameter on",
+	}}
 }
 
 // replicates reports whether the source is itself a running replica. This matters because a replica
@@ -148,6 +161,44 @@ func (s *source) replicates(ctx context.Context) (running bool, err error) {
 	return slices.ContainsFunc(channels, func(c map[string]string) bool {
 		return c["replica_sql_running"] == "Yes" || c["slave_sql_running"] == "Yes"
 	}), nil
+}
+
+// inGroup reports whether the source belongs to a Galera cluster or a replication group in which
+// other members can accept writes. That includes a member that has lost contact with the others.
+func (s *source) inGroup(ctx context.Context) (member bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	galera, err := table.Strings(ctx, s.db, `SHOW GLOBAL STATUS WHERE variable_name = 'wsrep_cluster_size' AND value NOT IN ('0', '1')
+		OR variable_name = 'wsrep_cluster_status' AND value = 'non-Primary'`)
+	if err == nil && len(galera) == 0 {
+		// Look for the plugin first, because the account may lack access to the Performance Schema.
+		err = s.db.QueryRowContext(ctx,
+			"SELECT COUNT(*) > 0 FROM information_schema.plugins WHERE plugin_name = 'group_replication' AND plugin_status = 'ACTIVE'").Scan(&member)
+	}
+	if member {
+		err = s.db.QueryRowContext(ctx, `SELECT IFNULL(SUM(member_state <> 'OFFLINE') > 1 OR SUM(member_state = 'ERROR') > 0, 0)
+			FROM performance_schema.replication_group_members`).Scan(&member)
+	}
+	if err != nil && !wire.HasCode(err, wire.CodeNoSuchTable) {
+		return false, fmt.Errorf("read the source's group membership: %w", err)
+	}
+	return err == nil && member || len(galera) > 0, nil
+}
+
+// checkSoleWriter returns an error if the source receives transactions from other servers, which
+// making it read-only does not stop.
+func (s *source) checkSoleWriter(ctx context.Context) error {
+	if member, err := s.inGroup(ctx); err != nil {
+		return err
+	} else if member {
+		return hint.Add(errors.New("the source is a member of a group that still accepts writes, which the cluster would lose"),
+			"stop Group Replication or Galera on the other members, so that the source is the only one")
+	}
+	if replica, err := s.replicates(ctx); err != nil || !replica {
+		return err
+	}
+	return hint.Add(errors.New("the source is a replica and still applies transactions, which the cluster would lose"),
+		"stop writes on its own source, let it catch up, and stop its replication; for a PhxSQL cluster, specify the read-write ports")
 }
 
 // checkIdle returns an error if a write has been running on the source for several seconds. Making
@@ -190,6 +241,10 @@ func (s *source) release(ctx context.Context, st State) error {
 	// Ignore a missing privilege: in that case, quiesce has failed too, so there is nothing to undo.
 	if _, err := s.db.ExecContext(ctx, statement); err != nil && !wire.HasCode(err, wire.CodePrivilegeNeeded) {
 		return hint.Add(fmt.Errorf("make the source writable again: %w", err), "this is retried; or run '"+statement+"' on the source")
+	}
+	// Ignore a refusal: such a server has refused SET PERSIST too.
+	if _, err := s.db.ExecContext(ctx, "RESET PERSIST IF EXISTS super_read_only"); err != nil && !wire.IsServerError(err) {
+		return fmt.Errorf("remove the source's persisted super_read_only: %w", err)
 	}
 	return nil
 }

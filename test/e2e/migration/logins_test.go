@@ -95,7 +95,8 @@ func TestImportHandlesChangesToAccountsAndScheduledEvents(t *testing.T) {
 	reset(true, "u_both@%", "u_both", "of the source")
 	source.server.Exec(t, "RENAME USER u_late TO u_last")
 	res, err := finishWhenCaughtUp(ctx, c)
-	if err != nil || len(res.Notices) != 1 || !strings.Contains(res.Notices[0].Reason, "shop.tick, shop.was_off") {
+	if err != nil || len(res.Notices) != 2 || !strings.Contains(res.Notices[0].Reason, "shop.tick, shop.was_off") ||
+		res.Notices[1].Name != "read_only_not_persisted" {
 		t.Fatalf("the cut-over: %+v, %v", res, err)
 	}
 	t.Logf("writes were paused for %v", time.Duration(res.Pause))
