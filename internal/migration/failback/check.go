@@ -2,6 +2,7 @@ package failback
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/display"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // maxNamed is the number of objects that a notice names.
@@ -61,6 +63,32 @@ func (s *Server) CommittedAfter(ctx context.Context, from Position) (first strin
 		}
 	}
 	return "", nil
+}
+
+// ErrDiscards is returned if the server's options make it skip replicated changes without an error.
+var ErrDiscards = errors.New("the source server can discard changes of the cluster")
+
+// CheckAppliesAll returns ErrDiscards if the default replication channel has filters, or the server
+// ignores errors of its applier.
+func (s *Server) CheckAppliesAll(ctx context.Context) error {
+	r, err := s.Replica(ctx)
+	if err != nil {
+		return err
+	}
+	variables, err := table.Strings(ctx, s.db, `SHOW GLOBAL VARIABLES WHERE value NOT IN ('', 'OFF', 'STRICT')
+		AND variable_name IN ('replica_skip_errors', 'slave_skip_errors', 'replica_exec_mode', 'slave_exec_mode')`)
+	if err != nil {
+		return fmt.Errorf("read the replication options of the source server: %w", err)
+	}
+	options := r.filters
+	for _, v := range variables {
+		options = append(options, newTerms.Replace(v[0])+" = "+v[1])
+	}
+	if slices.Sort(options); len(options) == 0 {
+		return nil
+	}
+	return hint.Add(fmt.Errorf("%w: %s", ErrDiscards, strings.Join(slices.Compact(options), ", ")),
+		"remove these options there, also from the option file; if it has already replicated from the cluster with them, load a dump of the cluster into it")
 }
 
 // Differences returns a notice for each way in which the server silently stores data differently from

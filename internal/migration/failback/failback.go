@@ -136,6 +136,7 @@ type Replica struct {
 
 	receiverErrno           string
 	applying, applierFailed bool
+	filters                 []string // replication filters, as "name = value"
 }
 
 // Replica reads the state of the default replication channel.
@@ -159,8 +160,14 @@ func (s *Server) Replica(ctx context.Context) (Replica, error) {
 
 func replicaOf(row map[string]string) Replica {
 	offset, _ := strconv.ParseUint(row["exec_source_log_pos"], 10, 64)
+	var filters []string
+	for name, value := range row {
+		if strings.HasPrefix(name, "replicate_") && value != "" {
+			filters = append(filters, name+" = "+value)
+		}
+	}
 	return Replica{
-		Configured: true, User: row["source_user"], Host: row["source_host"],
+		Configured: true, filters: filters, User: row["source_user"], Host: row["source_host"],
 		Running:       row["replica_io_running"] == "Yes" && row["replica_sql_running"] == "Yes",
 		Applied:       Position{row["relay_source_log_file"], offset},
 		Problem:       strings.TrimSpace(row["last_sql_error"] + " " + row["last_io_error"]),
@@ -189,6 +196,9 @@ func (s *Server) Start(ctx context.Context, l Link, from, through Position) (tls
 	}
 	for ssl := 1; ; ssl = 0 {
 		if err := s.exec(ctx, change, l.Host, l.Port, User, l.Password, ssl, from.File, from.Offset); err != nil {
+			return false, err
+		}
+		if err := s.CheckAppliesAll(ctx); err != nil { // the server shows its filters only once the channel exists
 			return false, err
 		}
 		if err := s.exec(ctx, "START REPLICA"); err != nil {

@@ -75,6 +75,9 @@ func StartFailback(ctx context.Context, c *api.Client, s *failback.Server, via s
 	}
 	res.Addr = net.JoinHostPort(link.Host, strconv.Itoa(link.Port))
 	res.Encrypted, err = s.Start(ctx, link, from, failback.Position{File: end.File, Offset: end.Offset})
+	if errors.Is(err, failback.ErrDiscards) && !r.Configured { // remove the new channel, which a restart of the server would start
+		err = errors.Join(err, s.Detach(ctx))
+	}
 	return res, err
 }
 
@@ -91,6 +94,8 @@ func checkFormerSource(ctx context.Context, c *api.Client, s *failback.Server) (
 	case r.Configured && r.User != failback.User && !readsCluster(ctx, c, s):
 		err = hint.Add(errors.New("the source server is configured as a replica of "+r.Host),
 			"if that has ended, run STOP REPLICA and RESET REPLICA ALL there")
+	default:
+		err = s.CheckAppliesAll(ctx)
 	}
 	return r, err
 }
@@ -176,6 +181,10 @@ func FinishFailback(ctx context.Context, c *api.Client, s *failback.Server, limi
 	case !r.Running || !readsCluster(ctx, c, s):
 		return hint.Add(errors.New("the source server does not replicate from this cluster: "+cmp.Or(r.Problem, "-")),
 			"see SHOW REPLICA STATUS there, or run 'phxsql failback start'")
+	default:
+		if err := s.CheckAppliesAll(ctx); err != nil {
+			return err
+		}
 	}
 	end, err := setReadOnly(ctx, c, true)
 	if err == nil {

@@ -72,10 +72,17 @@ func (r *failbackRun) run() {
 	t, to := r.t, "mover@"+r.source.Addr
 	fixture.MustRun(t, r.ctx, r.cluster, "import", "--from", to, "--exclude", "archive.log")
 	r.abortIsRefusedWithClient()
-	fixture.MustRun(t, r.ctx, r.cluster, "import", "finish")
+	r.source.Exec(t, "SET GLOBAL super_read_only = ON")
+	if out, err := r.cluster.Run(r.ctx, "import", "finish"); err != nil || strings.Contains(out, "read_only_not_persisted") != r.legacy {
+		t.Fatalf("%v\n%s", err, out)
+	}
 	r.write("INSERT INTO shop.t VALUES (2)")
 	r.source.Exec(t, "FLUSH BINARY LOGS", "FLUSH PRIVILEGES") // MySQL logs FLUSH PRIVILEGES even on a read-only server
 	r.refused("has committed transactions since the cut-over", "failback", "start", "--to", to)
+	r.source.Exec(t, "CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (shop)")
+	r.refused("replicate_ignore_db = shop", "failback", "start", "--to", to, "--force")
+	r.source.Exec(t, "CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = ()")
+	r.refused("has committed transactions since the cut-over", "failback", "start", "--to", to) // the refusal has left no channel behind
 	if !r.legacy {
 		r.replicateManually()
 	}
@@ -90,6 +97,7 @@ func (r *failbackRun) run() {
 		strings.Contains(out, "failback_collation") != r.legacy {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	r.refusedIfChangesAreDiscarded(to)
 	r.excludedTableSurvives()
 	r.write(failbackWork...)
 	if !r.legacy || !r.gtids {
@@ -144,6 +152,22 @@ func (r *failbackRun) abortIsRefusedWithClient() {
 		return db.QueryRowContext(r.ctx, "SELECT @@server_uuid").Scan(&uuid) == nil && uuid == source
 	})
 	r.refused("they would write to the copy", "import", "abort")
+}
+
+// refusedIfChangesAreDiscarded changes the options of the source server while it replicates.
+func (r *failbackRun) refusedIfChangesAreDiscarded(to string) {
+	replica := "REPLICA"
+	if r.legacy {
+		replica = "SLAVE"
+	}
+	set := func(tables, mode string) {
+		r.source.Exec(r.t, "STOP "+replica+" SQL_THREAD", "CHANGE REPLICATION FILTER REPLICATE_WILD_IGNORE_TABLE = ("+tables+")",
+			"SET GLOBAL "+replica+"_exec_mode = "+mode, "START "+replica+" SQL_THREAD")
+	}
+	set("'none.%'", "IDEMPOTENT")
+	r.refused("replica_exec_mode = IDEMPOTENT, replicate_wild_ignore_table = none.%", "failback", "finish", "--to", to)
+	r.refused("replicate_wild_ignore_table", "failback", "start", "--to", to)
+	set("", "STRICT")
 }
 
 // excludedTableSurvives drops a database in the cluster. On the source server, that database also
