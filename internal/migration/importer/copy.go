@@ -23,6 +23,8 @@ type Options struct {
 	// LeaveOut lets the copy continue without the views and stored programs that the cluster
 	// rejects.
 	LeaveOut bool
+	// PriorCutover is stored as Record.PriorCutover.
+	PriorCutover time.Time
 	// OnProgress is called every second with the current progress.
 	OnProgress func(Progress)
 	// OnMessage receives messages for the operator.
@@ -131,6 +133,7 @@ func (c *copier) begin(ctx context.Context) (*Record, error) {
 		r = &Record{created: map[catalog.ID]string{}}
 	}
 	r.Source, r.Address, r.InitialGTIDs, r.Position, r.Kept = source, c.source.address, c.source.executed(), nil, nil
+	r.PriorCutover = c.o.PriorCutover
 	return r, r.write(ctx, c.main)
 }
 

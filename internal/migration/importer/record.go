@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
@@ -27,6 +28,9 @@ type Record struct {
 	// InitialGTIDs is the source's GTID set when the copy began. An interrupted copy can resume
 	// from any server that has executed this set, such as another member of a source cluster.
 	InitialGTIDs string `json:"had,omitempty"`
+	// PriorCutover is the time of the cluster's latest cut-over when the copy began. As long as that
+	// cut-over is the latest, this import has had none.
+	PriorCutover time.Time `json:"prior_cutover,omitzero"`
 	// Position is set when the copy is complete.
 	Position *Position `json:"position,omitempty"`
 	// Events lists the scheduled events to enable in the cluster when a copy-only import (one

@@ -16,16 +16,15 @@ import (
 
 // Finish cuts over to the cluster, and then removes the import's bookkeeping, such as the schema
 // phxsql_import. If the cluster is not replicating, Finish only removes the bookkeeping. In that
-// case, it fails unless a cut-over has already taken place or req.Force is set. The callback onWait
-// is called while the cut-over waits for the rows to be compared.
+// case, it fails unless the latest import has had its cut-over or req.Force is set. The callback
+// onWait is called while the cut-over waits for the rows to be compared.
 func Finish(ctx context.Context, c *api.Client, req api.FollowFinish, onWait func(*api.FollowCompared)) (res api.FollowResult, err error) {
 	st, err := api.GetFollowStatus.Call(ctx, c)
 	if err != nil {
 		return res, err
 	}
 	if st.State == api.FollowNone && st.Ended == nil && !req.Force {
-		return res, hint.Add(errors.New("the cluster is not replicating from a source server, and has not taken over from one"),
-			"run 'phxsql import' until it succeeds; or keep an incomplete copy, and remove the import's bookkeeping: --force")
+		return res, errNoCutover("one")
 	}
 	if st.State != api.FollowNone {
 		req.By = c.By
@@ -33,7 +32,21 @@ func Finish(ctx context.Context, c *api.Client, req api.FollowFinish, onWait fun
 			return res, err
 		}
 	}
-	return res, withTarget(ctx, c, func(to *importer.Cluster) error { return importer.Forget(ctx, to) })
+	return res, withTarget(ctx, c, func(to *importer.Cluster) error {
+		if st.State == api.FollowNone && !req.Force {
+			if r, err := to.ReadRecord(ctx); err != nil {
+				return err
+			} else if r != nil && r.PriorCutover.Equal(st.Ended.At) {
+				return errNoCutover(r.Address + " since the last import began")
+			}
+		}
+		return importer.Forget(ctx, to)
+	})
+}
+
+func errNoCutover(source string) error {
+	return hint.Add(errors.New("the cluster is not replicating from a source server, and has not taken over from "+source),
+		"run 'phxsql import' until it succeeds; or keep an incomplete copy, and remove the import's bookkeeping: --force")
 }
 
 // compareStallTimeout is how long the cut-over waits for a comparison that makes no progress.

@@ -125,7 +125,7 @@ func (i *Import) load(ctx context.Context, c *api.Client, res *Result) error {
 		if err := i.check(ctx, to, facts); err != nil {
 			return err
 		}
-		return i.copy(ctx, to, res)
+		return i.copy(ctx, c, to, res)
 	})
 	if err != nil || !res.Generated {
 		return err
@@ -169,10 +169,18 @@ func (i *Import) check(ctx context.Context, to *importer.Cluster, facts importer
 }
 
 // copy makes the initial copy.
-func (i *Import) copy(ctx context.Context, to *importer.Cluster, res *Result) (err error) {
+func (i *Import) copy(ctx context.Context, c *api.Client, to *importer.Cluster, res *Result) error {
+	st, err := api.GetFollowStatus.Call(ctx, c)
+	if err != nil {
+		return err
+	}
+	var prior time.Time
+	if st.Ended != nil {
+		prior = st.Ended.At
+	}
 	began := time.Now()
 	res.Result, err = importer.Copy(ctx, i.src, to, importer.Options{
-		Workers: i.Workers, Verify: i.Verify, LeaveOut: slices.Contains(i.Accept, importer.AcceptLeftOut),
+		Workers: i.Workers, Verify: i.Verify, LeaveOut: slices.Contains(i.Accept, importer.AcceptLeftOut), PriorCutover: prior,
 		OnProgress: func(p importer.Progress) { i.OnProgress(p, time.Since(began)) }, OnMessage: i.OnMessage,
 	})
 	if err != nil {

@@ -39,21 +39,39 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	source.exec("DELETE FROM shop.t WHERE id = 2")
 	m.run("import", "--from", "mover@"+addr)
 
-	finish := func(late ...string) error {
+	// finishAfter runs the cut-over. It delays the given requests to the source, one after the other,
+	// and executes the statements before the last request.
+	finishAfter := func(requests []string, late ...string) error {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 		defer cancel()
-		reached, release := link.hold("SET GLOBAL super_read_only = ON")
 		done := make(chan error, 1)
-		go func() { _, err := m.c.Run(ctx, "import", "finish"); done <- err }()
-		select {
-		case <-reached:
-		case err := <-done:
-			t.Fatalf("the cut-over has not stopped writes: %v", err)
+		proceed := func() { go func() { _, err := m.c.Run(ctx, "import", "finish"); done <- err }() }
+		for _, request := range requests {
+			reached, release := link.hold(request)
+			proceed()
+			select {
+			case <-reached:
+			case err := <-done:
+				t.Fatalf("the cut-over has not sent %s: %v", request, err)
+			}
+			proceed = release
 		}
 		source.exec(late...)
-		release()
+		proceed()
 		return <-done
 	}
+	const stopWrites = "SET GLOBAL super_read_only = ON"
+	finish := func(late ...string) error { return finishAfter([]string{stopWrites}, late...) }
+
+	// A source that is read-only at every check can still commit, as a member of a group does. The
+	// cut-over reads the accounts when it has applied the last transaction.
+	err = finishAfter([]string{stopWrites, "mysql.user"},
+		"SET GLOBAL super_read_only = OFF", "UPDATE shop.t SET note = 'late'", stopWrites)
+	if err == nil || !strings.Contains(err.Error(), "although it is read-only") {
+		t.Fatalf("the late transaction is not reported: %v", err)
+	}
+	m.sourceIsWritable()
+
 	// The cut-over must report the row that the unlogged UPDATE changes. It must not take the
 	// difference for a side effect of the ALTER TABLE, because the new column has a constant
 	// default, which is the same on the cluster.
@@ -106,4 +124,13 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.has("SELECT CONCAT_WS(' ', c, d, e, n, w) FROM shop.u, shop.days WHERE id = 1", "3 53 4 2 53")
+
+	// The completed cut-over can be repeated, but it does not count for a later import.
+	m.run("import", "finish")
+	source.exec("SET GLOBAL read_only = OFF", "CREATE DATABASE blog", "CREATE TABLE blog.t (id INT PRIMARY KEY)")
+	m.run("import", "--from", "mover@"+addr, "--include", "blog")
+	m.run("import", "abort")
+	m.refused("has not taken over", "import", "finish")
+	m.run("import", "abort", "--remove")
+	m.has("SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = 'blog'", "0")
 }
