@@ -35,8 +35,8 @@ func buildBackups(a *Agent) {
 	a.backups.Backup = backup.New(backup.Options{
 		Log: a.group, Journal: a.journal.Journal, Server: a.db.Server, Size: a.db.Data.Size, Engine: a.install.Version.Release(), Cluster: a.roster.Cluster,
 		Config: a.backups.config, Elected: a.backups.sends, Chosen: a.backups.chosen, CaughtUp: a.caughtUp,
-		ConfigThrough: a.backups.configThrough, KeyChanged: a.backups.keyChanged,
-		Self: a.cfg.Node.ID, CredentialsFile: a.cfg.Backup.CredentialsFile, StagingDir: config.StagingDirOf(&a.cfg),
+		ConfigThrough: a.backups.configThrough,
+		Self:          a.cfg.Node.ID, CredentialsFile: a.cfg.Backup.CredentialsFile, StagingDir: config.StagingDirOf(&a.cfg),
 		UsedByOthers: a.backups.usedByOthers, Repaired: a.backups.repaired,
 		Settle: a.db.alters.Settle, Pace: a.rebuild.BeginBackup, Logger: a.component("backup"),
 		Trials: backup.Trials{
@@ -87,11 +87,6 @@ func (b *backups) configThrough() paxos.Instance {
 		return at // the journal has read a change that is not in effect yet
 	}
 	return read.Instance
-}
-
-// keyChanged implements backup.Options.KeyChanged.
-func (b *backups) keyChanged() paxos.Instance {
-	return b.a.journal.Point().Settings.Values["backup.public_key"].Instance
 }
 
 // state returns this node's state.

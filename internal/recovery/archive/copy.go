@@ -116,6 +116,9 @@ func (a *Archive) PutFullBackup(ctx context.Context, c FullBackup, m Manifest, t
 	if err := p.put(completionMarker{c, p.stored, m.Repaired}.path(), nil); err != nil {
 		return c, err
 	}
+	if err := p.put(keyMarker{c.ID, to.fingerprint()}.path(), nil); err != nil {
+		return c, err
+	}
 	a.keyCache.removeBefore(c)
 	return c, nil
 }

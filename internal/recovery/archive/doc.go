@@ -18,6 +18,7 @@
 //   - A reader of the log gets each instance once and in order, or an error that identifies the
 //     gap.
 //   - Nothing that a retained full backup needs is deleted; see Archive.Sweep.
-//   - Object names contain only instances, times and sizes. User data and accounts are only in the
-//     contents, which are encrypted for keys that the cluster does not have.
+//   - Object names contain only instances, times, sizes and fingerprints of public keys. User data
+//     and accounts are only in the contents, which are encrypted for keys that the cluster does
+//     not have.
 package archive

@@ -28,7 +28,9 @@ type Inventory struct {
 	spans       []Span
 	parts       map[string][]Object // the data parts of each full backup, by backup name
 	completions []completionMarker
+	keyMarkers  []keyMarker
 	repairs     []Repair
+	clockSteps  []clockStep
 	longTerm    map[string]bool  // IDs of the full backups that are marked as long-term; see longTermPath
 	marks       []string         // paths of the objects that have a damage marker, even if the marker is obsolete
 	damaged     map[string]error // the known damage, by object path
@@ -100,6 +102,8 @@ func (v *Inventory) addCopy(o Object) {
 		v.completions = append(v.completions, r)
 	} else if id, ok := strings.CutPrefix(o.Name, longTermPrefix); ok {
 		v.longTerm[id] = true
+	} else if k, ok := parseKeyMarker(o.Name); ok {
+		v.keyMarkers = append(v.keyMarkers, k)
 	}
 }
 
@@ -115,6 +119,8 @@ func (v *Inventory) addLog(o Object) {
 		v.LogBytes += s.Size
 	} else if r, ok := parseRepair(o.Name); ok {
 		v.repairs = append(v.repairs, r)
+	} else if c, ok := parseClockStep(o.Name); ok {
+		v.clockSteps = append(v.clockSteps, c)
 	}
 }
 
@@ -126,6 +132,9 @@ func (v *Inventory) IgnoreDamageMarkers() { clear(v.damaged) }
 // IgnoreRepairs allows a restore that lacks the row repairs which a consistency check has made
 // outside the log (see Repair). The restored rows may then differ from the master's rows.
 func (v *Inventory) IgnoreRepairs() { v.repairs = nil }
+
+// IgnoreClockSteps allows a restore to a time to omit later transactions with earlier commit times.
+func (v *Inventory) IgnoreClockSteps() { v.clockSteps = nil }
 
 // Spans returns the log objects that are not known to be damaged.
 func (v *Inventory) Spans() []Span {

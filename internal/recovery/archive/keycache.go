@@ -3,6 +3,7 @@ package archive
 import (
 	"bytes"
 	"errors"
+	"hash/crc32"
 	"strings"
 	"sync"
 
@@ -26,16 +27,16 @@ const maxCachedKeys = 200_000
 // data than the member already stores.
 type KeyCache struct {
 	mu   sync.Mutex
-	keys map[string][]byte // the keys, indexed by the name of an object or of a backup's data; the key is nil if the object is not encrypted
+	keys map[string]objectKey // the keys, indexed by the name of an object or of a backup's data; the key is zero if the object is not encrypted
 }
 
 // NewKeyCache returns an empty cache.
-func NewKeyCache() *KeyCache { return &KeyCache{keys: map[string][]byte{}} }
+func NewKeyCache() *KeyCache { return &KeyCache{keys: map[string]objectKey{}} }
 
 // Keys returns Keys that decrypt the objects whose keys are cached.
 func (m *KeyCache) Keys() Keys { return Keys{keyCache: m} }
 
-func (m *KeyCache) put(name string, key []byte) {
+func (m *KeyCache) put(name string, key objectKey) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.keys) < maxCachedKeys {
@@ -49,7 +50,7 @@ func (m *KeyCache) remove(name string) {
 	delete(m.keys, name)
 }
 
-func (m *KeyCache) find(name string) (key []byte, known bool) {
+func (m *KeyCache) find(name string) (key objectKey, known bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	key, known = m.keys[name]
@@ -98,10 +99,10 @@ func (m *KeyCache) HasLog(s Span) bool {
 // wrapped so that the encryption also stores the object's random file key in the KeyCache.
 func (a *Archive) cachingRecipients(name string, to Recipients) Recipients {
 	if len(to.list) == 0 {
-		a.keyCache.put(name, nil)
+		a.keyCache.put(name, objectKey{})
 		return to
 	}
-	first := &cachingRecipient{Recipient: to.list[0], onKey: func(key []byte) { a.keyCache.put(name, key) }}
+	first := &cachingRecipient{Recipient: to.list[0], onKey: func(key objectKey) { a.keyCache.put(name, key) }}
 	return Recipients{append([]age.Recipient{first}, to.list[1:]...)}
 }
 
@@ -109,17 +110,21 @@ func (a *Archive) cachingRecipients(name string, to Recipients) Recipients {
 // encrypted. It passes that key to a callback, and does not affect the encrypted output.
 type cachingRecipient struct {
 	age.Recipient
-	onKey func(key []byte)
+	onKey func(objectKey)
 }
 
 // WrapWithLabels implements age.RecipientWithLabels.
-func (n *cachingRecipient) WrapWithLabels(key []byte) ([]*age.Stanza, []string, error) {
-	n.onKey(bytes.Clone(key))
+func (n *cachingRecipient) WrapWithLabels(key []byte) (s []*age.Stanza, labels []string, err error) {
 	if r, ok := n.Recipient.(age.RecipientWithLabels); ok {
-		return r.WrapWithLabels(key)
+		s, labels, err = r.WrapWithLabels(key)
+	} else {
+		s, err = n.Wrap(key)
 	}
-	s, err := n.Wrap(key)
-	return s, nil, err
+	if err == nil {
+		args, body := stanzaSums(s)
+		n.onKey(objectKey{bytes.Clone(key), args, body})
+	}
+	return s, labels, err
 }
 
 // forObject returns the keys that decrypt the named object.
@@ -131,11 +136,28 @@ func (k Keys) forObject(name string) (Keys, error) {
 	if !known {
 		return k, ErrKeyNotCached
 	}
-	return Keys{list: []age.Identity{objectKey(key)}}, nil
+	return Keys{list: []age.Identity{key}}, nil
 }
 
 // objectKey is the file key of a single object.
-type objectKey []byte
+type objectKey struct {
+	key        []byte
+	args, body uint32 // the stanzaSums of the header that was written with this key
+}
 
-// Unwrap implements age.Identity. A wrong key is detected by the header's MAC.
-func (k objectKey) Unwrap([]*age.Stanza) ([]byte, error) { return bytes.Clone(k), nil }
+// stanzaSums returns checksums of the two random parts of an age header's first stanza.
+func stanzaSums(s []*age.Stanza) (args, body uint32) {
+	if len(s) == 0 {
+		return 0, 0
+	}
+	return crc32.ChecksumIEEE([]byte(strings.Join(s[0].Args, " "))), crc32.ChecksumIEEE(s[0].Body)
+}
+
+// Unwrap implements age.Identity. If both parts of the stanza have changed, another process has
+// sealed the object again. If only one has, the header is damaged, which its MAC detects.
+func (k objectKey) Unwrap(s []*age.Stanza) ([]byte, error) {
+	if args, body := stanzaSums(s); args != k.args && body != k.body {
+		return nil, ErrKeyNotCached
+	}
+	return bytes.Clone(k.key), nil
+}

@@ -46,8 +46,9 @@ func TestWriterDecryptsUploadedObjectsWithCachedKeys(t *testing.T) {
 	if !m.HasCopy(c) || !m.HasLog(s) || m.HasLog(old) {
 		t.Errorf("keys cached: the backup %v, the log after it %v, the log before it %v", m.HasCopy(c), m.HasLog(s), m.HasLog(old))
 	}
-	if entries, err := a.ReadLog(ctx, s, m.Keys()); err != nil || len(entries) != 5 {
-		t.Errorf("%d entries, %v", len(entries), err)
+	entries, err := a.ReadLog(ctx, s, m.Keys())
+	if err != nil || len(entries) != 5 {
+		t.Fatalf("%d entries, %v", len(entries), err)
 	}
 	manifest, err := a.Manifest(ctx, c, m.Keys())
 	if err != nil {
@@ -83,6 +84,12 @@ func TestWriterDecryptsUploadedObjectsWithCachedKeys(t *testing.T) {
 		if _, err := a.ReadLog(ctx, s, m.Keys()); !errors.Is(err, ErrDamaged) {
 			t.Errorf("with byte %d of %d changed: %v", i, len(b), err)
 		}
+	}
+	if _, err := Of(store, "SHOP").PutLog(ctx, entries, s.Newest, to); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := a.ReadLog(ctx, s, m.Keys()); !errors.Is(err, ErrKeyNotCached) || errors.Is(err, ErrDamaged) {
+		t.Errorf("an object that another process has written again: %v", err)
 	}
 	if err := a.DeleteLog(ctx, s); err != nil || m.HasLog(s) {
 		t.Errorf("the key of a deleted object is still cached, %v", err)

@@ -32,6 +32,8 @@ type Log struct {
 	end     paxos.Instance // last instance before the first gap
 	gap     *GapError      // the gap after end; nil if end is the end of the archive
 
+	clockSteps []clockStep
+
 	reading    sync.Mutex // held while an object is read; guards the fields below
 	spans      []Span     // the log objects to read, in log order and without a gap
 	unreadable []Span
@@ -56,7 +58,7 @@ func (v *Inventory) Log(ctx context.Context, base journal.Base, m RecoveryTarget
 	r := v.contiguousFrom(v.Spans(), base.Next)
 	return &Log{
 		archive: v.archive, keys: keys, base: base, moment: m, to: r.to, end: r.last, gap: r.gap, spans: r.spans,
-		ctx: ctx, chosen: base.Next - 1,
+		clockSteps: v.clockSteps, ctx: ctx, chosen: base.Next - 1,
 	}
 }
 
@@ -199,6 +201,9 @@ func (l *Log) publish(i paxos.Instance, last *paxos.Entry, newest time.Time) {
 // cut ends the log at a point in time that falls within instance i. It keeps the given number of
 // that entry's transactions, drops the rest, and returns the last instance to apply.
 func (l *Log) cut(i paxos.Instance, keep int, newest time.Time) (paxos.Instance, error) {
+	if err := l.checkClock(i, keep); err != nil {
+		return 0, err
+	}
 	if keep == 0 {
 		return i - 1, nil
 	}

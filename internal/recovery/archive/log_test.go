@@ -30,6 +30,7 @@ type script struct {
 	epoch     uint64
 	gno       int64
 	clock     time.Time
+	stepsBack bool // whether the clock is sometimes set back by a minute
 }
 
 type committedTxn struct {
@@ -50,6 +51,9 @@ func (s *script) add(v entry.Value) {
 // transaction's commit time.
 func (s *script) txn(t *rapid.T, size int) (entry.Txn, []byte, time.Time) {
 	s.gno++
+	if s.stepsBack && rapid.IntRange(0, 9).Draw(t, "step back") == 0 {
+		s.clock = s.clock.Add(-time.Minute)
+	}
 	s.clock = s.clock.Add(time.Duration(rapid.IntRange(-300, 2000).Draw(t, "later")) * time.Millisecond)
 	g := gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{0xaa}}, GNO: s.gno}
 	b := binlog.AppendGTID(nil, binlog.Transaction{GTID: g, Length: 200}, 1, s.clock, 0)
@@ -66,6 +70,8 @@ func (s *script) step(t *rapid.T) {
 		v := entry.Value{Kind: entry.Transactions, Epoch: s.epoch, Node: 1}
 		if kind == "void" {
 			v.Node = 2
+			defer func(stepsBack bool) { s.stepsBack = stepsBack }(s.stepsBack)
+			s.stepsBack = false
 		}
 		for range rapid.IntRange(1, 4).Draw(t, "txns") {
 			x, b, at := s.txn(t, 10)
@@ -91,7 +97,10 @@ func (s *script) step(t *rapid.T) {
 }
 
 func drawScript(t *rapid.T) *script {
-	s := &script{clock: startTime, epoch: 1}
+	return (&script{clock: startTime, epoch: 1}).draw(t)
+}
+
+func (s *script) draw(t *rapid.T) *script {
 	s.add(entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1, ServerUUID: gtid.UUID{1}})
 	for range rapid.IntRange(1, 30).Draw(t, "steps") {
 		s.step(t)
@@ -115,7 +124,7 @@ func (s *script) upTo(m RecoveryTarget) (set *gtid.Set, found bool) {
 // write archives the generated log as several uncoordinated writers would. Each object starts at a
 // random position, so objects may overlap, but they leave no gap.
 func (s *script) write(t *rapid.T, a *Archive, to Recipients) {
-	done := 0
+	done, clock := 0, Clock{}
 	for done < len(s.entries) {
 		from := rapid.IntRange(max(0, done-5), done).Draw(t, "from")
 		till := rapid.IntRange(from+1, min(len(s.entries), from+12)).Draw(t, "till")
@@ -129,10 +138,14 @@ func (s *script) write(t *rapid.T, a *Archive, to Recipients) {
 				newest = at
 			}
 		}
+		for ; done < till; done++ {
+			if err := a.RecordClockSteps(t.Context(), &clock, s.entries[done]); err != nil {
+				t.Fatal(err)
+			}
+		}
 		if _, err := a.PutLog(t.Context(), s.entries[from:till], newest, to); err != nil {
 			t.Fatal(err)
 		}
-		done = max(done, till)
 	}
 }
 
@@ -156,13 +169,14 @@ func executed(ctx context.Context, a *Archive, base journal.Base, m RecoveryTarg
 }
 
 // The archive yields exactly the transactions committed up to the point in time, regardless of how
-// many writers there were and how its objects overlap.
+// many writers there were and how its objects overlap. If a clock was set back, it refuses a time
+// rather than omit a transaction from well before that time.
 func TestArchiveRestoresExactPointInTime(t *testing.T) {
 	to, keys := testKeys(t)
 	rapid.Check(t, func(t *rapid.T) {
-		s, a := drawScript(t), Of(newMemStore(), "CLUSTER")
-		s.write(t, a, to)
-		current := Progress{Through: s.next() - 1, At: s.clock.Add(time.Hour)}
+		s, a := &script{clock: startTime, epoch: 1, stepsBack: rapid.Bool().Draw(t, "steps back")}, Of(newMemStore(), "CLUSTER")
+		s.draw(t).write(t, a, to)
+		current := Progress{Through: s.next() - 1, At: startTime.Add(time.Hour)}
 		if err := a.PutCurrent(t.Context(), current); err != nil {
 			t.Fatal(err)
 		}
@@ -178,8 +192,30 @@ func TestArchiveRestoresExactPointInTime(t *testing.T) {
 		}
 		want, _ := s.upTo(m)
 		got, err := executed(t.Context(), a, journal.Base{Next: 1}, m, keys)
-		if err != nil || !got.Equal(want) {
+		omits := func(d time.Duration) bool {
+			return slices.ContainsFunc(s.committed, func(c committedTxn) bool { return !want.Contains(c.gtid) && c.time.Before(m.At.Add(-d)) })
+		}
+		if errors.Is(err, ErrClockStep) && omits(5*time.Second) {
+			return
+		}
+		if err != nil || !got.Equal(want) || omits(10*time.Second) {
 			t.Fatalf("%v: got %v, %v, want %v", m, got, err, want)
+		}
+	})
+}
+
+// A deposed master's entry can reach the log long after its transactions were stamped.
+func TestDeposedMasterCausesNoClockStep(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		s, a := &script{clock: startTime}, Of(newMemStore(), "CLUSTER")
+		for epoch := uint64(2); epoch > 0; epoch-- {
+			x, b, _ := s.txn(t, 10)
+			s.add(entry.Value{Kind: entry.Transactions, Epoch: epoch, Node: 1, Txns: []entry.Txn{x}, Events: b})
+			s.clock = s.clock.Add(-time.Hour)
+		}
+		s.write(t, a, Recipients{})
+		if v, err := a.Inventory(t.Context()); err != nil || len(v.clockSteps) > 0 {
+			t.Fatalf("%+v, %v", v, err)
 		}
 	})
 }

@@ -103,23 +103,30 @@ func truncate(e paxos.Entry, keep int) (paxos.Entry, error) {
 // master that had already been deposed, its transactions were never committed.
 func LatestCommitTime(e paxos.Entry) (time.Time, error) {
 	var newest time.Time
+	times, _, err := commitTimes(e)
+	for _, committed := range times {
+		newest = later(newest, committed)
+	}
+	return newest, err
+}
+
+// commitTimes returns the commit timestamps of the transactions that begin in a log entry, and the
+// epoch of their master. The epoch is 0 if no transaction begins there.
+func commitTimes(e paxos.Entry) (times []time.Time, epoch uint64, err error) {
 	if e.Kind != paxos.Normal {
-		return newest, nil
+		return nil, 0, nil
 	}
 	v, err := entry.Decode(e.Data)
 	if err != nil || v.Kind != entry.Transactions && (v.Kind != entry.Chunk || v.Offset != 0) {
-		return newest, err
+		return nil, 0, err
 	}
 	rest := v.Events
 	for _, t := range v.Txns {
 		committed, err := CommitTime(bytes.NewReader(rest))
 		if err != nil {
-			return newest, fmt.Errorf("read %v at instance %d: %w", t.GTID, e.Instance, err)
+			return nil, 0, fmt.Errorf("read %v at instance %d: %w", t.GTID, e.Instance, err)
 		}
-		if committed.After(newest) {
-			newest = committed
-		}
-		rest = rest[min(t.Size, uint64(len(rest))):]
+		times, rest = append(times, committed), rest[min(t.Size, uint64(len(rest))):]
 	}
-	return newest, nil
+	return times, v.Epoch, nil
 }

@@ -5,10 +5,13 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"crypto/subtle"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"hash"
 	"io"
+	"slices"
+	"strings"
 
 	"filippo.io/age"
 	"github.com/klauspost/compress/zstd"
@@ -43,6 +46,17 @@ type Recipients struct{ list []age.Recipient }
 func ParseRecipients(text string) (Recipients, error) {
 	list, err := config.ParsePublicKeys(text)
 	return Recipients{list}, err
+}
+
+// fingerprint identifies the set of public keys.
+func (r Recipients) fingerprint() string {
+	var keys []string
+	for _, key := range r.list {
+		keys = append(keys, fmt.Sprint(key))
+	}
+	slices.Sort(keys)
+	sum := sha256.Sum256([]byte(strings.Join(keys, " ")))
+	return hex.EncodeToString(sum[:8])
 }
 
 // Keys are the secret keys that decrypt sealed objects.
@@ -189,6 +203,9 @@ func decrypt(r io.Reader, keys Keys) (io.Reader, error) {
 	c, err := age.Decrypt(r, keys.list...)
 	if _, ok := errors.AsType[*age.NoIdentityMatchError](err); ok {
 		return nil, hint.Add(ErrWrongKey, next)
+	}
+	if errors.Is(err, ErrKeyNotCached) {
+		return nil, ErrKeyNotCached
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open sealed content: %w", damaged(err))

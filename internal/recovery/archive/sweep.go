@@ -96,10 +96,15 @@ func (v *Inventory) expired(e expiry) []string {
 			paths = append(paths, longTermPath(id))
 		}
 	}
+	for _, k := range v.keyMarkers {
+		if !kept[k.backupID] {
+			paths = append(paths, k.path())
+		}
+	}
 	return append(paths, v.expiredLog(e)...)
 }
 
-// expiredLog returns the log objects and repair markers that can be deleted, because no retained
+// expiredLog returns the log objects and their markers that can be deleted, because no retained
 // backup needs them.
 func (v *Inventory) expiredLog(e expiry) []string {
 	needed := e.recent[0].Next
@@ -115,6 +120,11 @@ func (v *Inventory) expiredLog(e expiry) []string {
 	for _, r := range v.repairs {
 		if r.Instance < needed && !slices.ContainsFunc(e.longTerm, func(c FullBackup) bool { return r.Instance >= c.Next }) {
 			paths = append(paths, r.path())
+		}
+	}
+	for _, c := range v.clockSteps {
+		if c.instance < needed {
+			paths = append(paths, c.path())
 		}
 	}
 	return paths

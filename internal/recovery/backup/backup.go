@@ -67,9 +67,7 @@ type Options struct {
 	Config  func() config.Backup
 	// ConfigThrough returns a log instance. Config reflects every change at or before that instance.
 	ConfigThrough func() paxos.Instance
-	// KeyChanged returns the log instance that last set backup.public_key, or 0 if there is none.
-	KeyChanged func() paxos.Instance
-	Self       paxos.NodeID
+	Self          paxos.NodeID
 	// CredentialsFile holds the access keys of a bucket; see archive.Options.
 	CredentialsFile string
 	// StagingDir is this node's directory for staging full backups and test restores. Its parent

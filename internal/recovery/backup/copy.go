@@ -44,6 +44,9 @@ func (s *session) makeCopy(ctx context.Context, v *archive.Inventory) error {
 	if err != nil {
 		return err
 	}
+	if v.MayNeedOtherKey(s.to) {
+		s.b.keyCache.Clear() // a sender with another key may have rewritten this process's log objects, so resealLog must not skip them
+	}
 	if err := s.refillLog(ctx, v, min(base.Next, v.FirstNeeded())); err != nil {
 		return err
 	}
@@ -91,9 +94,6 @@ func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir str
 	// time (c.Newest). This gives two guarantees: every commit up to that time is at or before that
 	// instance, and no commit in the cloned data is later than that time.
 	c.Through, c.Newest = archived.Last, archived.Newest
-	if err := s.checkKey(ctx, c.Through); err != nil {
-		return err
-	}
 	if m.Anchor, err = archive.AnchorAt(o.Log, c.Through); err != nil {
 		return err
 	}
@@ -104,20 +104,6 @@ func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir str
 	}
 	_, err = s.archive.PutFullBackup(ctx, c, m, s.to, func(w io.Writer) error { return s.send(ctx, w, dir, total) })
 	return err
-}
-
-var errKeyChanged = errors.New("backup.public_key has changed during the full backup")
-
-// checkKey fails if the session's public key was replaced at or before instance i. A full backup
-// through i must not use that key, because refreshInventory infers a backup's key from its position.
-func (s *session) checkKey(ctx context.Context, i paxos.Instance) error {
-	if err := retry.Until(ctx, pollInterval/4, func() bool { return s.b.o.ConfigThrough() >= i }); err != nil {
-		return err
-	}
-	if s.b.o.Config().PublicKey != s.config.PublicKey {
-		return errKeyChanged
-	}
-	return nil
 }
 
 // locate returns the log position at which a restore of the server's current data must begin to

@@ -33,6 +33,7 @@ type logWriter struct {
 	// possibly after a gap in the log, or it has recorded a row repair.
 	interrupted bool
 	diverged    divergence
+	clock       archive.Clock
 }
 
 type unmergedSpan struct {
@@ -55,6 +56,7 @@ func (w *logWriter) locate(ctx context.Context, now time.Time) error {
 			w.newest = s.Newest
 		}
 	}
+	w.clock = archive.Clock{Newest: w.newest}
 	list, _ := archive.Chain(spans, first)
 	for _, s := range list {
 		w.next = s.Last + 1
@@ -93,6 +95,9 @@ func (w *logWriter) put(ctx context.Context, end paxos.Instance) error {
 		}
 		if at.After(newest) {
 			newest = at
+		}
+		if err := w.archive.RecordClockSteps(ctx, &w.clock, e); err != nil {
+			return err
 		}
 		if err := w.recordRepair(ctx, e, newest); err != nil {
 			return err

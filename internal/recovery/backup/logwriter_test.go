@@ -238,3 +238,18 @@ func TestPreferredMemberIsElectedToUploadBackups(t *testing.T) {
 		}
 	}
 }
+
+// A new sender notices that the first commit it archives is older than the archived commits.
+func TestWriterMarksCommitTimesThatGoBackward(t *testing.T) {
+	for ahead, want := range map[time.Duration]int{3 * time.Second: 0, time.Hour: 1} {
+		mem := &flakyStore{objects: map[string][]byte{}, fail: func() bool { return false }}
+		w := &logWriter{archive: archive.Of(mem, "C"), log: scriptedLog{&fakeLog{first: 1, end: 4}, strings.Fields("a b c d")}, size: objectSize}
+		_, err := w.archive.PutLog(t.Context(), []paxos.Entry{{Instance: 1, Kind: paxos.Noop}}, time.Unix(2, 0).Add(ahead), w.to)
+		if err := errors.Join(err, w.locate(t.Context(), time.Now()), w.upload(t.Context(), 4)); err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Count(fmt.Sprint(mem.objects), "/.clock-"); got != want {
+			t.Errorf("with the previous master %v ahead: %d markers, want %d", ahead, got, want)
+		}
+	}
+}

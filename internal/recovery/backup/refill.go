@@ -28,6 +28,7 @@ func (s *session) refillLog(ctx context.Context, v *archive.Inventory, next paxo
 		}
 		w.next = max(gap.First, w.log.First())
 		w.newest = newestBefore(v.Spans(), w.next, s.archived.Load().Newest)
+		w.clock.Newest = w.newest
 		if err := w.upload(ctx, gap.Last); err != nil {
 			return err
 		}

@@ -63,8 +63,7 @@ func (s *session) refreshInventory(ctx context.Context) (*archive.Inventory, err
 	}
 	s.b.recordResult("archive", reason)
 	all := v.Coverage()
-	oldKey := newestCopy(v).Through < s.b.o.KeyChanged()
-	s.replacement.set(len(all) == 0 || all[len(all)-1].Limit != nil || oldKey)
+	s.replacement.set(len(all) == 0 || all[len(all)-1].Limit != nil || v.MayNeedOtherKey(s.to))
 	if s.replacement.due() {
 		s.b.requests.add(requestSet{}) // add an empty request, only to wake makeCopies
 	}

@@ -34,8 +34,8 @@ func newSender(dataDir, target string, log *fakeLog, usedByOthers bool) *Backup 
 		},
 		Chosen:        func() (paxos.Instance, time.Time, bool) { return log.end, time.Now(), true },
 		CaughtUp:      func() (paxos.Instance, bool) { return log.end, true },
-		ConfigThrough: log.Chosen, KeyChanged: func() paxos.Instance { return 0 },
-		UsedByOthers: func(string) bool { return usedByOthers }, Logger: slog.New(slog.DiscardHandler),
+		ConfigThrough: log.Chosen,
+		UsedByOthers:  func(string) bool { return usedByOthers }, Logger: slog.New(slog.DiscardHandler),
 	})
 }
 
@@ -72,38 +72,39 @@ func TestBackupRequestSurvivesSettingsChange(t *testing.T) {
 	})
 }
 
-// A sender that starts after a change of the public key attempts a full backup, unless the newest
-// one already follows that change.
+// A sender attempts a full backup unless the newest one and the log after it have the sender's
+// public key. The key changes only in the configuration, without a log entry.
 func TestNewSenderReplacesBackupWithOldKey(t *testing.T) {
-	for changed, want := range map[paxos.Instance]bool{7: false, 8: true} {
+	other, _, err := archive.NewKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		keys []string // the keys of successive senders; the backup has config.NoKey
+		want bool
+	}{
+		"same key":                 {[]string{config.NoKey, config.NoKey}, false},
+		"new key":                  {[]string{other}, true},
+		"new key, second sender":   {[]string{other, other}, true},
+		"log has another key only": {[]string{other, config.NoKey}, true},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			dir := t.TempDir()
-			b := newSender(dir, backedUp(t, dir), &fakeLog{first: 1, end: 9, size: 10}, false)
-			b.o.KeyChanged = func() paxos.Instance { return changed }
-			defer run(t, b)()
-			if attempted := strings.Contains(reasons(b), errDown.Error()); attempted != want {
-				t.Errorf("key set at instance %d: problems %q", changed, reasons(b))
+			target, problems := backedUp(t, dir), ""
+			for n, key := range c.keys {
+				b := newSender(dir, target, &fakeLog{first: 1, end: paxos.Instance(8 + n), size: 10}, false)
+				settings := b.o.Config()
+				settings.PublicKey = key
+				b.o.Config = func() config.Backup { return settings }
+				stop := run(t, b)
+				problems = reasons(b)
+				stop()
+			}
+			if attempted := strings.Contains(problems, errDown.Error()); attempted != c.want {
+				t.Errorf("%s: problems %q", name, problems)
 			}
 		})
 	}
-}
-
-func TestFullBackupNoticesKeyChangeBeforeItsPosition(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var through paxos.Instance // the settings advance by one instance per call; instance 3 changes the key
-		s := session{config: config.Backup{PublicKey: "old"}, b: New(Options{
-			ConfigThrough: func() paxos.Instance { through++; return through },
-			Config: func() config.Backup {
-				if through < 3 {
-					return config.Backup{PublicKey: "old"}
-				}
-				return config.Backup{PublicKey: "new"}
-			},
-		})}
-		if before, at := s.checkKey(t.Context(), 1), s.checkKey(t.Context(), 3); before != nil || !errors.Is(at, errKeyChanged) {
-			t.Errorf("before the change: %v; at the change: %v", before, at)
-		}
-	})
 }
 
 // The part of the log that a returning sender has not read may extend the retention period.

@@ -81,8 +81,8 @@ func (b *Backup) CheckTarget(ctx context.Context, target string) error {
 	return nil
 }
 
-// claimTarget checks that the target allows overwriting objects, and selects the timeline to write
-// to.
+// claimTarget checks that the target allows overwriting objects, selects the timeline to write to,
+// and declares the session's public key.
 func (s *session) claimTarget(ctx context.Context) error {
 	if err := archive.CheckOverwrite(ctx, s.store, fmt.Sprintf("%s-%d", s.timeline.Cluster, s.b.o.Self)); err != nil {
 		return err
@@ -93,5 +93,5 @@ func (s *session) claimTarget(ctx context.Context) error {
 		}
 	}
 	s.b.setUsedTarget(s.config.Target)
-	return nil
+	return s.archive.UseKey(ctx, s.to)
 }

@@ -96,6 +96,7 @@ func (r *restorer) open(ctx context.Context) (err error) {
 				"'phxsql backup list' shows the IDs; --cluster selects another timeline")
 		}
 		r.o.Moment = archive.RecoveryTarget{At: r.inventory.FullBackups[n].Newest}
+		r.inventory.IgnoreClockSteps() // the request is for the backup, not for everything up to its time
 	}
 	return nil
 }
