@@ -320,10 +320,12 @@ func (a *Agent) buildMembers() {
 		Roster: a.roster, PendingJoin: a.pendingJoin, Members: a.members, Node: localNode{a}, Peers: a.peers,
 		Settings: a.journal.Settings, Change: a.settings.Change, Password: a.opt.Password, Reload: a.opt.Reload, Paused: a.fork.Pending, Logger: a.log,
 	})
+	chosenAtStart := a.group.Chosen()
 	a.tokens = membership.NewTokens(membership.TokenOptions{
 		Self: a.cfg.Node.ID, Secret: a.secret, SecretFile: a.cfg.Cluster.SecretFile, Peers: a.peers, Cluster: a.roster.Cluster,
 		Settings: a.journal.Settings, Change: a.settings.Change, Admit: a.members.Admit, Logger: a.log,
-		Known: func(id paxos.NodeID) bool { _, ok := a.group.Leader().Members.Find(id); return ok },
+		Known:    func(id paxos.NodeID) bool { _, ok := a.group.Leader().Members.Find(id); return ok },
+		Replayed: func() bool { return a.journal.Through() >= chosenAtStart },
 	})
 	a.restart = restart.New(restart.Options{
 		Self: a.cfg.Node.ID, Group: a.group, Peers: a.peers, Find: a.switchovers.find, Serves: a.gateOpen,

@@ -89,6 +89,10 @@ func (t *TokenService) Bearer(text string) (api.Caller, error) {
 	if !t.o.Secret.HasAuthority(a.Authority) {
 		return api.Caller{}, api.Unauthenticated("other_cluster", "the token belongs to another cluster, or predates the current cluster secret", again)
 	}
+	if !t.o.Replayed() { // the token may be revoked in the part of the log that is still unread
+		return api.Caller{}, api.Unavailable("reading_log", "this node has just started, and cannot check tokens until it has read its log",
+			"try again shortly, or use another node")
+	}
 	s, _ := t.o.Settings()
 	return bearer(s, a.Secret, time.Now())
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // access adds an admin API token. The secret also serves as the token's name.
@@ -80,6 +81,24 @@ func TestMalformedAndForeignBearerTokensAreRejected(t *testing.T) {
 		var e *api.Error
 		if !errors.As(err, &e) || e.Name != want || e.Status != 401 {
 			t.Errorf("%q: %v, want %s", text, err, want)
+		}
+	}
+}
+
+// After a restart, the settings hold a token as valid until the replay reaches its revocation.
+func TestTokenIsNotAcceptedWhileLogIsReplayed(t *testing.T) {
+	secret, err := identity.NewSecret([]byte(strings.Repeat("x", identity.MinSecret)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var s testSettings
+	s.access(t, "S", "members", time.Now(), time.Time{})
+	for replayed, want := range map[bool]string{false: "reading_log", true: ""} {
+		a := &TokenService{TokenOptions{Secret: secret, Replayed: func() bool { return replayed },
+			Settings: func() (*journal.Settings, <-chan struct{}) { return &s.Settings, nil }}}
+		_, err := a.Bearer(identity.Access{Secret: "S", Authority: secret.AuthorityKey()}.String())
+		if refusedBy(err).Name != want {
+			t.Errorf("replayed %v: %v, want %q", replayed, err, want)
 		}
 	}
 }

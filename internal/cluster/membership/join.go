@@ -54,10 +54,12 @@ func (s *Service) RunJoin(ctx context.Context) {
 func (s *Service) joinStep(ctx context.Context, w Join) (done bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	m, member := s.o.Group.Leader().Members.Find(s.o.Self)
+	ms := s.o.Group.Leader().Members
+	m, member := ms.Find(s.o.Self)
+	_, replacing := ms.Find(w.Replace) // a learner has its role from the start, but only the promotion removes the old member
 	want := api.RoleOf(w.Role)
 	switch {
-	case member && m.Role == want:
+	case member && m.Role == want && !replacing:
 		return want == paxos.Witness || s.o.Node.State().Verified, nil
 	case member:
 		if !s.caughtUpToJoin() {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -85,7 +86,7 @@ func (r *Roster) Admit(h transport.Hello) error {
 	if joins && ms.Cluster != w.Cluster {
 		ms = paxos.Members{} // the log has not yet reached this cluster's membership
 	}
-	if err := checkHello(ms, invited, joins, h); err != nil {
+	if err := checkHello(ms, invited, joins && mayBeLaterMember(w, ms, r.o.Self, h.Node), h); err != nil {
 		return err
 	}
 	m, ok := ms.Find(h.Node)
@@ -97,8 +98,20 @@ func (r *Roster) Admit(h transport.Hello) error {
 	return checkAddress(r.latest(m), h)
 }
 
+// mayBeLaterMember reports whether a joining node must accept a peer that is not in ms, the newest
+// membership that it has read. Once the node is in ms itself, it knows every member that its first
+// invitation listed, and catches up like any other member. Only a repeated invitation, which lists
+// the node too, can name members that were added after it.
+func mayBeLaterMember(w Join, ms paxos.Members, self, peer paxos.NodeID) bool {
+	listed := func(id paxos.NodeID) bool {
+		return slices.ContainsFunc(w.Members, func(m api.InitMember) bool { return m.ID == id })
+	}
+	_, added := ms.Find(self)
+	return !added || listed(self) && listed(peer)
+}
+
 // checkHello implements the membership checks of Admit. The parameter invited is true if this node
-// has invited the peer, and joins is true if this node is itself joining.
+// has invited the peer, and joins is true if this node is joining and may not know the peer yet.
 func checkHello(ms paxos.Members, invited, joins bool, h transport.Hello) error {
 	if ms.Blank() || invited && (h.Cluster == "" || h.Cluster == ms.Cluster) {
 		return nil

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -34,6 +35,27 @@ func TestClusterSecretAloneDoesNotAdmitPeer(t *testing.T) {
 		"another cluster, to a node on its way": {ms: ms, joins: true, h: hello(3, "B", "three"), want: transport.ErrWrongCluster},
 	} {
 		if err := checkHello(c.ms, c.invited, c.joins, c.h); !errors.Is(err, c.want) || (err == nil) != (c.want == nil) {
+			t.Errorf("%s: %v, want %v", name, err, c.want)
+		}
+	}
+}
+
+// Node 4 is joining, and node 3 is not in the membership that it has read.
+func TestJoiningNodeRefusesNonMemberOnceItIsMember(t *testing.T) {
+	for name, c := range map[string]struct {
+		read    []paxos.Member
+		invited []api.InitMember
+		want    error
+	}{
+		"an old membership":            {[]paxos.Member{{ID: 1}}, []api.InitMember{{ID: 1}}, nil},
+		"removed before the join":      {[]paxos.Member{{ID: 1}, {ID: 4}}, []api.InitMember{{ID: 1}}, transport.ErrNotMember},
+		"removed during the join":      {[]paxos.Member{{ID: 1}, {ID: 4}}, []api.InitMember{{ID: 1}, {ID: 3}}, transport.ErrNotMember},
+		"in a repeated invitation":     {[]paxos.Member{{ID: 1}, {ID: 4}}, []api.InitMember{{ID: 3}, {ID: 4}}, nil},
+		"not in a repeated invitation": {[]paxos.Member{{ID: 1}, {ID: 4}}, []api.InitMember{{ID: 1}, {ID: 4}}, transport.ErrNotMember},
+	} {
+		r := NewRoster(RosterOptions{Self: 4, Group: &readyLeader{members: paxos.Members{Cluster: "A", List: c.read}},
+			PendingJoin: &PendingJoin{join: &Join{Cluster: "A", Members: c.invited}}})
+		if err := r.Admit(transport.Hello{Node: 3, Cluster: "A"}); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
 	}

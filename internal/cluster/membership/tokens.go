@@ -30,6 +30,8 @@ type TokenOptions struct {
 	// Settings returns the settings at the log position that this node has read, and a channel that
 	// is closed when they change.
 	Settings journal.WatchFunc
+	// Replayed reports whether Settings has reached the end of the log that this node had at startup.
+	Replayed func() bool
 	// Admit returns an error if the node cannot join.
 	Admit func(ctx context.Context, req api.AddRequest) error
 	// Known reports whether a node is a member.
