@@ -96,9 +96,9 @@ func (s BaseStore) Write(b journal.Base) error {
 	return datadir.Save(filepath.Join(s.Dir, baseFileName), toBaseFile(b, s.Log.Identity()))
 }
 
-// read returns the saved state at the start of the trimmed log, such as the GTID set and the
+// Read returns the saved state at the start of the trimmed log, such as the GTID set and the
 // settings. It returns the zero value if the log has never been trimmed.
-func (s BaseStore) read() (journal.Base, error) {
+func (s BaseStore) Read() (journal.Base, error) {
 	first, _ := s.Log.Bounds(s.Group)
 	path := filepath.Join(s.Dir, baseFileName)
 	lost := func(err error) error {
@@ -134,7 +134,7 @@ func (s BaseStore) read() (journal.Base, error) {
 // interrupted Rebuilder.RepositionLog. Recover then finishes that operation, so that the log begins
 // where the summary ends.
 func (s BaseStore) Recover() (journal.Base, error) {
-	b, err := s.read()
+	b, err := s.Read()
 	if err != nil || b.Next <= 1 {
 		return b, err
 	}

@@ -9,17 +9,20 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/membership"
+	"github.com/phxsql/phxsql/internal/cluster/rebuild"
 	"github.com/phxsql/phxsql/internal/consensus/replica"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"
@@ -27,6 +30,9 @@ import (
 
 // ErrNoCluster means that the log contains no membership.
 var ErrNoCluster = errors.New("belongs to no cluster")
+
+// keepDirectory is the hint for a node that cannot be used, but may hold the last copy of the data.
+const keepDirectory = "keep this directory; use another member, or restore a backup"
 
 // Report describes the state of a member's log.
 type Report struct {
@@ -37,7 +43,8 @@ type Report struct {
 	Changes []paxos.Members `json:"changes,omitempty"`
 	// Last is the last instance in the member's log, and Ballot is the ballot under which that
 	// entry was accepted. When two members are compared, the member with the higher Ballot is more
-	// up to date. If the ballots are equal, the member with the longer log is more up to date.
+	// up to date. If the ballots are equal, the member with the longer log is more up to date. If
+	// the last entry is damaged, Ballot is that of the last readable entry.
 	Last   paxos.Instance `json:"last"`
 	Ballot paxos.Ballot   `json:"ballot"`
 	// GTID and At are the GTID and commit time of the last complete transaction in the log. The time
@@ -49,6 +56,7 @@ type Report struct {
 	Others  []Other `json:"others"`
 
 	unusable error // see CheckLog
+	joining  bool  // the node has a pending join
 }
 
 // Survivor is the open log of a stopped node.
@@ -90,11 +98,18 @@ func (s *Survivor) inspect() error {
 	if err != nil {
 		return s.explainDamage(err)
 	}
-	_, err = replica.Assess(s.log, datadir.LogGroup, s.log.Damages())
-	s.unusable = s.explainDamage(err)
+	damaged, err := replica.Assess(s.log, datadir.LogGroup, s.log.Damages())
+	if s.unusable = s.explainDamage(err); len(damaged) > 0 {
+		s.unusable = s.checkReplay(st.Chosen, damaged)
+	}
 	if st.Members.Blank() {
 		return fmt.Errorf("node %d %w", s.cfg.Node.ID, ErrNoCluster)
 	}
+	join, err := membership.ReadPendingJoin(s.cfg.Node.DataDir)
+	if err != nil {
+		return err
+	}
+	_, s.joining = join.Get()
 	s.Self, s.Members, s.Damaged = s.cfg.Node.ID, st.Members, len(s.log.Damages())
 	for _, e := range st.Entries {
 		if e.Kind != paxos.Membership {
@@ -106,15 +121,18 @@ func (s *Survivor) inspect() error {
 		}
 		s.Changes = append(s.Changes, ms)
 	}
-	_, last := s.log.Bounds(datadir.LogGroup)
+	first, last := s.log.Bounds(datadir.LogGroup)
 	s.Last = max(paxos.Instance(last), st.Chosen)
+	for i := last; i >= max(first, 1); i-- {
+		if e, ok := s.read(paxos.Instance(i)); ok {
+			s.Ballot = e.Ballot
+			break
+		}
+	}
 	for i := s.Last; i > 0; i-- {
 		e, ok := s.read(i)
 		if !ok {
 			break // the entry is trimmed or damaged; stop, because an older entry would give the wrong last transaction
-		}
-		if i == s.Last {
-			s.Ballot = e.Ballot
 		}
 		if s.findLastTransaction(e) {
 			break
@@ -122,6 +140,35 @@ func (s *Survivor) inspect() error {
 	}
 	return nil
 }
+
+// checkReplay returns an error if the journal reads one of the damaged chosen entries at startup. A
+// node normally fetches such an entry from another member, but a single member cannot.
+func (s *Survivor) checkReplay(chosen paxos.Instance, damaged []paxos.Instance) error {
+	bases := rebuild.BaseStore{Dir: s.cfg.Node.DataDir, Log: s.log, Group: datadir.LogGroup}
+	base, err := bases.Read()
+	if err != nil {
+		return err
+	}
+	snapshot, _ := bases.ReadSnapshot() // without a readable snapshot, the node reads the whole log
+	skipped := journal.FromSnapshot(unreadLog{chosen: chosen}, base, snapshot, slog.New(slog.DiscardHandler)).Through()
+	for _, i := range damaged {
+		if i <= skipped {
+			continue
+		}
+		if _, err := replica.ReadEntry(s.log, datadir.LogGroup, i); err != nil { // the entry may have been repaired since
+			return hint.Add(fmt.Errorf("node %d cannot start without the other members: %w", s.cfg.Node.ID, err), keepDirectory)
+		}
+	}
+	return nil
+}
+
+// unreadLog is the log of a journal that is only positioned, and never advanced.
+type unreadLog struct {
+	journal.Log
+	chosen paxos.Instance
+}
+
+func (l unreadLog) Chosen() paxos.Instance { return l.chosen }
 
 // explainDamage replaces replica.ErrDamaged, whose hint is to empty the data directory. After a loss
 // of quorum, that directory may hold the last copy of the data. Other errors are returned unchanged.
@@ -133,7 +180,7 @@ func (s *Survivor) explainDamage(err error) error {
 	if corrupt, ok := errors.AsType[*wal.CorruptError](err); ok {
 		cause = fmt.Errorf("%w: %w", cause, corrupt)
 	}
-	return hint.Add(fmt.Errorf("node %d cannot start: %w", s.cfg.Node.ID, cause), "keep this directory; use another member, or restore a backup")
+	return hint.Add(fmt.Errorf("node %d cannot start: %w", s.cfg.Node.ID, cause), keepDirectory)
 }
 
 func (s *Survivor) read(i paxos.Instance) (e paxos.Entry, ok bool) {
@@ -208,7 +255,7 @@ func (r *Report) others() []paxos.Member {
 	return list
 }
 
-// CheckLog returns an error if the log has damage with which the node refuses to start.
+// CheckLog returns an error if the log has damage with which the node cannot start alone.
 func (r *Report) CheckLog() error { return r.unusable }
 
 // CheckRecoverable returns an error if the member must not continue as a single-member cluster. A
@@ -216,6 +263,8 @@ func (r *Report) CheckLog() error { return r.unusable }
 func (r *Report) CheckRecoverable() error {
 	m, ok := r.Members.Find(r.Self)
 	switch {
+	case r.joining:
+		return hint.Add(fmt.Errorf("node %d has not finished joining, so its data is incomplete or unverified", r.Self), keepDirectory)
 	case !ok:
 		return hint.Add(fmt.Errorf("node %d is no longer a member of cluster %s", r.Self, r.Members.Cluster), "use a node that is still a member")
 	case m.Role == paxos.Witness:

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/membership"
+	"github.com/phxsql/phxsql/internal/cluster/rebuild"
 	"github.com/phxsql/phxsql/internal/consensus/replica"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
@@ -22,6 +24,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"
@@ -145,18 +148,27 @@ func TestProbeClassifiesMembersAsUpDownOrUnknown(t *testing.T) {
 	}
 }
 
-// survivorWithDamage creates node 1 of 3, whose log has two chosen entries and two votes. It flips a
+// survivorWithDamage creates node 1 of 3, of whose log entries the first two are chosen. It flips a
 // bit at the given offset from the value of one instance, and returns the node's configuration.
-func survivorWithDamage(t *testing.T, instance, offset int) (cfg config.Config) {
+// Unless resume is 0, the node has a journal snapshot that resumes at that instance.
+func survivorWithDamage(t *testing.T, entries uint64, instance, offset int, resume paxos.Instance) (cfg config.Config) {
 	cfg.Node.ID, cfg.Node.DataDir = 1, t.TempDir()
 	dir := datadir.LogDir(cfg.Node.DataDir)
 	log, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: dir})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range uint64(4) {
+	for i := range entries {
 		e := paxos.Entry{Instance: paxos.Instance(i + 1), Ballot: paxos.Ballot{Round: 1, Node: 1}, Kind: paxos.Normal, Data: fmt.Append(nil, "value ", i+1)}
 		if _, err := log.Append(wal.Record{Group: datadir.LogGroup, Kind: wal.KindEntry, Index: i + 1, Payload: paxos.AppendEntry(nil, e)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if resume > 0 {
+		none := &gtid.Set{}
+		snapshot := &journal.Snapshot{Before: none, Empty: none,
+			Checkpoints: []journal.Checkpoint{{Base: journal.Base{Next: 1, Executed: none}}, {Base: journal.Base{Next: resume, Executed: none}}}}
+		if err := (rebuild.BaseStore{Dir: cfg.Node.DataDir, Log: log}).WriteSnapshot(snapshot); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -179,16 +191,41 @@ func TestRecoveryIsRejectedIfNodeCannotStartWithItsLog(t *testing.T) {
 	const header = -40 // offset from a value into its record's header
 	for name, c := range map[string]struct {
 		instance, offset int
-		rejected         bool
-	}{"chosen value": {2, 0, false}, "unidentified record": {4, header, true}, "vote": {3, 0, true}} {
-		s, err := Open(survivorWithDamage(t, c.instance, c.offset))
+		resume           paxos.Instance // the instance at which the journal's snapshot resumes, or 0
+		joining          bool
+		want             string // substring of the error; empty for success
+	}{
+		"chosen value":                     {instance: 2, want: "read instance 2"},
+		"chosen value before the snapshot": {instance: 1, resume: 2},
+		"chosen value after the snapshot":  {instance: 2, resume: 2, want: "read instance 2"},
+		"unidentified record":              {instance: 4, offset: header, want: replica.ErrDamaged.Error()},
+		"vote":                             {instance: 3, want: replica.ErrDamaged.Error()},
+		"pending join":                     {instance: 1, resume: 2, joining: true, want: "has not finished joining"},
+	} {
+		cfg := survivorWithDamage(t, 4, c.instance, c.offset, c.resume)
+		if c.joining {
+			if err := datadir.Save(filepath.Join(cfg.Node.DataDir, datadir.JoinFileName), membership.Join{Format: 1, Role: "voter"}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s, err := Open(cfg)
 		if err == nil {
 			_, err = s.ForceNewCluster([]paxos.NodeID{2, 3})
 			err = errors.Join(err, s.Close())
 		}
-		keep := errors.Is(err, replica.ErrDamaged) && strings.Contains(hint.Of(err), "keep this directory") && !strings.Contains(err.Error(), "empty data")
-		if (err != nil) != c.rejected || keep != c.rejected {
-			t.Errorf("damaged %s: %v", name, err)
+		if (err == nil) != (c.want == "") ||
+			err != nil && (!strings.Contains(err.Error(), c.want) || hint.Of(err) != keepDirectory || strings.Contains(err.Error(), "empty data")) {
+			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
+	}
+}
+
+func TestDamagedLastEntryDoesNotHideBallot(t *testing.T) {
+	s, err := Open(survivorWithDamage(t, 2, 2, 0, 0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Close(); err != nil || s.Last != 2 || s.Ballot != (paxos.Ballot{Round: 1, Node: 1}) {
+		t.Errorf("position %d, ballot %v: %v", s.Last, s.Ballot, err)
 	}
 }
