@@ -40,6 +40,9 @@ const (
 	// no longer needs the replicated log for the transactions that it has applied.
 	flushEvery   = 5 * time.Second
 	flushTimeout = 30 * time.Second
+	// stalledAfter is how long a rebuild may go without progress and still hold back a forced trim.
+	// It allows for steps that report none, such as crash recovery or a long ALTER TABLE.
+	stalledAfter = 30 * time.Minute
 )
 
 // Retention determines which part of the log is still needed, and trims the rest.
@@ -62,6 +65,7 @@ type Retention struct {
 	holders    atomic.Pointer[holders]
 	full       atomic.Bool // the log is near its limit and cannot be trimmed
 	extent     atomic.Pointer[extent]
+	rebuilds   map[paxos.NodeID]rebuildWatch // by member; used only by Run
 
 	space     space
 	exhausted atomic.Bool                    // the log cannot be purged and is about to fill its volume
@@ -329,6 +333,7 @@ type memberPosition struct {
 func (r *Retention) memberPositions() []memberPosition {
 	now := time.Now()
 	var hs []memberPosition
+	rebuilds := map[paxos.NodeID]rebuildWatch{}
 	for _, m := range r.o.Group.Leader().Members.List {
 		h := memberPosition{id: m.ID, engine: m.Role == paxos.Voter, witness: m.Role == paxos.Witness, self: m.ID == r.o.Self}
 		if h.self {
@@ -336,10 +341,13 @@ func (r *Retention) memberPositions() []memberPosition {
 			s := r.o.Loop.Last()
 			h.unverified = s == nil || s.Unverified
 		} else if an, age, ok := r.o.Peers.Get(m.ID, now); ok {
-			h.setAnnounced(&an, age)
+			w := r.rebuilds[m.ID]
+			h.setAnnounced(&an, age, &w, now)
+			rebuilds[m.ID] = w
 		}
 		hs = append(hs, h)
 	}
+	r.rebuilds = rebuilds
 	return hs
 }
 
@@ -347,13 +355,42 @@ func (r *Retention) memberPositions() []memberPosition {
 //
 // A member announces no rebuild progress after its agent has restarted, although its clone may still
 // be unverified. Such a member holds back a forced trim only while it is replicating. Otherwise a
-// server that never starts again would make the log grow without limit.
-func (h *memberPosition) setAnnounced(an *peers.Announcement, age time.Duration) {
+// server that never starts again would make the log grow without limit. For the same reason, no
+// member holds it back after stalledAfter without progress, which w tracks between calls.
+func (h *memberPosition) setAnnounced(an *peers.Announcement, age time.Duration, w *rebuildWatch, now time.Time) {
 	rebuilding := an.Member.Rebuild != nil
 	h.held = an.Member.Log.Durable
 	h.alive, h.exhausted = age < peers.AliveFor, reportsExhaustion(an.Member)
-	h.copying = h.alive && (rebuilding || an.Unverified && an.CatchingUp && !an.Member.EngineStalled())
 	h.unverified = rebuilding || an.Unverified || an.Member.State == api.StateVerifying
+	if !h.unverified {
+		*w = rebuildWatch{}
+		return
+	}
+	progressing := w.progresses(an, now)
+	h.copying = h.alive && progressing && (rebuilding || an.Unverified && an.CatchingUp && !an.Member.EngineStalled())
+}
+
+// rebuildWatch tracks the progress of another member's rebuild.
+type rebuildWatch struct {
+	position paxos.Instance // the highest position so far; the announced one falls whenever the server restarts
+	bytes    int64
+	rows     uint64
+	changed  time.Time
+}
+
+// progresses records an announcement, and reports whether the member has applied, cloned or
+// verified anything within stalledAfter.
+func (w *rebuildWatch) progresses(an *peers.Announcement, now time.Time) bool {
+	next := *w
+	next.position = max(w.position, an.Member.Log.Applied, an.Member.Log.Durable)
+	if p := an.Member.Rebuild; p != nil {
+		next.bytes, next.rows = p.Bytes, p.Rows
+	}
+	if next != *w || w.changed.IsZero() {
+		*w = next
+		w.changed = now
+	}
+	return now.Sub(w.changed) < stalledAfter
 }
 
 func lowest(hs []memberPosition) paxos.Instance {

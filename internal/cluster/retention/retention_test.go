@@ -43,12 +43,15 @@ func TestForcedTrimRemovesOnlyEntriesDurableOnMajority(t *testing.T) {
 
 // A member whose agent has restarted announces an unverified clone without any rebuild progress.
 // The clone is not a reliable copy, and it holds back a forced trim only while it can catch up.
+// Like an announced rebuild, it must also make progress.
 func TestForcedTrimWithUnverifiedCloneAfterRestart(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		replicating bool
 		problems    []api.Problem
 		age         time.Duration
+		rebuild     *api.RebuildProgress
+		later       func(*peers.Announcement) // changes the announcement that follows after stalledAfter
 		third, want paxos.Instance
 	}{
 		{name: "the clone is not a reliable copy", third: 10, want: 10},
@@ -56,11 +59,23 @@ func TestForcedTrimWithUnverifiedCloneAfterRestart(t *testing.T) {
 		{name: "it does not replicate", third: 80, want: 80},
 		{name: "its server hangs", replicating: true, problems: []api.Problem{{Name: "engine_stalled"}}, third: 80, want: 80},
 		{name: "it is down", replicating: true, age: peers.AliveFor, third: 80, want: 80},
+		{name: "its applier is stuck", replicating: true, later: func(an *peers.Announcement) { an.Member.Log.Chosen++ }, third: 80, want: 80},
+		{name: "it applies", replicating: true, later: func(an *peers.Announcement) { an.Member.Log.Applied = 60 }, third: 80, want: 50},
+		{name: "a rebuild begins", rebuild: &api.RebuildProgress{}, third: 80, want: 50},
+		{name: "a rebuild is stuck", rebuild: &api.RebuildProgress{}, later: func(an *peers.Announcement) { an.Member.Rebuild.Rate++ }, third: 80, want: 80},
+		{name: "it clones", rebuild: &api.RebuildProgress{}, later: func(an *peers.Announcement) { an.Member.Rebuild.Bytes++ }, third: 80, want: 50},
+		{name: "it verifies", rebuild: &api.RebuildProgress{}, later: func(an *peers.Announcement) { an.Member.Rebuild.Rows++ }, third: 80, want: 50},
 	} {
 		an := peers.Announcement{Unverified: true, CatchingUp: c.replicating}
 		an.Member.State, an.Member.Log.Durable, an.Member.Problems = api.StateStarting, 50, c.problems
-		clone := memberPosition{engine: true}
-		clone.setAnnounced(&an, c.age)
+		an.Member.Rebuild = c.rebuild
+		clone, watch, now := memberPosition{engine: true}, rebuildWatch{}, time.Now()
+		clone.setAnnounced(&an, c.age, &watch, now)
+		if c.later != nil {
+			c.later(&an)
+			clone = memberPosition{engine: true}
+			clone.setAnnounced(&an, c.age, &watch, now.Add(stalledAfter))
+		}
 		hs := []memberPosition{{engine: true, self: true, held: 90}, clone, {engine: true, held: c.third}}
 		if got := forcedTrimPosition(hs); got != c.want {
 			t.Errorf("%s: trimmed through %d, want %d", c.name, got, c.want)
