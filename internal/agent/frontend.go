@@ -122,6 +122,9 @@ func (d *frontend) openTLS(advertised config.Addresses, witness bool) error {
 	ports, err := pki.New(pki.Options{
 		Derive: d.secret.Derive, Cluster: d.secret.Fingerprint(), Accepted: secondSecret(d.secret), Hosts: unique(hosts),
 		Lowest: lowest, Highest: highest, Cert: t.Cert, Key: t.Key, ClientCA: t.ClientCA, GeneratedDir: filepath.Join(dir, "data"),
+		ReloadFailed: func(err error) {
+			d.log.Warn("certificate files not reloaded", telemetry.KeyError, err, telemetry.KeyHint, "the last valid files stay in use until these are corrected")
+		},
 	})
 	if err != nil {
 		return hint.Add(err, "see proxy.tls_cert, proxy.tls_key and proxy.tls_client_ca")

@@ -103,10 +103,7 @@ func TestForwardingPreservesClientCertificate(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	own, err := users.public.server([]string{"till 7"}, time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
+	own := clientCertificate(t, users.public)
 	state, _, err := handshake(t, p, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{*own}})
 	if err != nil {
 		t.Fatal(err)
@@ -172,7 +169,11 @@ func TestCertificateFilesAreReloaded(t *testing.T) {
 		}
 	}
 	write("first", "cert.pem", "key.pem")
-	p := newPorts(t, func(o *Options) { o.Cert, o.Key, o.Now = cert, key, func() time.Time { return now } })
+	var reported []error
+	p := newPorts(t, func(o *Options) {
+		o.Cert, o.Key, o.Now = cert, key, func() time.Time { return now }
+		o.ReloadFailed = func(err error) { reported = append(reported, err) }
+	})
 	shown := func() string {
 		t.Helper()
 		_, c, err := handshake(t, p, &tls.Config{InsecureSkipVerify: true})
@@ -183,9 +184,14 @@ func TestCertificateFilesAreReloaded(t *testing.T) {
 	}
 	first := shown()
 	write("second", "cert.pem")
-	now = now.Add(2 * reloadInterval)
-	if shown() != first {
-		t.Error("a certificate without its key was taken")
+	for range 2 {
+		now = now.Add(2 * reloadInterval)
+		if shown() != first {
+			t.Error("a certificate without its key was taken")
+		}
+	}
+	if len(reported) != 1 {
+		t.Errorf("the mismatch is not reported once: %v", reported)
 	}
 	write("second", "key.pem")
 	now = now.Add(2 * reloadInterval)
@@ -210,26 +216,67 @@ func TestCertificateIsRenewedBeforeExpiry(t *testing.T) {
 	}
 }
 
-// A client certificate is verified again when a TLS session is resumed.
-func TestClientCertificateIsVerifiedOnTLSResumption(t *testing.T) {
-	p := newPorts(t, nil)
-	own, err := p.inner.server([]string{"a member"}, time.Now())
+// clientCertificate issues a certificate for client authentication.
+func clientCertificate(t *testing.T, by *authority) *tls.Certificate {
+	t.Helper()
+	tmpl := serverTemplate([]string{"till 7"})
+	tmpl.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+	c, err := by.issue(tmpl, nil, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	client := &tls.Config{InsecureSkipVerify: true, ServerName: "db1", Certificates: []tls.Certificate{*own},
-		ClientSessionCache: tls.NewLRUClientSessionCache(1)}
-	for _, resumes := range []bool{false, true} {
-		state, _, err := handshake(t, p, client)
-		if err != nil || state.DidResume != resumes || len(state.PeerCertificates) != 1 {
-			t.Fatalf("resumed %v, want %v, with %d certificates: %v", state.DidResume, resumes, len(state.PeerCertificates), err)
+	return c
+}
+
+// A client certificate is verified against the current CAs, also when a TLS session is resumed.
+func TestClientCertificateIsVerifiedOnTLSResumption(t *testing.T) {
+	users := newPorts(t, func(o *Options) { o.Derive = func(l string) []byte { return derive("user " + l) } })
+	for _, name := range []string{"db1", innerName} {
+		for _, signer := range []string{"member", "cluster", "user"} {
+			now, dir := time.Now(), t.TempDir()
+			path, cluster := filepath.Join(dir, "ca.pem"), newPorts(t, nil)
+			write := func(from *Ports) {
+				if err := os.WriteFile(path, from.Authority(), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			write(cluster)
+			p := newPorts(t, func(o *Options) {
+				if o.GeneratedDir, o.Now = dir, func() time.Time { return now }; signer == "user" {
+					o.ClientCA = path
+					write(users)
+				}
+			})
+			own := clientCertificate(t, map[string]*authority{"member": p.inner, "cluster": p.public, "user": users.public}[signer])
+			client := &tls.Config{InsecureSkipVerify: true, ServerName: name, Certificates: []tls.Certificate{*own},
+				ClientSessionCache: tls.NewLRUClientSessionCache(1)}
+			for _, resumes := range []bool{false, true} {
+				state, _, err := handshake(t, p, client)
+				if err != nil || state.DidResume != resumes || len(state.PeerCertificates) != 1 {
+					t.Fatalf("resumed %v, want %v, with %d certificates: %v", state.DidResume, resumes, len(state.PeerCertificates), err)
+				}
+			}
+			if err := p.Renew(Source{func(l string) []byte { return derive("new " + l) }, "c"}, nil); err != nil {
+				t.Fatal(err)
+			}
+			write(cluster) // replaces the user's CA; as a copy of the cluster's CA, it is now outdated
+			now = now.Add(2 * reloadInterval)
+			if state, _, err := handshake(t, p, client); err == nil {
+				t.Errorf("%s accepts a certificate of the withdrawn %s CA (resumed: %v)", name, signer, state.DidResume)
+			}
 		}
 	}
-	if err := p.Renew(Source{func(l string) []byte { return derive("new " + l) }, "c"}, nil); err != nil {
+}
+
+// Like mysqld, a port refuses a certificate that is issued only for server authentication.
+func TestServerCertificateDoesNotAuthenticateClient(t *testing.T) {
+	p := newPorts(t, nil)
+	own, err := p.public.server([]string{"db2"}, time.Now())
+	if err != nil {
 		t.Fatal(err)
 	}
-	if state, _, err := handshake(t, p, client); err == nil {
-		t.Errorf("a certificate of the old secret is taken (resumed: %v)", state.DidResume)
+	if _, _, err := handshake(t, p, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{*own}}); err == nil {
+		t.Error("a server's certificate is accepted from a client")
 	}
 }
 
