@@ -154,7 +154,7 @@ func TestProbeClassifiesMembersAsUpDownOrUnknown(t *testing.T) {
 func survivorWithDamage(t *testing.T, entries uint64, instance, offset int, resume paxos.Instance) (cfg config.Config) {
 	cfg.Node.ID, cfg.Node.DataDir = 1, t.TempDir()
 	dir := datadir.LogDir(cfg.Node.DataDir)
-	log, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: dir})
+	log, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: dir, SegmentSize: 64 << 10})
 	if err != nil {
 		t.Fatal(err)
 	}
