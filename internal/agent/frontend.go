@@ -123,7 +123,7 @@ func (d *frontend) openTLS(advertised config.Addresses, witness bool) error {
 		Derive: d.secret.Derive, Cluster: d.secret.Fingerprint(), Accepted: secondSecret(d.secret), Hosts: unique(hosts),
 		Lowest: lowest, Highest: highest, Cert: t.Cert, Key: t.Key, ClientCA: t.ClientCA, GeneratedDir: filepath.Join(dir, "data"),
 		ReloadFailed: func(err error) {
-			d.log.Warn("certificate files not reloaded", telemetry.KeyError, err, telemetry.KeyHint, "the last valid files stay in use until these are corrected")
+			d.log.Warn("certificate files not reloaded", telemetry.KeyError, err, telemetry.KeyHint, "correct them; the last valid files stay in use")
 		},
 	})
 	if err != nil {
