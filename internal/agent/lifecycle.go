@@ -115,6 +115,11 @@ func (a *Agent) start() {
 
 	// Maintain the log and the data.
 	t.start(a.retention.Run, func(ctx context.Context) { a.host.Scrub(ctx, a.group) })
+	t.startDetached(func(ctx context.Context) {
+		if err := datadir.WatchLog(ctx, a.cfg.Node.DataDir); err != nil {
+			t.cancel(err)
+		}
+	})
 	t.start(a.backups.Run, a.fork.Run, a.replicator.Run, a.accounts.Run, a.db.errant.Run, a.auditor.Serve)
 
 	// Monitor and assist mysqld. A witness has no mysqld.

@@ -22,6 +22,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
@@ -114,7 +115,8 @@ func (n *node) waitMaster(t *testing.T, beyond uint64) api.MemberStatus {
 }
 
 // TestSingleNodeLifecycle runs one node with a real server. It initializes the cluster, writes to
-// it, kills mysqld, stops the node, and restarts the node with another cluster secret.
+// it, kills mysqld, stops the node, and restarts the node with another cluster secret. Finally,
+// it deletes the log of the running node.
 func TestSingleNodeLifecycle(t *testing.T) {
 	t.Parallel()
 	cfg := realConfig(t)
@@ -210,6 +212,20 @@ func TestSingleNodeLifecycle(t *testing.T) {
 	// The normal stop of the node has kept that UUID.
 	if uuids[1] != uuids[0] || uuids[2] == uuids[1] || uuids[2] != kept {
 		t.Errorf("the epochs name the servers %v, and the server restarted as %s", uuids, kept)
+	}
+
+	// The open files of a deleted log can still be written and synced.
+	if err := os.RemoveAll(datadir.LogDir(cfg.Node.DataDir)); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case err := <-n.ended:
+		n.ended <- nil
+		if err == nil || !strings.Contains(err.Error(), "the log was deleted") {
+			t.Errorf("the node stopped with %v after its log was deleted", err)
+		}
+	case <-time.After(realTimeout):
+		t.Error("the node keeps running after its log was deleted")
 	}
 }
 
