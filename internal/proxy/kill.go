@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
@@ -125,9 +126,10 @@ func parseKill(command byte, argument []byte) (operand string, query, ok bool) {
 		return "", false, false
 	}
 	for _, c := range argument {
-		switch c {
-		case ' ', '\t', '\r', '\n':
+		if sqltext.MayBeSpace(c) {
 			continue
+		}
+		switch c {
 		case 'k', 'K', '/', '-', '#':
 			return rewrite.Kill(string(argument))
 		}

@@ -288,8 +288,12 @@ func (l *Lexer) symbol(c byte) {
 // noBreakSpace is white space in latin1.
 const noBreakSpace = 0xa0
 
+// MayBeSpace reports whether MySQL treats a byte as white space in any character set. It is for
+// quick checks that decide whether a text needs the lexer.
+func MayBeSpace(c byte) bool { return c == ' ' || c >= '\t' && c <= '\r' || c == noBreakSpace }
+
 func (l *Lexer) isSpace(c byte) bool {
-	return c == ' ' || c >= '\t' && c <= '\r' || c == noBreakSpace && l.Mode.Encoding == Latin1
+	return MayBeSpace(c) && (c != noBreakSpace || l.Mode.Encoding == Latin1)
 }
 
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }

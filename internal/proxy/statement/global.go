@@ -37,10 +37,10 @@ const (
 // MayBeGlobal reports whether ParseGlobal can accept a text. It examines only the first bytes.
 func MayBeGlobal[T string | []byte](text T) bool {
 	for i := 0; i+3 <= len(text); i++ {
-		switch text[i] {
-		case ' ', '\t', '\r', '\n':
+		switch c := text[i]; {
+		case sqltext.MayBeSpace(c):
 			continue
-		case '/', '-', '#':
+		case c == '/', c == '-', c == '#':
 			return true
 		}
 		switch string([]byte{text[i] | ' ', text[i+1] | ' ', text[i+2] | ' '}) {

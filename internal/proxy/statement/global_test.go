@@ -16,6 +16,7 @@ func TestParseGlobal(t *testing.T) {
 		"/*!50606 SET GLOBAL a = 1 */ /*!50606 + 2 */":                      "a=1 + 2",
 		"SET @@global.validate_password.length = TRUE":                      "validate_password.length=TRUE",
 		"SET GLOBAL TRANSACTION READ WRITE, ISOLATION LEVEL read committed": "transaction_read_only='OFF' transaction_isolation='READ-COMMITTED'",
+		"\v\fSET GLOBAL a = 1":                                              "a=1",
 		"RESET PERSIST IF EXISTS a":                                         "a=",
 		"INSTALL COMPONENT 'file://component_validate_password'":            "validate_password.enabled='ON'",
 		"UNINSTALL COMPONENT 'file://component_validate_password'":          "validate_password.enabled='OFF'",

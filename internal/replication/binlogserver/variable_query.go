@@ -15,7 +15,7 @@ func mayUseVariables(text []byte) bool {
 	begins := func(text []byte, word string) bool {
 		return len(text) >= len(word) && bytes.EqualFold(text[:len(word)], []byte(word))
 	}
-	const space = " \t\r\n"
+	const space = " \t\n\v\f\r"
 	for _, rest, found := bytes.Cut(text, []byte("@@")); found; _, rest, found = bytes.Cut(rest, []byte("@@")) {
 		if begins(rest, "global") {
 			rest = rest[len("global"):]
