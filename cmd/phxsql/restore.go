@@ -34,6 +34,7 @@ type restoreOptions struct {
 	inexact    bool
 	cluster    string
 	series     string
+	basedir    string
 	key        string
 	config     string
 	dir        string
@@ -74,6 +75,7 @@ unused name. With --database, it restores one database, which must be absent or 
 	f.StringVar(&o.backup, "backup", "", "restore the daily, weekly or monthly full backup with this ID, from 'phxsql backup list'")
 	f.StringVar(&o.cluster, "cluster", "", "ID of the cluster to restore, if the target holds backups of several; ID.NUMBER selects a timeline")
 	f.StringVar(&o.series, "series", "", "MySQL series to find or download, such as 8.4; required to restore into a later series than the backup's")
+	f.StringVar(&o.basedir, "engine", "", "with --dir: use the MySQL in this directory (default: engine.basedir of this machine's node, or mysqld on PATH)")
 	f.StringVar(&o.key, "key", "", keyUsage)
 	f.StringVar(&o.dir, "dir", "", "create the node in this new directory")
 	f.IntVar(&o.basePort, "base-port", 0, "with --dir: first of the node's four ports, on loopback only, so that it can run alongside another node")
@@ -141,12 +143,18 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := o.recordBasedir(path); err != nil {
+		return err
+	}
 	fmt.Fprintf(io.out, "cluster %s was restored from cluster %s in %v\n", res.Cluster, res.From, time.Since(began).Round(time.Second))
 	if !res.Newest.IsZero() {
 		fmt.Fprintf(io.out, "its last transaction was committed at %s\n", res.Newest.Local().Format("2006-01-02 15:04:05.000000 MST"))
 	}
 	printRestoreNotes(io, res, path)
 	fmt.Fprintf(io.out, "start it:  phxsql server --config %s\n", path)
+	if o.config != "" {
+		fmt.Fprintln(io.out, "or, with the packaged service:  systemctl start phxsql")
+	}
 	fmt.Fprintln(io.out, "backups are not enabled; to enable them:  phxsql config set backup.target TARGET backup.public_key KEY")
 	return nil
 }
@@ -163,7 +171,48 @@ func (o *restoreOptions) engine(ctx context.Context, cfg *config.Config, io stdi
 	if err != nil {
 		return install.Install{}, err
 	}
-	return install.Ensure(ctx, options)
+	if o.config != "" {
+		return install.Ensure(ctx, options)
+	}
+	if o.basedir == "" && options.Basedir == "" && os.Getenv(install.EnvBasedir) == "" {
+		o.basedir = nodeBasedir(ctx, options.Series)
+	}
+	options.Basedir = cmp.Or(o.basedir, options.Basedir)
+	in, err := install.Ensure(ctx, options)
+	if errors.Is(err, install.ErrNotFound) {
+		err = fmt.Errorf("no MySQL is on PATH or specified with --engine DIR: %w", err)
+	}
+	return in, err
+}
+
+// nodeBasedir returns engine.basedir of this machine's node if it is usable for the given series,
+// and otherwise "". It ignores the service user's downloads, which root must not run.
+func nodeBasedir(ctx context.Context, series string) string {
+	dir := new(engineOptions).localNode().Engine.Basedir
+	if dir == "" {
+		return ""
+	}
+	if _, err := install.Find(ctx, install.Options{Basedir: dir, Series: series}); err != nil {
+		return ""
+	}
+	return dir
+}
+
+// recordBasedir makes the restored node start with the MySQL installation that the restore used.
+func (o *restoreOptions) recordBasedir(path string) error {
+	if o.basedir == "" {
+		return nil
+	}
+	dir, err := filepath.Abs(o.basedir)
+	old, unread := os.ReadFile(path)
+	text, unset := config.SetKeys(string(old), map[string]string{"engine.basedir": strconv.Quote(dir)})
+	if err = errors.Join(err, unread, unset); err == nil {
+		err = os.WriteFile(path, []byte(text), 0o640)
+	}
+	if err != nil {
+		return fmt.Errorf("set engine.basedir in %s: %w", path, err)
+	}
+	return nil
 }
 
 // printRestoreNotes lists the manual steps that remain after a restore.
@@ -224,6 +273,9 @@ func (o *restoreOptions) node() (string, error) {
 	if o.basePort != 0 && o.config != "" || o.basePort < 0 || o.basePort > 65532 {
 		return "", hint.Usage(fmt.Sprintf("--base-port %d is invalid", o.basePort),
 			"it requires --dir, and must be between 1 and 65532; with --config, the file sets the ports")
+	}
+	if o.basedir != "" && o.config != "" {
+		return "", hint.Usage("--engine requires --dir", "with --config, set engine.basedir in the file")
 	}
 	if o.config != "" {
 		return o.config, nil

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
@@ -59,6 +61,8 @@ func TestRestoreRejectsInvalidArguments(t *testing.T) {
 		"restore --latest --from " + dir + " --key /none":                                                     "read the key",
 		"restore --latest --from " + dir + " --dir " + full:                                                   "not empty",
 		"restore --latest --from " + dir + " --base-port 4306 --config x":                                     "the file sets the ports",
+		"restore --latest --from " + dir + " --engine /none --config x":                                       "--engine requires --dir",
+		"restore --latest --from " + dir + " --engine /none --dir " + dir + "/new":                            "open engine /none",
 		"restore --latest --from " + dir + " --table shop.a":                                                  "--into, --to and --user",
 		"restore --latest --from " + dir + " --table shop.a --into shop.b --to db1 --user ann":                "requires --dir",
 		"restore --latest --from " + dir + " --table a --into shop.b --to db1 --user ann --dir " + dir:        "not a table name",
@@ -102,6 +106,27 @@ func TestRestoreCreatesNodeConfig(t *testing.T) {
 	o.basePort++
 	if _, err := o.loadConfig(filepath.Join(o.dir, "node.toml")); err == nil {
 		t.Error("a different --base-port is ignored")
+	}
+}
+
+func TestRestoreUsesAndRecordsBasedirOfLocalNode(t *testing.T) {
+	in, err := install.Find(t.Context(), install.Options{})
+	if err != nil {
+		t.Skip(err)
+	}
+	t.Setenv(install.EnvBasedir, "")
+	local := restoreOptions{dir: t.TempDir(), basedir: in.Basedir}
+	path, err := local.node()
+	if err := errors.Join(err, local.recordBasedir(path)); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv(config.FileVariable, path)
+	o := restoreOptions{dir: t.TempDir(), series: in.Version.Series()}
+	if _, err := o.engine(t.Context(), new(config.Default()), stdio{err: io.Discard}); err != nil || o.basedir != in.Basedir {
+		t.Errorf("got %q, %v; want %s", o.basedir, err, in.Basedir)
+	}
+	if dir := nodeBasedir(t.Context(), "99.9"); dir != "" {
+		t.Errorf("%s is chosen for another series", dir)
 	}
 }
 

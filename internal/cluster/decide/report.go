@@ -40,7 +40,7 @@ func (v *View) problems() []Problem {
 		add("joining", "this node is joining the cluster", "the join continues automatically")
 	case !v.Member:
 		add("blank", "this node does not belong to a cluster",
-			"run 'phxsql init' on one node, and list all members. If this node was a member, mount its data disk and restart it instead")
+			"if this node was a member, mount its data disk and restart it, or replace it. Only for a new cluster, run 'phxsql init' on one node")
 	}
 	if e.State == EngineCrashed {
 		add("engine_crashed", fmt.Sprintf("the server exited unexpectedly (%d times): %s", e.Crashes, e.Reason),

@@ -15,7 +15,9 @@ import (
 
 // lostLogHint is the hint for a member that has lost its log. The member must not vote with a new
 // log, because it has lost its Paxos promises.
-const lostLogHint = "restore its original data directory, or replace it with a machine that has a new node.id: phxsql join --replace"
+const lostLogHint = "restore its original data directory, or replace it with a machine that has a new node.id: " + replaceCommands
+
+const replaceCommands = "phxsql setup --replace, or without systemd, phxsql join --replace"
 
 // duplicateHint is the hint for two machines that run with the same node ID, for example after a
 // disk was copied. Both machines show the hint, because neither can tell whether it is the
@@ -36,7 +38,7 @@ var refusalHints = map[string]string{
 		"check the addresses, or stop it",
 	transport.Reason(transport.ErrCertificateExpired): "correct the clocks of both machines",
 	transport.Reason(transport.ErrWrongKey): "an unknown machine uses the ID of a member: stop it. " +
-		"If it is the member, and its " + identity.KeyFile + " is lost, replace it: phxsql join --replace",
+		"If it is the member, and its " + identity.KeyFile + " is lost, replace it: " + replaceCommands,
 	transport.Reason(transport.ErrHistoryConflict): ConflictHint,
 	transport.Reason(transport.ErrDuplicateNode):   duplicateHint,
 }
@@ -68,7 +70,7 @@ func (p *Peers) Refused() []api.Problem {
 func (p *Peers) Unreachable(id paxos.NodeID) api.Problem {
 	problem := api.Problem{
 		Name: "unreachable", Reason: "there has been no recent contact with this member",
-		Hint: "start its agent, or check the network between the members",
+		Hint: "start its service (phxsql), or check the network between the members",
 	}
 	for _, s := range p.o.Transport.Status().Peers {
 		if s.ID != id || s.Connected || s.LastError == "" {

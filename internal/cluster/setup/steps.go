@@ -215,6 +215,9 @@ func (s *setup) printNextSteps() {
 		list = append(list, fmt.Sprintf("%d=%s", m.ID, m.Peer))
 	}
 	s.printf("\nAfter setting up all members, run this once on any of them:\n  phxsql init --members %s", strings.Join(list, ","))
+	if s.NoStart {
+		s.printf("Start the nodes first. To restore a backup instead, run 'phxsql restore --config %s' before the start, and omit init.", s.Join.Config)
+	}
 }
 
 func exists(path string) bool {

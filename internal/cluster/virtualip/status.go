@@ -1,10 +1,12 @@
 package virtualip
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -141,12 +143,16 @@ func (k *Keeper) Problems() (problems, notices []api.Problem) {
 	return problems, notices
 }
 
-// CheckUnused returns an error if a member advertises the address as its own. It does not resolve
-// host names, so it can miss a conflict. Keeper.Problems reports such a conflict later.
+// CheckUnused returns an error if a member advertises the address as its own. It can miss a
+// conflict if a host name does not resolve within a second. Keeper.Problems reports that later.
 func CheckUnused(address netip.Addr, members []api.MemberStatus) error {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
 	for _, m := range members {
 		for _, text := range []string{m.PeerAddr, m.RWAddr, m.ROAddr, m.AdminAddr} {
-			if own, err := netip.ParseAddrPort(text); err == nil && own.Addr().Unmap() == address {
+			host, _, _ := net.SplitHostPort(text)
+			own, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+			if slices.ContainsFunc(own, func(ip netip.Addr) bool { return ip.Unmap() == address }) {
 				return api.BadRequest("bad_setting", fmt.Sprintf("proxy.virtual_ip: %s is an address of %s", address, m.DisplayName()),
 					"choose an unused address in the members' network")
 			}

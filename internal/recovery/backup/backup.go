@@ -266,7 +266,8 @@ type problem struct {
 	hint       string
 }
 
-const stoppedHint = "retried automatically; the cluster keeps running, but new commits are not backed up"
+const stoppedHint = "retried automatically; the cluster keeps running, but new commits are not backed up. " +
+	"The node's user (phxsql) needs write access to the target"
 
 // problems lists the reportable failures in order of precedence. If several failures have the same
 // problem name, only the first is reported.

@@ -193,6 +193,7 @@ func (l *leaver) check(want inventory.Inventory) {
 		"SELECT MIN(variable_name) FROM performance_schema.global_variables WHERE LOCATE('" + l.node.Dir() + "', variable_value)":       "",
 		"SELECT GROUP_CONCAT(host) FROM performance_schema.replication_connection_configuration":                                        "",
 		"SELECT GROUP_CONCAT(user) FROM mysql.user WHERE user IN ('leaver', 'u_web') AND reload_priv = 'Y' AND repl_slave_priv = 'Y'":   "leaver",
+		"SELECT value FROM performance_schema.tls_channel_status WHERE channel = 'mysql_main' AND property = 'Enabled'":                 "Yes",
 		"SELECT reload_priv FROM mysql.user WHERE user = 'u_web'":                                                                       "N",
 		"SELECT CONCAT_WS(' ', @@div_precision_increment, @@sync_binlog, @@innodb_flush_log_at_trx_commit, @@disabled_storage_engines)": "7 1 1 ",
 		"SELECT GROUP_CONCAT(v) FROM store.t WHERE MATCH (v) AGAINST ('after')":                                                         "AFTER",
