@@ -47,9 +47,9 @@ type Reinsertion struct {
 	maps         int    // number of table maps read so far
 	tableMap     []byte // the table map being read
 	// The fields logged and rewritten are running checksums of the current event, before and after
-	// rewriting. Because a CRC is linear, XORing the event's checksum with both values updates that
-	// checksum. A corrupt event thus stays invalid, whereas recomputing the checksum would hide the
-	// corruption.
+	// rewriting. The event's new checksum is its stored checksum XOR logged XOR rewritten. For an
+	// intact event, the first two cancel out. A corrupt event keeps an invalid checksum, whereas
+	// simply storing rewritten would hide the corruption.
 	logged, rewritten uint32
 	out               []byte
 }

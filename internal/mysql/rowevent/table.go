@@ -66,7 +66,8 @@ type Table struct {
 	// Named is set if the column names were logged. Otherwise the columns are named @1, @2 and so
 	// on.
 	Named bool
-	// Signature is equal for table maps that describe the same table with the same columns.
+	// Signature identifies the table and its columns. Two table maps have the same signature if
+	// they describe the same table with the same columns.
 	Signature string
 
 	id        uint64

@@ -10,9 +10,9 @@ import (
 )
 
 // MayCascade reports whether a transaction consists of a single statement in which MySQL may have
-// executed a foreign key action, such as ON DELETE CASCADE. It takes the events after BEGIN. The
-// parameter whole is false if they are only the beginning of the transaction. The callback
-// recursive must report whether a table has a self-referencing foreign key.
+// executed a foreign key action, such as ON DELETE CASCADE. The parameter events holds the events
+// after BEGIN, and "whole" is false if the rest of the transaction is missing. The callback
+// "recursive" must report whether a table has a self-referencing foreign key.
 func MayCascade(events []byte, whole bool, recursive func(MapHead) bool) bool {
 	var target MapHead // the first table
 	maps, referenced, others, changes, deletes, ended := 0, false, false, false, !whole, false
@@ -48,8 +48,9 @@ type Writes struct {
 	// UndoRecords is a lower bound on the number of undo log records that the changes needed.
 	UndoRecords int
 	// Unindexed holds the tables whose FULLTEXT indexes may lack a row. A row can be missing if the
-	// transaction writes the row's text, and then changes its primary key to a value that sorts
-	// earlier. At the commit, InnoDB finds the row's deleted old record first, and does not index
+	// transaction writes the row's text, and then changes the row's primary key to a value that
+	// sorts earlier. The key change leaves two records: a deleted one with the old key, and one
+	// with the new key. At the commit, InnoDB finds the deleted record first, and does not index
 	// the row.
 	Unindexed []*Table
 

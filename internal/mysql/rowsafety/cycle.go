@@ -72,9 +72,9 @@ type cycle struct {
 	corrected bool
 }
 
-// within reports whether a cycle that existed before the statement already covers c, so that c is
-// no reason to reject the statement. This is the case if both cycles belong to the same trigger,
-// unless followers can apply the changes of the existing cycle but not those of c.
+// within reports whether c is no worse than a known cycle, which existed before the checked
+// statement. If so, c is no reason to reject the statement. Both cycles must belong to the same
+// trigger. c is worse if followers can apply the changes of the known cycle, but not those of c.
 func (c cycle) within(known cycle) bool {
 	return known.trigger.name == c.trigger.name && (c.corrected || !known.corrected)
 }
@@ -111,7 +111,7 @@ func (c *catalog) cycles() (found []cycle) {
 
 // follow traces the row changes that a trigger causes, directly and through foreign key cascades.
 // It returns a cycle if the changes lead back to the trigger's own table in a way that followers
-// could not apply as logged. Otherwise it returns nil. The cycle's field corrected tells whether
+// could not apply as logged. Otherwise it returns nil. The field cycle.corrected tells whether
 // package rowevent can correct the events.
 func (c *catalog) follow(t trigger) *cycle {
 	w := walk{catalog: c, start: t, run: map[*body]bool{}, cascaded: map[change]bool{}}
@@ -195,8 +195,8 @@ func (k foreignKey) effects(ch change) (effects []change) {
 // replicates reports whether followers can correctly apply a change that a trigger makes, through a
 // cascade, to the row that fired the trigger. Followers must still be able to find the row by its
 // primary key. For some changes, package rowevent must also omit a repeated deletion, or correct
-// the columns of an update. It can do so only if the server logs the rows that cascades change, as
-// MySQL 9.6 and later do.
+// the columns of an update. That package can do so only if the server logs the rows that cascades
+// change, as MySQL 9.6 and later do.
 func (w *walk) replicates(effect change) bool {
 	key := w.catalog.primaryKey(effect.table)
 	switch {

@@ -49,8 +49,8 @@ func (s Session) CheckJoins(text string) (reason string, err error) {
 }
 
 // loadAncestors reads the keys of a table, and of all parent tables whose changes cascade to it. It
-// uses SHOW CREATE TABLE, because a query of information_schema would establish the snapshot of the
-// client's transaction.
+// uses SHOW CREATE TABLE, because a query of information_schema would make the client's transaction
+// take its snapshot too early.
 func (c *catalog) loadAncestors(table name, loaded map[name]bool) {
 	if loaded[table] || c.err != nil {
 		return

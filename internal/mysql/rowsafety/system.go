@@ -181,8 +181,8 @@ var aggregates = []string{
 }
 
 // view examines the query of a CREATE VIEW. If the view would be updatable, clients could write to
-// its tables through it, so each table in the mysql schema is recorded as changed. The rules are
-// those of "Updatable and Insertable Views" in the MySQL manual.
+// its tables through it, so each of those tables that is in the mysql schema is recorded as
+// changed. The rules are those of "Updatable and Insertable Views" in the MySQL manual.
 func (f *systemFinder) view(s sqltext.Tokens, schema string) {
 	for s.Is(0, "(") && s.Find(0, "union", "except", "intersect") < 0 {
 		s = s[1:max(s.SkipParentheses(0)-1, 1)]
@@ -192,7 +192,8 @@ func (f *systemFinder) view(s sqltext.Tokens, schema string) {
 		return
 	}
 	for i := 0; i < from; i++ {
-		// Skip subqueries. Each has its own SELECT or ORDER BY, but need not begin with it.
+		// Skip subqueries, because only the outer query's aggregate functions count. Parentheses
+		// hold a subquery if they contain SELECT or ORDER BY, not necessarily as the first word.
 		if s.Is(i, "(") && s[:s.SkipParentheses(i)].Find(i+1, "select", "order") >= 0 {
 			i = max(s.SkipParentheses(i)-1, i)
 		} else if s.Is(i, aggregates...) && s.Is(i+1, "(") {

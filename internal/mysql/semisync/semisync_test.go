@@ -79,7 +79,7 @@ func TestSplitTransactionIsAcknowledgedAfterLastChunk(t *testing.T) {
 
 // A transaction that the server sends again is already in the replicated log. Even so, it must not
 // be acknowledged while an earlier transaction is not yet committed to that log.
-func TestAckOfResentTransactionWaitsForEarlierTransactions(t *testing.T) {
+func TestAckOfDuplicateTransactionWaitsForEarlierTransactions(t *testing.T) {
 	var tr Tracker
 	tr.Sent(at(10))
 	tr.Skip(at(10))

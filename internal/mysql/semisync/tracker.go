@@ -85,8 +85,9 @@ func (t *Tracker) Next() (Position, bool) {
 
 // Reconnected records a new connection to the same server process, so that Next repeats the latest
 // acknowledgement, which may have been lost with the old connection. The server would never request
-// that acknowledgement again. When the replica connects, it reports the waiting transactions as
-// already received, so the server does not resend them.
+// that acknowledgement again, because it requests one only when it sends a transaction. It does not
+// send the waiting transactions again, because the replica reports them as already received when it
+// connects.
 func (t *Tracker) Reconnected() { t.acked = Position{} }
 
 // Drained reports whether everything that the server has sent is committed to the replicated log,

@@ -181,5 +181,6 @@ func (s *Admin) WriteLocally(ctx context.Context, f func(*sql.Conn) error) error
 }
 
 // WritesLocally reports whether super_read_only is cleared, or is about to be cleared, for a write
-// that is local to this server. A client's write would then make the server restart.
+// that is local to this server. If a privileged client wrote during that time, the agent would have
+// to kill the server to roll the write back; see localWriter.clearSuperReadOnly.
 func (s *Admin) WritesLocally() bool { return s.local.active.Load() > 0 }

@@ -36,8 +36,8 @@ var ErrNotReplicating = errors.New("the server is not replicating")
 // The ALTER TABLE runs in its own replication channel, because a replication applier is exempt from
 // super_read_only, and commits a GTID atomically with DDL. To block the commit, a separate session
 // holds a shared metadata lock on the table, so the ALTER cannot get the exclusive lock that it
-// needs. Close guarantees that the blocking session outlives an ALTER that is rolled back. The
-// methods are not safe for concurrent use.
+// needs. When Close rolls the ALTER back, it keeps that lock until the ALTER has ended. The methods
+// are not safe for concurrent use.
 type HeldAlter struct {
 	tableLocker
 	life    *lifecycle

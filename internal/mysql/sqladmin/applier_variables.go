@@ -98,8 +98,8 @@ func (v *ApplierVariables) restart(ctx context.Context, values map[string]string
 		return v.startLocked(ctx, values, v.startApplier)
 	}
 	failed := start()
-	// Retry once after a timeout, which means that the node has stalled. The applier would
-	// otherwise stay stopped.
+	// A timeout means that the node has stalled. Retry once, so that the applier does not stay
+	// stopped.
 	if errors.Is(failed, context.DeadlineExceeded) {
 		if failed = v.replica.stopApplier(ctx); failed == nil {
 			failed = start()
@@ -192,7 +192,8 @@ func (v *ApplierVariables) closeTables(ctx context.Context) error {
 		return fmt.Errorf("close open tables: %w", err)
 	}
 	defer end()
-	// Tables that are in use at the timeout are closed when their statements end.
+	// Ignore a lock wait timeout. The server closes the tables that are still in use as soon as the
+	// statements that use them end.
 	if err := table.Exec(ctx, conn, ShortLockWait, "FLUSH LOCAL TABLES"); err != nil && !wire.HasCode(err, wire.CodeLockWaitTimeout) {
 		return fmt.Errorf("close open tables: %w", err)
 	}

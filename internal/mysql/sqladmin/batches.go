@@ -43,10 +43,12 @@ func (b *Batches) Ledger() *batch.Ledger { return &b.replica.batches }
 // Attach registers a new connection of the replica to its source, and keeps the source from sending
 // transactions twice. The parameter announced is the GTID set from the replica's
 // COM_BINLOG_DUMP_GTID. For each batch that the replica has executed or received, that set may have
-// only the GTID of the last transaction. Attach adds the GTIDs of the other transactions to it.
+// only the GTID of the last transaction. Attach adds the GTIDs of the batch's other transactions to
+// the set.
 func (b *Batches) Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error) {
-	// The replica may have sent its GTID set before the agent last added GTIDs to gtid_executed.
-	// Read gtid_executed again, and block further additions meanwhile.
+	// The announced set may be outdated, because the agent may have added GTIDs to gtid_executed
+	// since the replica sent the set. Read gtid_executed again, and block further additions
+	// meanwhile.
 	b.storing.Lock()
 	defer b.storing.Unlock()
 	executed, _, err := b.replica.executed(ctx)

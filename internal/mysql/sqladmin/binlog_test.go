@@ -13,7 +13,8 @@ func harmlessFlush(q string) bool { return strings.HasPrefix(q, "FLUSH") }
 
 // On a read-only server, statements that are written to the binary log, such as FLUSH STATUS, do
 // not wait for a semi-sync acknowledgement. Binlog.FindHarmless finds these statements. On a
-// writable server, commits always wait, even if a DisableSemiSync call arrives late.
+// writable server, commits always wait, even if a delayed DisableSemiSync call reaches the server
+// after it has become writable.
 func TestSemiSyncIsDisabledOnlyWhileReadOnly(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})

@@ -94,8 +94,8 @@ func (e *Events) restoreStatus(ctx context.Context, disabled func(schema, name s
 	}
 	// Select the scheduled events to alter: those with the status REPLICA_SIDE_DISABLED, and those
 	// that are DISABLED on this server although the callback reports them as enabled. The second
-	// case can occur after an upgrade. ALTER EVENT ... DISABLE then records the status in the
-	// replicated log.
+	// case can occur after an upgrade. Such an event stays disabled, and ALTER EVENT ... DISABLE
+	// records that status in the replicated log.
 	events = slices.DeleteFunc(events, func(e Event) bool { return !e.replicated() && (e.Status != "DISABLED" || disabled(e.Schema, e.Name)) })
 	err = AlterEvents(ctx, conn, events, func(e Event) bool { return e.replicated() && !disabled(e.Schema, e.Name) })
 	if !start {
@@ -116,7 +116,8 @@ func (e *Events) Count(ctx context.Context) (n int, err error) {
 	return n, err
 }
 
-// EnableEvents enables the selected events through a client's connection pool.
+// EnableEvents enables the scheduled events for which the callback returns true. It uses the given
+// connection pool instead of the agent's.
 func EnableEvents(ctx context.Context, db *sql.DB, selected func(schema, name string) bool) error {
 	conn, err := db.Conn(ctx)
 	if err != nil {

@@ -25,7 +25,7 @@ const (
 	// fullTextName is the name of the file that records which tables had intact FULLTEXT indexes at
 	// the server's last start. The file is in the data directory, but a clone does not include it.
 	fullTextName = "phxsql_fulltext.json"
-	// minRebuildSize is the size in bytes with which a smaller table counts toward
+	// minRebuildSize is the minimum number of bytes that each table counts toward
 	// Config.FullTextRebuildLimit. Even a small table is costly to rebuild, because each rebuild
 	// creates a dozen files.
 	minRebuildSize = 1 << 20

@@ -5,7 +5,8 @@ import "context"
 // DropRevokedGrantOptions runs FLUSH PRIVILEGES if the server's privilege cache has a GRANT OPTION
 // that mysql.global_grants lacks. After REVOKE GRANT OPTION ON *.*, MySQL keeps the option cached
 // for dynamic privileges. The method avoids a needless FLUSH PRIVILEGES, because reloading can
-// change which of two overlapping schema patterns applies to an account.
+// change an account's privileges: if two of its grants have wildcard patterns that match the same
+// schema, the other grant may apply afterward.
 func (c *Client) DropRevokedGrantOptions(ctx context.Context) error {
 	const query = `SELECT EXISTS (SELECT 1 FROM information_schema.user_privileges cached JOIN mysql.global_grants g
 		ON CAST(cached.grantee AS BINARY) = CAST(CONCAT('''', g.user, '''@''', g.host, '''') AS BINARY)

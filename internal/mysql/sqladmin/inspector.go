@@ -136,9 +136,9 @@ func (i *Inspector) SessionVariables(ctx context.Context, connection uint32, nam
 // is given.
 //
 // The query has a short time limit and is retried, because it can cause a deadlock that the server
-// does not detect. The inspected thread cannot commit, because the query holds mutexes that it
-// needs. The query waits for the ACL cache lock, which a statement such as GRANT holds until it has
-// committed. The commit of the GRANT is queued behind the commit of the inspected thread.
+// does not detect. The inspected thread's commit waits for mutexes that the query holds. The query
+// waits for the ACL cache lock, which a statement such as GRANT holds until it has committed. The
+// GRANT's commit in turn waits for the inspected thread's commit.
 func threadVariables(ctx context.Context, db *sql.DB, thread uint64, names ...string) (map[string]string, error) {
 	const minLimit, maxLimit = 50 * time.Millisecond, 400 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)

@@ -32,7 +32,8 @@ func TestSessionInspectionToleratesEmojiInRunningStatement(t *testing.T) {
 	if _, statement, err := inspector.Activity(ctx, id); err != nil || !strings.HasSuffix(statement, long[len(long)-1002:]) {
 		t.Errorf("the statement is %q: %v", statement, err)
 	}
-	// The digest is wrong, which Explain notices only after it has read the process list.
+	// The sample deliberately has no valid digest. Explain compares digests only after it has read
+	// the process list, so errMisread proves that reading the list has succeeded.
 	if _, err := s.Sessions.Explain(ctx, Sample{Text: "SELECT 1", Normalized: "SELECT ?"}); !errors.Is(err, errMisread) {
 		t.Errorf("Explain: %v", err)
 	}

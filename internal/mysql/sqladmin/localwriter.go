@@ -69,14 +69,15 @@ func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err e
 // function even after an error, because the statement may have taken effect. That function sets
 // super_read_only again, or else kills the server.
 //
-// Meanwhile, only read_only is set, which does not stop a client with CONNECTION_ADMIN. Semi-sync is
-// therefore enabled, so that no client's commit is acknowledged. A waiting write also blocks SET
-// GLOBAL super_read_only = ON. The server is then killed, and its next start rolls the write back.
-// A waiting FLUSH can have the same effect, by blocking the applier. The proxy therefore refuses
-// both; see Admin.WritesLocally.
+// Meanwhile, only read_only is set, which does not stop a client with CONNECTION_ADMIN. Semi-sync
+// is therefore enabled, so that a client's commit waits for an acknowledgement that never arrives.
+// The waiting commit blocks SET GLOBAL super_read_only = ON. The server is then killed, and its
+// next start rolls the write back. A FLUSH that waits for an acknowledgement can block the applier,
+// and so also get the server killed. The proxy therefore refuses both writes and such FLUSH
+// statements; see Admin.WritesLocally.
 //
-// All statements run to their end even if ctx is canceled. Otherwise the server might execute one of
-// them late.
+// All statements run to their end even if ctx is canceled. Otherwise the server might execute an
+// abandoned statement after the call has returned.
 func (w *localWriter) clearSuperReadOnly(ctx context.Context, conn *sql.Conn) (restore func() error, err error) {
 	w.active.Add(1)
 	w.binlog.switching.Lock()

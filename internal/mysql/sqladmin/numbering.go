@@ -221,8 +221,8 @@ func (s *Scratch) LogRows(ctx context.Context) error {
 	return nil
 }
 
-// Drop drops the scratch table in the background, after the TableHold has ended. If the table
-// cannot be dropped, DropScratchTables removes it later.
+// Drop drops the scratch table in the background. The drop can complete only after the TableHold
+// has ended. If the table cannot be dropped, DropScratchTables removes it later.
 func (s *Scratch) Drop() {
 	go func() {
 		defer s.end()

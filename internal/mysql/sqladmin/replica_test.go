@@ -299,8 +299,8 @@ func TestEventsRunOnlyOnMaster(t *testing.T) {
 	}
 }
 
-// stopIsAbandoned tests a caller whose context ends while STOP REPLICA is waiting for a blocked
-// transaction.
+// stopIsAbandoned cancels a call of WithoutApplier while its STOP REPLICA is waiting for a blocked
+// transaction. Replication must be running afterward.
 func stopIsAbandoned(t *testing.T, source, replica *Server) {
 	t.Helper()
 	sqltest.Exec(t, source, "CREATE DATABASE abandoned")

@@ -40,8 +40,8 @@ func (s *Sessions) InTransaction(ctx context.Context) (map[uint64]bool, error) {
 
 // These SQL conditions classify the rows of the process list by properties that a client cannot
 // imitate. The user name alone is not enough, because a client account can be named "system user",
-// or have any other name that no localhost account already has. However, a client's host is never
-// empty, and its command is never Daemon.
+// like the replication threads. A client can have any name that no localhost account already has.
+// However, the Host column of a client is never empty, and its Command column is never Daemon.
 const (
 	isApplierSession     = "(user = 'system user' AND COALESCE(host, '') = '')"
 	isReceiverSession    = "(user = 'system user' AND host = 'connecting host')"

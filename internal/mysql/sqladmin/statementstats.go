@@ -34,11 +34,12 @@ type Digest struct {
 	Digest string
 	// Text is empty unless the statement ran recently.
 	Text string
-	// FirstSeen is the Unix time at which the row's sums were last zero, or 0 if that is unknown.
+	// FirstSeen is the Unix time at which the row's sums began to accumulate, or 0 if that time is
+	// unknown.
 	FirstSeen float64
 	// ReadOnly is set if the server had read_only set when the row was read.
 	ReadOnly bool
-	// Latency is not set by Digests; see Sessions.Latency.
+	// Latency is the latency histogram. Sessions.Digests leaves it nil; Sessions.Latency reads it.
 	Latency *Latency
 
 	Count, Picoseconds, LockPicoseconds                     uint64

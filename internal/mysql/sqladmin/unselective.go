@@ -15,9 +15,8 @@ const (
 	// selectivitySample is the number of rows that are sampled to compare the selectivity of
 	// indexes.
 	selectivitySample = 2000
-	// moreSelective is the factor by which a later index must have more distinct values than a
-	// table's first index. Only then is the first index hidden, so that the applier searches the
-	// later one.
+	// moreSelective is the threshold for hiding a table's first index, so that the applier searches
+	// a later index. The later index must have this many times as many distinct values.
 	moreSelective = 10
 )
 

@@ -17,8 +17,8 @@ import (
 const MaxRangeBytes = 16 << 20
 
 // smallBitmap is the size in bytes of a bitmap that covers the first 64 pages of a tablespace. If
-// no later page of a tablespace is cached, Describe lists the pages by number, and does not open
-// the file to convert them to key ranges.
+// all cached pages of a tablespace are among those 64, Describe lists them by number, and does not
+// open the file to convert them to key ranges.
 const smallBitmap = 8
 
 // WorkingSet describes the contents of a server's buffer pool to other members. It uses ranges of

@@ -108,9 +108,11 @@ func TestPreparedXATransactionsSurviveReplicaPromotion(t *testing.T) {
 	}
 }
 
-// A restart of the master releases a prepared transaction's metadata locks on the tables that it has
-// not changed, such as those of a trigger that did nothing. DDL on them then precedes the decision.
-func TestPreparedXATransactionThatBlocksDDLIsEvicted(t *testing.T) {
+// A prepared XA transaction can hold a metadata lock on a table that it has not changed, for
+// example if a trigger's DELETE matched no rows. A restart of the master releases that lock, so DDL
+// on the table can be logged before the XA COMMIT or XA ROLLBACK. A replica still holds the lock,
+// and must roll back the prepared transaction to apply the DDL.
+func TestReplicaRollsBackPreparedXATransactionThatBlocksDDL(t *testing.T) {
 	t.Parallel()
 	ctx := sqltest.Context(t)
 	source, replica := pairWith(t, sqltest.Config{LeanPerformanceSchema: true})

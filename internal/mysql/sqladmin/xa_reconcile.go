@@ -84,9 +84,10 @@ func removeGTIDs(gtids map[string]gtid.GTID) []string {
 
 // WaitsForPrepared reports whether the applier waits for a lock that a prepared XA transaction
 // holds. The applier would wait forever, because the XA COMMIT or XA ROLLBACK comes later in the
-// log. This can happen because a replica may hold more locks than the master did. In a table without
-// a key, it locks every row that it scans. It also keeps the metadata locks on unchanged tables,
-// which a master releases when it restarts.
+// log. This can happen because a replica may hold more locks than the master did. In a table
+// without a key, a replica locks every row that it scans. A replica also keeps the transaction's
+// metadata locks on tables that the transaction has not changed, whereas a master releases those
+// locks when it restarts.
 func (s *Admin) WaitsForPrepared(ctx context.Context) (bool, error) {
 	if prepared, err := s.Prepared(ctx); err != nil || len(prepared) == 0 {
 		return false, err
@@ -105,8 +106,9 @@ func (s *Admin) WaitsForPrepared(ctx context.Context) (bool, error) {
 		// applier counts.
 		case w.Lock == RowLock && (slices.Contains(w.Blockers, 0) || !s.cfg.PerformanceSchema):
 			return true, nil
-		// A prepared transaction's metadata locks still name the worker that has applied it. No worker
-		// holds such a lock for itself, because DDL is applied alone.
+		// The server shows a prepared transaction's metadata locks as owned by the worker that
+		// applied the transaction. DDL is never applied in parallel with other transactions, so a
+		// worker that appears to block DDL stands for a prepared transaction.
 		case w.Lock == MetadataLock && !slices.ContainsFunc(w.Blockers, isSession):
 			return true, nil
 		}

@@ -8,10 +8,11 @@ import (
 
 var patternEscapes = strings.NewReplacer(`\`, `\\`, `_`, `\_`, `%`, `\%`)
 
-// Pattern returns the pattern of LIKE that matches only the given text.
+// Pattern returns a LIKE pattern that matches only the given text.
 func Pattern(text string) string { return patternEscapes.Replace(text) }
 
-// likeToGlob converts a LIKE pattern to a pattern for path.Match that matches at least as much.
+// likeToGlob converts a LIKE pattern to a pattern for path.Match that matches every text that the
+// LIKE pattern matches, and possibly others.
 var likeToGlob = strings.NewReplacer(`\`, "", "%", "*", "_", "?")
 
 // MayShowVariable reports whether SHOW VARIABLES with the given LIKE or WHERE clause may return the
