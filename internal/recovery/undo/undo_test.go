@@ -21,8 +21,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// TestUndo runs on a plain MySQL server, whose binary log serves as the replicated log. A
-// replica verifies the events that the undo logs.
+// TestUndo runs on a plain MySQL server, whose binary log serves as the replicated log. A replica
+// of that server applies the events that each undo writes to the binary log, which verifies those
+// events.
 func TestUndo(t *testing.T) {
 	start := func(id string) *mysqltest.Server {
 		return mysqltest.Start(t, mysqltest.Options{TCP: true, Params: "multiStatements=true&interpolateParams=true", Args: []string{

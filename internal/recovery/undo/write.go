@@ -89,8 +89,8 @@ func (t *target) results(edits []edit) (rows []table.Row, positions []int) {
 }
 
 // encoder returns an encoder for the row events of one BINLOG statement. Every statement includes
-// the Rows_query event that names the reverted transactions (the marker). Including it in only one
-// statement would not be enough, because the server does not log a statement that changes nothing.
+// the marker: a Rows_query event that names the reverted transactions. The server does not log a
+// statement that changes nothing, so a marker in only one statement could be lost.
 func (a *attempt) encoder(t *target) *rowevent.Encoder {
 	return rowevent.NewEncoder(t.encoding, a.marker, a.serverID, time.Now())
 }

@@ -63,7 +63,8 @@ func (s *Server) statement(ctx context.Context, x Session, text string) error {
 	}, status)
 }
 
-// showReplicas lists this member's readers that identify themselves as replicas.
+// showReplicas answers SHOW REPLICAS. It lists the clients that are reading the binary log from
+// this member, except those whose dump stops at the end of the log.
 func (s *Server) showReplicas(x Session, old bool) error {
 	if err := mayRead(x); err != nil {
 		return err
@@ -81,9 +82,9 @@ func (s *Server) showReplicas(x Session, old bool) error {
 	return writeResultSet(x, columns, rows)
 }
 
-// showGrants answers SHOW GRANTS. The cluster grants narrower privileges in place of RELOAD and
-// REPLICATION SLAVE. The result nevertheless shows RELOAD and REPLICATION SLAVE, because tools
-// check for these names.
+// showGrants answers SHOW GRANTS. When an account is granted RELOAD or REPLICATION SLAVE, the
+// cluster substitutes narrower privileges. The result shows the original privilege names, because
+// tools check for them.
 func showGrants(x Session, text string) error {
 	return x.Amend(text, rewrite.DisplayGrant, rewrite.ShownGrantWarning)
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// A binary log dump sends a transaction only after the local mysqld has executed it. These
-// constants bound the interval at which the dump polls the server's executed GTID set meanwhile. A
-// blocking wait inside mysqld would react faster, but would keep a follower from applying several
-// transactions as one batch.
+// A binary log dump sends a transaction only after the local mysqld has executed it. While the dump
+// waits, it polls mysqld's executed GTID set. These constants are the shortest and longest polling
+// intervals. A blocking wait inside mysqld would react faster, but would keep a follower from
+// applying several transactions as one batch.
 const (
 	minAppliedPoll = 2 * time.Millisecond
 	maxAppliedPoll = 50 * time.Millisecond

@@ -22,9 +22,10 @@ const (
 
 const (
 	// maxEdited limits how many bytes of a query event or table map event are buffered for
-	// conversion. The text of a longer statement is passed on unchanged. If the import excluded
-	// some objects, however, query events are buffered whole, up to max_allowed_packet, because
-	// every statement must be checked for those objects.
+	// conversion. The text of a longer statement is passed on unchanged. The limit does not apply
+	// to query events if the migration to the cluster (phxsql import) excluded some tables or
+	// databases. Every statement must then be checked for those objects, so query events are
+	// buffered whole, up to max_allowed_packet.
 	maxEdited = 1 << 20
 	// rowsHead is the size of the table ID (u48) and the flags (u16) at the start of table map and
 	// row events.
@@ -38,14 +39,14 @@ const (
 
 // stopStatement replaces DDL that must not run on the server that the cluster was migrated from. It
 // calls a procedure that does not exist, so replication stops with an error. The original DDL is
-// appended as a comment. A syntax error would also stop replication, but the operator could not
-// skip it: MySQL 5.7 parses even a transaction that is skipped by its GTID.
+// appended as a comment. The replacement must be valid SQL, so that the operator can skip it: MySQL
+// 5.7 parses a transaction even when it skips that transaction by GTID.
 const stopStatement = "CALL phxsql.excluded_from_import # "
 
 // downgrader converts a stream of transactions for the former source: the server that the cluster
 // was migrated from, which now replicates from the cluster. Every transaction keeps its size, so
-// binary log positions stay valid. An event that arrives with an invalid checksum also leaves with
-// one. The conversions are:
+// binary log positions stay valid. If an event's checksum is invalid before the conversion, it is
+// still invalid afterward. The conversions are:
 //
 //   - All events get the cluster's server ID. A replica silently skips events with its own ID, and a
 //     member may have the same ID as the former source.

@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// isInternalSchema reports whether only the cluster itself writes rows in a schema. This includes
-// the mysql schema, where the cluster writes the time zone tables.
+// isInternalSchema reports whether all row changes in a schema are made by PhxSQL itself, not by
+// applications. One such schema is mysql, in which PhxSQL fills the time zone tables.
 func (f *FormerSource) isInternalSchema(name string) bool {
 	return name == "mysql" || slices.Contains(f.InternalSchemas, name)
 }
@@ -45,10 +45,10 @@ func (f *FormerSource) isHousekeeping(q queryevent.Query) bool {
 	return slices.Contains(f.InternalUsers, user) || user == "root" && host == "%" && setsUpDefinerAccount(s) || liftsRestrictions(s, account)
 }
 
-// changesExcluded reports whether a statement may change or drop an object that was excluded from
-// the import, and thus exists only on the former source. The log can contain such statements,
-// because some succeed even though the cluster lacks the object: for example DROP DATABASE, DROP
-// TABLE IF EXISTS and CREATE OR REPLACE VIEW.
+// changesExcluded reports whether a statement may change or drop an object that exists only on the
+// server that the cluster was migrated from, because the import excluded that object. The log can
+// contain such statements, because some succeed even though the cluster lacks the object: for
+// example DROP DATABASE, DROP TABLE IF EXISTS and CREATE OR REPLACE VIEW.
 func (f *FormerSource) changesExcluded(q queryevent.Query) bool {
 	if f.Migrated == nil {
 		return false
@@ -128,10 +128,11 @@ func (f *FormerSource) convert(q queryevent.Query, text []byte) {
 	}
 }
 
-// convertGrant rewrites a GRANT or REVOKE for the former source. If the cluster has replaced global
-// privileges in the statement, convertGrant restores the original privileges. It also removes the
-// grantor clause (AS account), which mysqld logs while partial_revokes is on. The former
-// source has neither partial revokes nor the cluster's administrator account.
+// convertGrant rewrites a GRANT or REVOKE for the former source (the server that the cluster was
+// migrated from). The cluster substitutes narrower privileges for some global privileges, and
+// convertGrant restores the original ones. It also removes the grantor clause (AS account), which
+// mysqld logs while partial_revokes is on. The former source has neither partial revokes nor the
+// cluster's administrator account.
 func (f *FormerSource) convertGrant(s sqltext.Tokens, text []byte) {
 	first, on := s.SkipIfExists(1), s.Find(1, "on")
 	if on <= first || !s.Match(s.Skip(on+1, "table"), "*", ".", "*") {

@@ -91,7 +91,7 @@ func downgradeStatement(t *testing.T, to FormerSource, text string) string {
 	return strings.Join(got, " ")
 }
 
-// withoutLogs selects everything except the table shop.log and the database old.
+// withoutLogs is a Selection of all objects except the table "shop.log" and the database "old".
 type withoutLogs struct{}
 
 func (withoutLogs) Table(schema, name string) bool {
@@ -131,9 +131,10 @@ func TestDDLOnExcludedObjectsStopsFailback(t *testing.T) {
 	}
 }
 
-// The conversion must not depend on where the stream is split. An event must have an invalid
-// checksum afterward if and only if it was damaged before. Rows must be ignored if and only if they
-// belong to the cluster's internal tables.
+// For a failback, row events are converted for the server that the cluster was migrated from. The
+// result must not depend on how the stream is split into parts. Intact events must get a valid
+// checksum, and damaged events must keep an invalid one. Only the rows of the cluster's internal
+// tables must be ignored.
 func TestRowEventsAreConvertedForFailback(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		stream, ignored, damaged := beginTransaction(), []bool{false}, []bool{false}

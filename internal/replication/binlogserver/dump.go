@@ -77,9 +77,9 @@ func queryReaderOptions(x Session, serverID uint32) (reader, error) {
 	return r, nil
 }
 
-// maxName is the length in bytes to which the name of a binary log reader is truncated. An operator
-// can list reader names in a setting, to make the cluster retain the log for those readers. The
-// listed names must be shorter than maxName, so a truncated name never matches one by accident.
+// maxName is the length in bytes to which the name of a binary log reader is truncated. Truncation
+// cannot make a name match by accident in the setting that lists the readers for which the log is
+// retained, because the names in that setting must be shorter than maxName.
 const maxName = 200
 
 func readerName(given []byte) string {
@@ -167,7 +167,8 @@ func (s *Server) dump(ctx context.Context, x Session, r request) error {
 	return &midResponseError{d.out.packets.Seq, errors.Join(s.purged(&r, err), d.out.packets.W.Flush())}
 }
 
-// find returns a log reader positioned at or shortly before the requested start.
+// find returns a log reader that is positioned at or shortly before the start of the requested
+// dump.
 func (s *Server) find(ctx context.Context, r *request) (*journal.Reader, error) {
 	if r.executed != nil {
 		if err := s.await(ctx, func() bool { return s.containsReaderSet(r.executed) }); err != nil {
@@ -245,8 +246,8 @@ var errAhead = errors.New("the reader is ahead of this member's log")
 
 // await waits until this member's log has caught up with a reader, that is, until the given
 // function returns true. A reader can be ahead because it has come from a more up-to-date member.
-// Even a member that seems up to date must wait, because its information about the other members'
-// logs is always slightly stale.
+// await waits even if this member seems up to date, because this member learns of the other
+// members' newest entries only after a delay.
 func (s *Server) await(ctx context.Context, done func() bool) error {
 	ok, err := retry.Within(ctx, s.o.CatchUpTimeout, min(s.o.CatchUpTimeout, 50*time.Millisecond), func() (bool, error) { return done(), nil })
 	if ok || err != nil {
@@ -307,8 +308,8 @@ func (d *dump) end() error {
 }
 
 // wait waits for new entries in the replicated log, and sends heartbeats in the meantime. The
-// heartbeat period counts from the last event sent rather than from the last entry, because many
-// entries contain no binary log events.
+// heartbeat period is measured from the last event sent to the reader. A new log entry does not
+// restart the period, because many entries contain no binary log events.
 func (d *dump) wait(ctx context.Context) error {
 	for {
 		if err := d.heartbeatIfDue(); err != nil {
@@ -423,8 +424,8 @@ func withoutChecksum(event []byte) []byte {
 // File implements journal.Visitor.
 func (d *dump) File(f journal.Files) error {
 	want := d.r.from
-	// The requested file ends here, and none of its transactions contained the requested position.
-	// That position is valid only if it is the end of the file.
+	// The file that the reader requested ends here, and the dump has not reached the requested
+	// start position. That position is valid only if it is exactly the end of the file.
 	if !d.begun && want.File == d.file.Number {
 		if end := d.last.get().Pos; want.Pos != end && want.Pos != end+closingSize(f.Number) {
 			return fatal("Client requested source to start replication from position > file size")

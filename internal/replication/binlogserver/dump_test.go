@@ -381,8 +381,9 @@ func TestDumpRejectsInvalidPositions(t *testing.T) {
 	}
 }
 
-// A reader that is ahead of a member's log continues once the log catches up. Until then it gets a
-// retryable error. Only a member that has the whole log sends a fatal error.
+// A binary log reader can request transactions that a lagging member does not have yet. The member
+// must return a retryable error, not a fatal one, and must serve the reader once its log has caught
+// up.
 func TestLaggingMemberReturnsRetryableErrorToReader(t *testing.T) {
 	l := busyLog()
 	s := newTestServer(t, l)

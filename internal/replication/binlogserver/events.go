@@ -130,7 +130,7 @@ func (l *listing) Transaction(t *entry.Txn, at journal.Position) (bool, error) {
 // Committed implements journal.Visitor.
 func (l *listing) Committed(*entry.Txn) error { return nil }
 
-// Events lists the events of a stream.
+// Events implements journal.Visitor. It lists the events in the next part of a transaction.
 func (l *listing) Events(b []byte) error { return l.correct.Write(b) }
 
 func (l *listing) begin(h binlog.Header, _ []byte) error {

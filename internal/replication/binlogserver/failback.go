@@ -90,11 +90,11 @@ func (f *FormerSource) uses(account string) bool {
 	return slices.Contains(f.Users, account[:max(strings.LastIndexByte(account, '@'), 0)])
 }
 
-// admit prevents the former source from reading the log from before the cut-over. That part of the
-// log contains the initial copy of the former source's data, and replaying it would drop and
-// rewrite the original tables. If the dump request uses auto-positioning, admit adds the GTIDs from
-// before the cut-over to the request, so that the dump skips them. If the request names a file
-// position before the cut-over, admit returns an error.
+// admit ensures that the former source (the server that the cluster was migrated from) receives no
+// log entries from before the cut-over. Those entries contain the initial copy of that server's
+// data, and replaying them would drop and rewrite its tables. If the dump request uses
+// auto-positioning, admit adds the GTIDs from before the cut-over to the request, so that the dump
+// skips them. If the request names a file position before the cut-over, admit returns an error.
 func (f *FormerSource) admit(r *request) error {
 	if r.executed != nil {
 		if before, err := gtid.ParseSet(f.Executed); err == nil && !before.Empty() {

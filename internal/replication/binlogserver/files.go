@@ -13,17 +13,17 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// fileStart identifies the first transaction of a binary log file. Its commit time serves as the
-// file's creation time, because it is the same on all members, and no event in an earlier file is
-// newer.
+// fileStart identifies the first transaction of a binary log file. The transaction's commit time
+// serves as the file's creation time. That time is the same on all members, and no event in an
+// earlier file is newer.
 type fileStart struct {
 	number    uint64
 	gtid      gtid.GTID
 	committed time.Time
 }
 
-// startOf reads the first transaction of a file. It finds none if the file is empty, or if its
-// beginning has been trimmed.
+// startOf reads the first transaction of a file. The result has a zero GTID if the file is empty,
+// or if the file's beginning has been trimmed from the log.
 func (s *Server) startOf(ctx context.Context, number uint64) (fileStart, error) {
 	f := fileStart{number: number}
 	from, err := s.o.Journal.ReadAt(journal.Position{File: number, Pos: uint64(binlog.MagicSize)})

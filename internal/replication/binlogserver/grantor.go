@@ -29,9 +29,9 @@ func withoutGrantor(b []byte, agent string) []byte {
 // newPrivileges are those privileges of an administrator that MySQL 8.0 does not have.
 var newPrivileges = []string{"ALLOW_NONEXISTENT_DEFINER", "FLUSH_PRIVILEGES", "SET_ANY_DEFINER"}
 
-// withNewPrivilegesInComment keeps a global GRANT from stopping Debezium before 3.3, which fails at
-// any privilege that it does not know. A plain MySQL server does not cause this failure, because it
-// logs GRANT ALL with the keyword ALL. The cluster, however, logs the full list of privileges.
+// withNewPrivilegesInComment rewrites a global GRANT for Debezium versions before 3.3, which fail
+// at any privilege that they do not know. A plain MySQL server does not cause this failure, because
+// it logs GRANT ALL with the keyword ALL. The cluster, however, logs the full list of privileges.
 //
 // The function moves the privileges that MySQL 8.0 lacks (newPrivileges) into an executable
 // comment, as in GRANT SELECT/*!,SET_ANY_DEFINER*/ ON ... Debezium skips the comment, whereas a

@@ -24,7 +24,8 @@ type Reader struct {
 	Position uint64
 	Behind   uint64
 	Since    time.Time
-	// Through is the log instance up to which everything has been sent to the reader.
+	// Through is the position in the replicated log up to which all entries have been sent to the
+	// reader.
 	Through paxos.Instance
 	// NonBlocking is set for a non-blocking dump, which stops at the end of the log.
 	NonBlocking bool

@@ -274,7 +274,8 @@ func logVariables(t *testing.T, source *server, addr string) {
 	}
 }
 
-// otherStatements checks that statements other than SELECT and SHOW read the cluster's values.
+// otherStatements checks that variables such as @@server_id also have the cluster's values, not
+// mysqld's, in SET, DO, INSERT and PREPARE statements.
 func otherStatements(t *testing.T, addr string) {
 	db, want := openSession(t, "reader", addr), "4242"+clusterUUID.String()
 	const identity = "CONCAT(@@server_id, @@GLOBAL.gtid_purged, @@server_uuid)"
@@ -334,7 +335,8 @@ func earlierResults(t *testing.T, addr string) {
 	}
 }
 
-// preparedVariables checks that each execution of a prepared statement returns the current values.
+// preparedVariables checks that each execution of a prepared statement returns the cluster's
+// current values of variables such as @@gtid_purged.
 func preparedVariables(t *testing.T, l *binlogserver.Chosen, addresses ...string) {
 	var checks []func(want string)
 	for _, addr := range addresses {

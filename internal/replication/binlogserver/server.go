@@ -21,8 +21,8 @@ import (
 // response.
 type Session interface {
 	io.Writer // writes packets to the client
-	// Query runs a statement of this package's own in the client's session; the client does not see
-	// the result. Query returns a server error as a *wire.Error, and a NULL value as nil.
+	// Query runs an internal statement in the client's session; the client does not see the result.
+	// Query returns a server error as a *wire.Error, and a NULL value as nil.
 	Query(sql string) (columns []string, rows [][][]byte, err error)
 	// Amend executes a statement and sends the result to the client, after passing each value
 	// through the edit function. If any value changes, the response carries the given warning.
@@ -30,7 +30,7 @@ type Session interface {
 	// Forward sends the client's pending query to mysqld, with the given SQL in place of the
 	// original text. The client then receives mysqld's response.
 	Forward(sql string)
-	// Stream marks the response as an unbounded stream.
+	// Stream tells the proxy that the response has no fixed end, as with a binary log dump.
 	Stream()
 	// Capabilities returns the negotiated capability flags. Status returns the server status flags.
 	Capabilities() uint32

@@ -53,8 +53,8 @@ var statementPrefixes = []struct {
 	{[]string{"do", "@@", "global", ".", "phxsql_supersede"}, statementSupersede},
 }
 
-// mayBeStatement is a fast check for whether this package may handle a statement. It returns false
-// for nearly everything that applications send, without copying the text.
+// mayBeStatement is a fast prefilter for the statements that this package handles. It returns false
+// for nearly all statements that applications send. It does not copy the text.
 func mayBeStatement(text []byte) bool {
 	return bytes.Contains(text[:min(len(text), maxHead)], []byte("@@")) || beginsWithShow(text)
 }

@@ -43,8 +43,9 @@ type variableQuery struct {
 	tooLong    bool        // the query reads one of clusterVariables after its first maxQueryTokens tokens
 }
 
-// maxQueryTokens limits how many tokens of a query are kept in memory. A query is refused if it
-// reads one of clusterVariables after that many tokens.
+// maxQueryTokens limits how many tokens of a query are kept in memory. A longer query is refused if
+// the part beyond the limit reads a variable that must show the cluster's value, such as
+// @@gtid_purged.
 const maxQueryTokens = 1 << 18
 
 // incomplete is a marker token. It is appended to a statement of which only the beginning was
@@ -206,9 +207,10 @@ type reference struct {
 }
 
 // references finds the expressions @@name and @@GLOBAL.name that must return the cluster's value;
-// see clusterVariables. If the statement also calls CONNECTION_ID(), it omits readerVariables such
-// as server_uuid. The client then needs the identity of the mysqld that assigned the connection ID,
-// for example to check that a later KILL reaches the same server.
+// see clusterVariables. If the statement also calls CONNECTION_ID(), the result omits
+// readerVariables such as server_uuid, so these keep mysqld's own values. Such a client needs the
+// identity of the mysqld that assigned the connection ID, for example to check that a later KILL
+// reaches the same server.
 func references(s sqltext.Tokens) (list []reference) {
 	local := slices.ContainsFunc(s, func(t sqltext.Token) bool { return t.Is("connection_id") })
 	for i := range s {
@@ -248,12 +250,13 @@ func earlierReferences(s sqltext.Tokens) (list []reference) {
 	return list
 }
 
-// These are the lengths of the longest alias that mysqld accepts in a result, and in a derived table.
+// maxAlias is the maximum length of a column alias in a result set. maxInnerAlias is the maximum
+// length in a derived table. Both are limits of mysqld.
 const maxAlias, maxInnerAlias = 255, 64
 
-// editReferences replaces the listed expressions, such as @@server_id, in a statement. MySQL names
-// a result column without an alias after its expression. To keep that name, each edited column gets
-// its original text as an alias.
+// editReferences replaces the listed expressions, such as @@server_id, in a statement. If a result
+// column has no alias, MySQL uses the text of its expression as the column name. To keep that name,
+// each edited column gets its original text as an alias.
 func editReferences(e *sqltext.Editor, s sqltext.Tokens, list []reference, from source) {
 	var edited []int
 	for _, r := range list {

@@ -17,8 +17,8 @@ import (
 var clusterVariables = append([]string{"gtid_purged", "log_replica_updates", "log_slave_updates", "max_connections"}, readerVariables...)
 
 // readerVariables are the clusterVariables that are replaced only for accounts with the privilege
-// to read the binary log. Other accounts never resume from a binary log position, so they get
-// mysqld's own values, by which they can tell the members apart.
+// to read the binary log. These accounts need the same values on every member, to resume reading on
+// any of them. Other accounts get mysqld's own values, which let them tell the members apart.
 var readerVariables = []string{"binlog_expire_logs_seconds", "log_bin_basename", "log_bin_index", "server_id", "server_uuid"}
 
 // previousStatementResults are the expressions that describe the session's previous statement.

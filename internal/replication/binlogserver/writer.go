@@ -20,8 +20,9 @@ type eventWriter struct {
 	prefix  []byte // precedes each event: the semi-sync header, or empty
 	pos     uint64 // position of the next event in its file
 	from    uint64 // events before this position are skipped
-	// Events with the server ID replicaID are sent with sourceID instead, because a replica
-	// silently skips events that have its own ID. Both fields are 0 if the reader is not a replica.
+	// A replica silently skips events that have its own server ID (replicaID). Such events are
+	// therefore sent with sourceID as their server ID. Both fields are 0 if the reader is not a
+	// replica.
 	replicaID, sourceID uint32
 
 	split   binlog.Splitter
@@ -59,8 +60,9 @@ func (o *eventWriter) begin(h binlog.Header, head []byte) error {
 	return o.write(head)
 }
 
-// body writes the next bytes of the current event. The method begin has changed log_pos in the
-// event's header, so body also corrects any checksum bytes in b.
+// body writes the next bytes of the current event. The event's original checksum is no longer
+// valid, because eventWriter.begin has changed log_pos in the header. body therefore corrects any
+// checksum bytes in b.
 func (o *eventWriter) body(b []byte) error {
 	if o.drop {
 		return nil

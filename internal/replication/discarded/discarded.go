@@ -119,7 +119,7 @@ type Comparison struct {
 	Count  uint64    // number of unchosen transactions
 	Chosen uint64    // number of chosen transactions
 	// InEngine is the number of unchosen transactions that mysqld has committed. BeforeAck is the
-	// number of unchosen transactions that were acknowledged nevertheless: they end at or before
+	// number of unchosen transactions that had been acknowledged, that is, that end at or before
 	// the file offset Known.Acked.
 	InEngine, BeforeAck uint64
 }

@@ -68,7 +68,7 @@ func TestScanReadsRealBinlog(t *testing.T) {
 			t.Errorf("%v begins at %d, the one before ends at %d", all[n].GTID, all[n].Start, all[n-1].End)
 		}
 	}
-	// A torn file ends with its last whole transaction.
+	// If the file is cut off, the scan ends with the last complete transaction.
 	for _, cut := range []int64{all[3].End - 1, all[3].Start + 5, all[3].Start} {
 		count := 0
 		if _, err := scan(bytes.NewReader(b[:cut]), func(Txn) error { count++; return nil }); err != nil || count != 3 {
@@ -89,8 +89,9 @@ func TestScanReportsReadErrors(t *testing.T) {
 	}
 }
 
-// The unchosen transactions need not be at the end of a binary log. A short-lived leader can
-// replace one transaction with another value, while a later transaction is still chosen.
+// The unchosen transactions need not be at the end of a binary log. After a failover, a new leader
+// can fill the log position of one transaction with another value, while the old master's next
+// transaction is still chosen.
 func TestDiscardedTransactionsAreFoundAnywhereInBinlog(t *testing.T) {
 	b := file(10, 30)
 	var ends []int64
@@ -250,7 +251,7 @@ func FuzzScan(f *testing.F) {
 }
 
 func TestUnreadableBinaryLogIsNotTreatedAsEmpty(t *testing.T) {
-	// A directory can be opened, but neither read nor linked.
+	// Pass a directory as the binary log: it can be opened, but neither read nor hard-linked.
 	if taken, err := (&Folder{Dir: t.TempDir()}).Save(t.TempDir(), Origin{}); err == nil {
 		t.Errorf("taken: %v, and no error", taken)
 	}

@@ -42,7 +42,7 @@ type Origin struct {
 	Acked int64 `json:"acked"`
 }
 
-// Pending is a binary log that has not been checked yet.
+// Pending is a saved binary log that has not yet been compared with the replicated log.
 type Pending struct {
 	Origin
 	path string

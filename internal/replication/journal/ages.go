@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Ages tells how old the parts of the retained log are, for trimming by age. To avoid scanning the
-// log, it reads and caches only one commit time per checkpoint: that of the first transaction after
-// the checkpoint. It is not safe for concurrent use.
+// Ages finds the commit times of parts of the retained log, so that the log can be trimmed by age.
+// To avoid scanning the log, it reads and caches only one commit time per checkpoint: that of the
+// first transaction after the checkpoint. It is not safe for concurrent use.
 type Ages struct {
 	j     *Journal
 	cache map[paxos.Instance]firstCommit // the first commit of each section, by the section's first instance

@@ -25,7 +25,7 @@ type Commit struct {
 // ErrTrimmed means that the requested position is older than the journal's retained state.
 var ErrTrimmed = errors.New("that part of the log has been trimmed")
 
-// epochs lists the first instances of the latest epochs, in order.
+// epochs lists the log positions at which the most recent epochs began, oldest first.
 type epochs []paxos.Instance
 
 // maxEpochs limits the number of retained epochs.
@@ -38,8 +38,8 @@ func (e epochs) with(i paxos.Instance) epochs {
 	return append(e, i)
 }
 
-// end returns the instance at which the epoch containing i ended, or 0 if no later epoch is known.
-// It returns false if that epoch is no longer retained.
+// end returns the log position at which the epoch containing position i ended, or 0 if no later
+// epoch is known. It returns false if the epoch containing i is too old to be in the list.
 func (e epochs) end(i paxos.Instance) (paxos.Instance, bool) {
 	for k := len(e) - 1; k >= 0; k-- {
 		if e[k] > i {

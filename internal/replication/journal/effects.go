@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// effects holds what the contents of a log value's transactions change in the journal's state.
+// effects holds the changes to the journal's state that the transactions of one log value cause.
 type effects struct {
 	xa     []xaMark
 	events []queryevent.EventChange // changes to scheduled events

@@ -13,7 +13,8 @@ import (
 // StatementObserver receives the DDL statements in the log, in order. It must not call the journal.
 type StatementObserver interface {
 	Observe(text string, mode sqltext.Mode)
-	// Invalidate is called if statements were skipped, or were too large for one log entry.
+	// Invalidate is called when the observer has missed statements, because they were skipped or
+	// were too large for one log entry.
 	Invalidate()
 }
 

@@ -60,7 +60,8 @@ func FileHead(b []byte, serverVersion string, serverID uint32, at time.Time, pre
 func (f Files) Start() uint64 { return f.start }
 
 // Position returns the position at which the next transaction would be written in the current file.
-// For an empty file it returns the start of the file.
+// If the file has no transactions yet, Position returns offset 4 instead, which precedes the file's
+// header events.
 func (f Files) Position() Position {
 	if f.End == f.start {
 		return Position{f.Number, uint64(binlog.MagicSize)}
@@ -152,8 +153,8 @@ func (b *binlogFiles) setFiles(f Files) {
 	b.files = f
 }
 
-// forgetFiles drops the files that can no longer be read from their beginning. The argument holds
-// the coordinates of the oldest retained log position.
+// forgetFiles drops the binary log files whose beginning has been trimmed from the log. The
+// argument is the binary log file and position at which the retained log starts.
 func (b *binlogFiles) forgetFiles(at Files) {
 	n := 0
 	for ; n < len(b.ended) && !at.before(b.ended[n].Number); n++ {

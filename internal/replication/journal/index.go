@@ -25,7 +25,8 @@ const (
 	checkpointCost = 16
 )
 
-// checkpoint is the journal's state just before an instance. Only Journal.undoVoided changes it.
+// checkpoint is the journal's state just before a log position. A checkpoint is immutable, except
+// that Journal.undoVoided corrects it when an import cancels transactions.
 type checkpoint struct {
 	next       paxos.Instance // the first instance that is not in the state
 	classifier classifier
@@ -140,9 +141,9 @@ func (x *index) find(set, ordered *gtid.Set, first paxos.Instance) (at checkpoin
 	return checkpoint{}, nil, &TrimmedError{First: first, Missing: missing}
 }
 
-// tagged reports whether the set contains a tagged GTID. A trimmed transaction with a tagged GTID
-// cannot be replaced by an empty transaction, because building the replacement requires the
-// original events.
+// tagged reports whether the set contains a tagged GTID. An empty transaction with a tagged GTID
+// can be built only from the original transaction's events. It therefore cannot be built after the
+// original has been trimmed from the log.
 func tagged(set *gtid.Set) bool {
 	for s := range set.Sources() {
 		if s.Tag != "" {

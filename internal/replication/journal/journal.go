@@ -34,7 +34,8 @@ type Counts struct {
 
 // Journal reads the chosen log entries in order, and derives state from them, such as the executed
 // GTIDs and the settings. It is safe for concurrent use. It keeps checkpoints of its state at
-// earlier log positions. Their total size is limited, so its memory use does not grow with the log.
+// earlier log positions. The total size of the checkpoints is limited, so memory use does not grow
+// with the log.
 type Journal struct {
 	Statements StatementFeed
 	Snapshots  Snapshots
@@ -42,8 +43,8 @@ type Journal struct {
 	log    Log
 	logger *slog.Logger
 
-	// advancing is held by the goroutine that reads the log. The other mutex, mu, guards the shared
-	// state, and is never held while the log is read.
+	// advancing is the mutex that a goroutine holds while it reads the log. The other mutex, mu,
+	// guards the shared state, and is never held while the log is read.
 	advancing sync.Mutex
 	value     entry.Value // reused decoding buffer; this field and the others in its group are guarded by advancing
 	xa        queryevent.XAReader
@@ -137,7 +138,7 @@ func (j *Journal) OnStatement(f func(Statement)) {
 type Recorder func(instance uint64, events []byte, statement bool)
 
 // OnTransaction arranges for f to be called for each transaction from now on. It first calls f once
-// with nil events, to report all earlier instances as skipped.
+// with nil events, which tells f that it has missed all earlier log entries.
 func (j *Journal) OnTransaction(f Recorder) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -118,7 +118,8 @@ func TestXATransactionsMissingFromReplicaAreFound(t *testing.T) {
 	}
 }
 
-// Undecided XA transactions must be retained in the log, including for a lagging server.
+// The log must keep an XA PREPARE until the server has executed the matching XA COMMIT or XA
+// ROLLBACK. It is not enough that the XA COMMIT is in the log, because the server may lag.
 func TestPreparedXATransactionsAreRetainedInLog(t *testing.T) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})

@@ -46,8 +46,9 @@ func (j *Journal) Undecided() paxos.Instance {
 // last instance that may be removed. The parameter keep is the minimum number of bytes of log
 // values that must remain. TrimPoint returns false if these limits allow no trimming.
 //
-// It also returns false while a journal from FromSnapshot is still rereading the log. An entry that
-// it has not reached may void earlier transactions, and undoVoided needs these in the log.
+// TrimPoint also returns false while the journal is still rereading the log after a restart (see
+// FromSnapshot). An unread entry may cancel earlier transactions (see VoidKey). To reverse their
+// effects, undoVoided must still find those transactions in the log.
 func (j *Journal) TrimPoint(through paxos.Instance, keep uint64) (Base, bool) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -98,10 +99,11 @@ func (j *Journal) Locate(set *gtid.Set) (Base, error) {
 }
 
 // Distance measures a server's replication progress in bytes, given the server's GTID set. It
-// splits the log at the checkpoint at which the server would resume reading. The result left is the
-// size of the log values after the checkpoint, which approximates the server's backlog. The result
-// passed is the size of the values before the checkpoint, counted from the journal's start.
-// Distance returns a *TrimmedError if the server needs a trimmed part of the log.
+// splits the log at the checkpoint at which the server would resume reading. The first result
+// (left) is the size of the log values after the checkpoint, which approximates the server's
+// backlog. The second result (passed) is the size of the values before the checkpoint, counted from
+// the journal's start. Distance returns a *TrimmedError if the server needs a trimmed part of the
+// log.
 func (j *Journal) Distance(set *gtid.Set) (left, passed uint64, err error) {
 	first := j.log.First()
 	j.mu.Lock()

@@ -111,8 +111,8 @@ func TestJournalOfTrimmedLogMatchesJournalOfFullLog(t *testing.T) {
 }
 
 // The function Before must find a checkpoint that lies a given number of bytes before a log
-// position. Callers keep this much extra log, because a binary log reader may not yet have
-// processed everything that was sent to it.
+// position. Callers use it to retain some log before the position that a binary log reader has been
+// sent, because the reader may not have processed that part yet.
 func TestEarlierCheckpointIsFoundByByteDistance(t *testing.T) {
 	_, j := retained(t, 5) // instances 3 to 7
 	for _, c := range []struct {

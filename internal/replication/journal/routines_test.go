@@ -76,8 +76,9 @@ func logOf(t *testing.T, list []logged) *Journal {
 }
 
 // Dropped must find the routines that a server has dropped. A server that crashes during DROP
-// PROCEDURE or DROP LIBRARY keeps the grants, because their removal is not logged. Accounts could
-// then call a new routine of that name without authorization.
+// PROCEDURE or DROP LIBRARY can keep the grants on the routine, because it removes them in a
+// separate, unlogged step. Accounts could then call a new routine of that name without
+// authorization.
 func TestDroppedRoutinesAreFoundInLog(t *testing.T) {
 	has := func(sql ...string) (list []logged) {
 		for _, s := range sql {
@@ -149,7 +150,8 @@ func TestDroppedRoutinesAreFoundInChunkedStatements(t *testing.T) {
 	}
 }
 
-// The scan starts as far back as the limit allows, but not in the trimmed part of the log.
+// The scan for dropped routines starts a given number of bytes before the server's position. If
+// that part of the log has been trimmed, the scan starts at the oldest retained checkpoint.
 func TestScanForDroppedRoutinesSkipsTrimmedLog(t *testing.T) {
 	j := New(memlog.New(t), Base{}, quiet())
 	j.index.list = nil

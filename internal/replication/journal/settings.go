@@ -20,8 +20,8 @@ import (
 const maxHistory = 100
 
 // MarkKey is the setting that records how far the cluster has replicated from an external server;
-// see package upstream. It changes often. So that it does not fill Settings.History, consecutive
-// changes that set only this key are collapsed into the last one.
+// see package upstream. The setting changes often, and would fill Settings.History. Of consecutive
+// changes that set only this key, the history therefore keeps only the last.
 const MarkKey = "follow.at"
 
 func onlyMarks(set map[string]string, unset []string) bool {
@@ -84,7 +84,7 @@ func (s *Settings) with(i paxos.Instance, c entry.Change) *Settings {
 	return n
 }
 
-// After returns the settings that a change would produce if it took effect at an instance.
+// After returns the settings that would result if change c took effect at log position i.
 func (s *Settings) After(i paxos.Instance, c entry.Change) *Settings {
 	c.After = uint64(s.At)
 	return s.with(i, c)

@@ -83,11 +83,11 @@ func (j *Journal) undoVoided(voided *gtid.Set) error {
 	return nil
 }
 
-// checkpointsToReplay returns the checkpoints of the part of the log that must be reread after the
-// given transactions were voided. The first checkpoint precedes the voided transactions, and also
-// the XA PREPAREs that were still undecided before them. If the log is trimmed beyond that point,
-// the first checkpoint is the oldest untrimmed one. The checkpoints in list[affected:] come after a
-// voided transaction, and must be corrected.
+// checkpointsToReplay returns the checkpoints of the part of the log that must be reread after an
+// import has canceled (voided) the given transactions; see VoidKey. The first checkpoint precedes
+// the voided transactions, and also the XA PREPAREs that were still undecided before them. If the
+// log is trimmed beyond that point, the first checkpoint is the oldest untrimmed one. The
+// checkpoints in list[affected:] come after a voided transaction, and must be corrected.
 func (j *Journal) checkpointsToReplay(voided *gtid.Set) (list []checkpoint, affected int) {
 	first := j.log.First()
 	j.mu.Lock()

@@ -133,9 +133,11 @@ func TestCanceledTransactionsHaveNoEffect(t *testing.T) {
 	}
 }
 
-// After a restart, the server already has the GTIDs of voided transactions. Retention may therefore
-// ask to trim them before the journal has reread the entry that voids them.
-func TestTrimAfterRestartKeepsNoEffectOfCanceledTransaction(t *testing.T) {
+// An import can cancel transactions through a later log entry; see VoidKey. After a restart, the
+// journal rereads the log, and may be asked to trim the canceled transactions before it has reached
+// that entry. Trimming must not make their effects permanent. Here, a canceled ALTER EVENT must not
+// leave the event disabled.
+func TestCanceledTransactionHasNoEffectAfterRestartAndTrim(t *testing.T) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
 	all := &gtid.Set{}

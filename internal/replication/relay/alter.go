@@ -15,9 +15,8 @@ import (
 // see package alter.
 //
 // A Source calls these methods in log order. Whenever the replica reconnects, the calls start again
-// from an earlier log position. The parameter named given holds the GTIDs that the replica has
-// executed or has been sent. Arguments are valid only during a call. Only the method Applied may
-// block.
+// from an earlier log position. The parameter "given" holds the GTIDs that the replica has executed
+// or has been sent. Arguments are valid only during a call. Only the method Applied may block.
 type Alters interface {
 	// Notice delivers the text of a log entry of kind entry.Alter. Such an entry holds no
 	// transaction; it informs followers about an ALTER TABLE that they run concurrently with the

@@ -19,8 +19,9 @@ func (noticeRecorder) NewEpoch(paxos.Instance)                                {}
 func (noticeRecorder) Statement(gtid.GTID, []byte, *gtid.Set) <-chan struct{} { return nil }
 func (noticeRecorder) Applied(context.Context, gtid.GTID) (bool, error)       { return false, nil }
 
-// A replica that has lost a GTID in a restart reads the log again from that transaction. It must not
-// get the announcement of an ALTER TABLE that it has already executed.
+// A replica that has lost a GTID in a restart reads the log again from that transaction. That part
+// of the log may contain an entry that tells followers to start an ALTER TABLE concurrently with
+// the master. The entry must be skipped if the replica has already executed the ALTER TABLE.
 func TestExecutedAlterIsNotAnnouncedAgain(t *testing.T) {
 	l, notices := memlog.New(t), make(noticeRecorder, 2)
 	s := newTestSource(l, SourceOptions{Alters: notices})

@@ -127,9 +127,9 @@ var settings = []struct{ variable, or, want, hint string }{
 // inspect checks the server and returns its gtid_executed. It rejects the server if the server's
 // settings could lose commits, or if the server has transactions that are not in the log.
 //
-// A transaction enters gtid_executed only after it has been acknowledged, and therefore chosen. A
-// dump request with the returned set thus makes the server send every commit that is still waiting
-// for an acknowledgement.
+// A transaction enters gtid_executed only after the Tail has acknowledged it, which happens after
+// it is chosen. The returned set thus excludes every commit that is still waiting for an
+// acknowledgement, and a dump request with this set makes the server send those commits.
 func (t *Tail) inspect(ctx context.Context, c *client.Conn) (*gtid.Set, error) {
 	sql := "SELECT @@GLOBAL.gtid_executed"
 	for _, s := range settings {

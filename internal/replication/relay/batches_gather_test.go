@@ -15,7 +15,9 @@ type ledgerOnly struct {
 
 func (b *ledgerOnly) Ledger() *batch.Ledger { return &b.ledger }
 
-// The delay ends as soon as another goroutine waits for the replica to catch up.
+// Under heavy load, the Source delays transactions to merge them into a batch. The delay is longer
+// while the CPUs are saturated. It ends as soon as another goroutine starts to wait for the replica
+// to catch up.
 func TestBatchingDelayGrowsWhileCPUsAreSaturated(t *testing.T) {
 	const never = time.Hour
 	for name, c := range map[string]struct {

@@ -22,8 +22,9 @@ func replicate(r *rig, follower *server, statements ...string) {
 	follower.waitFor(r.journal.Executed())
 }
 
-// replacedParents replaces parent rows of foreign keys, and checks that the follower keeps the same
-// child rows as the master. The last two transactions are too large to be buffered in memory.
+// replacedParents runs REPLACE on rows that foreign keys refer to, and checks that the follower
+// keeps the same child rows as the master. The last two transactions are too large to be buffered
+// in memory.
 func replacedParents(t *testing.T, r *rig, follower *server) {
 	replicate(r, follower, "USE t",
 		"CREATE TABLE owner (id INT PRIMARY KEY, v LONGBLOB)",

@@ -28,8 +28,9 @@ func (s *stream) beginTxn(h binlog.Header) error {
 	case s.t.proposed.Contains(tx.GTID):
 		s.mode = skipping
 	case s.t.before.Contains(tx.GTID):
-		// The log already has a different transaction with this GTID. Reject the new transaction:
-		// if it were acknowledged as a duplicate, it would never reach the log.
+		// The log already has a different transaction with this GTID. Reject the new transaction.
+		// If it were treated as a duplicate, it would be acknowledged without ever reaching the
+		// log.
 		return fmt.Errorf("read dump: %w: %v is already in the log", ErrDiverged, tx.GTID)
 	case tx.Length > uint64(s.t.o.ChunkSize):
 		if err := s.beginChunks(); err != nil {

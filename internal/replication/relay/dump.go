@@ -234,8 +234,9 @@ func (d *dump) send() error {
 	case v.Kind == entry.Audit && d.s.o.HoldForAudit != nil:
 		d.s.o.HoldForAudit(d.ctx, v.Events)
 	case v.Kind == entry.Alter && d.s.o.Alters != nil && !d.cursor.InGap():
-		// In a gap, the replica may already have executed the statement. If the statement is still
-		// running, the master announces it again.
+		// The announcement of an ALTER TABLE is skipped if the replica already has later
+		// transactions (InGap), because the replica may have executed the statement. If the
+		// statement is still running on the master, the master announces it again.
 		d.s.o.Alters.Notice(d.cursor.Next()-1, v.Events, d.sent)
 	case v.Kind == entry.Epoch && d.s.o.Alters != nil:
 		d.s.o.Alters.NewEpoch(d.cursor.Next() - 1)
@@ -301,9 +302,10 @@ func (d *dump) sendEvents(t *entry.Txn, events []byte) error {
 	return nil
 }
 
-// sendVoided sends an empty transaction in place of a voided one. It first makes sure that this node
-// still knows of the voiding after a power failure. Otherwise the replica could keep the first empty
-// transactions, and receive the originals of the others after the restart.
+// sendVoided sends an empty transaction in place of a transaction that an import has canceled; see
+// journal.VoidKey. It first syncs the log, so that the cancellation survives a power failure.
+// Otherwise the replica could receive some canceled transactions as empty ones before the failure,
+// and the others with their original contents after the restart.
 func (d *dump) sendVoided(events []byte) error {
 	if voided := journal.Voided(d.s.journal); voided != d.synced && d.s.o.SyncLog != nil {
 		if err := d.s.o.SyncLog(d.ctx); err != nil {

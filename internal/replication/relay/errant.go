@@ -22,8 +22,9 @@ import (
 // journal.Cursor.
 
 // ErrantFunc receives a server's errant transactions: the transactions that the server has
-// executed, but that are not in the log. It returns the subset that is known to change no data.
-// An error means that they could not be examined, which is no evidence of a divergence.
+// executed, but that are not in the log. It returns the subset that is known to change no data. An
+// error means only that the transactions could not be examined, not that the server's data has
+// diverged.
 type ErrantFunc func(ctx context.Context, extra *gtid.Set) (*gtid.Set, error)
 
 // harmless returns the errant transactions that are known to change no data. If f is nil, the

@@ -15,8 +15,8 @@ import (
 // in place of t. This is necessary in two cases: the replica has executed t and lost only the GTID,
 // or an operator has accepted the loss of t.
 //
-// The reader r supplies all of the transaction's events. The slice first holds at least the first
-// two events.
+// The reader r supplies all of the transaction's events. The parameter "first" holds at least the
+// first two events.
 func (d *dump) shouldSendEmpty(t *entry.Txn, r io.Reader, first []byte) (bool, error) {
 	if queryevent.IsStatement(first) {
 		d.s.logger.Info("statement_not_repeated", "gtid", t.GTID.String(), "reason", "the replica has later transactions")

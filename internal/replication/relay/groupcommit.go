@@ -7,8 +7,8 @@ import (
 
 const (
 	// groupSpacing limits how long commits wait to share a log value with later commits. The wait
-	// ends at the latest when groupSpacing divided by the number of CPUs has passed since the
-	// previous proposal. With 8 CPUs, for example, the limit is 8 ms.
+	// ends no later than groupSpacing / (number of CPUs) after the previous proposal. With 8 CPUs,
+	// for example, the limit is 8 ms.
 	groupSpacing = 64 * time.Millisecond
 	// With more than manyWriters writing sessions, the maximum group commit delay grows in
 	// proportion to the number of sessions. On saturated CPUs, the latency of a transaction grows
@@ -22,12 +22,13 @@ const (
 	// only if it commits within the period, so the period must exceed the latency of a transaction
 	// under load.
 	groupSample = 400 * time.Millisecond
-	// largeGroup is the number of commits from which a round of consensus costs little per commit.
+	// largeGroup is the group size at which the cost of a consensus round per commit becomes small.
 	largeGroup = 32
-	// These limits suspend the group commit delay while it brings no benefit. A miss is a wait that
-	// ends without a new commit; one that times out counts as timeoutMisses misses. After maxMisses
-	// consecutive misses, the next few groups of commits are proposed without waiting. The number
-	// of those groups grows exponentially with further misses, up to maxSkipped.
+	// These limits suspend the group commit delay while it brings no benefit. A miss is a wait
+	// during which no further commit arrives. A miss that lasts until the timeout is counted
+	// timeoutMisses times. After maxMisses consecutive misses, the next few groups of commits are
+	// proposed without waiting. The number of those groups grows exponentially with further misses,
+	// up to maxSkipped.
 	timeoutMisses, maxMisses, maxSkipped = 3, 9, 1024
 )
 
@@ -72,11 +73,10 @@ func (g *groupCommit) waits(now time.Time, size int) bool {
 	return true
 }
 
-// fullSize returns the number of commits at which a group stops waiting. This is normally half of
-// the writing sessions. With many sessions it is largeGroup or a third of them, whichever is more.
-// The reason for a third is that mysqld often releases the sessions of one group only together with
-// those of the next group. While two groups are blocked, the last third of the sessions keeps the
-// CPUs busy.
+// fullSize returns the number of commits at which a group stops waiting for more commits. This is
+// half of the writing sessions, capped at largeGroup, but at least a third of the sessions. With a
+// third, some sessions can still run: mysqld often releases the sessions of one group only together
+// with those of the next group. While two groups are blocked, the last third keeps the CPUs busy.
 func (g *groupCommit) fullSize() int {
 	writers := g.writers.estimate()
 	return max(min(writers/2, largeGroup), writers/3)
