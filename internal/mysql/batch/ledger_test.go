@@ -37,9 +37,9 @@ func TestExecutedGTIDSetHasNoGapsDuringConcurrentUpdate(t *testing.T) {
 	}
 }
 
-// Each batch has a row in a table, from which its GTIDs are recovered after a crash. The row is
-// reused only after these GTIDs are in gtid_executed.
-func TestBatchRecordIsKeptUntilItsGTIDsAreStored(t *testing.T) {
+// Each batch stores its GTIDs in a row of Table, so that they can be recovered after a crash.
+// Another batch may reuse the row only after these GTIDs are in gtid_executed.
+func TestBatchRowIsNotReusedUntilItsGTIDsAreInGTIDExecuted(t *testing.T) {
 	var l Ledger
 	old := l.Attach(&gtid.Set{})
 	for i := range int64(slots) {
@@ -67,8 +67,9 @@ func TestBatchRecordIsKeptUntilItsGTIDsAreStored(t *testing.T) {
 	}
 }
 
-// Batching is paused whenever a client reads gtid_executed. A client that polls that variable must
-// not cause a whole backlog to be applied one transaction at a time.
+// Batching is paused whenever a client reads gtid_executed. Large batches wait for the pause to
+// end. Otherwise a client that polls gtid_executed would cause a whole backlog to be applied one
+// transaction at a time.
 func TestLargeBacklogWaitsForBatchingToResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l Ledger

@@ -11,9 +11,9 @@ const (
 	maxTransactions = 256
 	maxBytes        = 512 << 10
 	// minTransactions is the smallest number of transactions worth batching. Each batch has a cost,
-	// because its GTIDs must be added to gtid_executed later. minUrgent replaces this minimum while
-	// a caller is waiting for the replica to apply transactions. minUrgent is higher, because
-	// gtid_executed is then updated after every batch.
+	// because its GTIDs must be added to gtid_executed later. minUrgent is the minimum while a
+	// caller is waiting for the replica to apply transactions. During such a wait, gtid_executed is
+	// updated after every batch. Each batch then costs more, so minUrgent is higher.
 	minTransactions = 4
 	minUrgent       = 16
 )
@@ -43,10 +43,10 @@ type Applier struct {
 type unit struct{ from, to int }
 
 // plan divides transactions into units (batches or single transactions). Large batches need the
-// least CPU time, but are more likely to depend on each other, which prevents parallel apply. If
-// the applier is lagging or reads from disk, plan therefore estimates the apply time for several
-// batch sizes, and picks a smaller size only if that saves more than 20%. The result can consist
-// entirely of single transactions.
+// least CPU time, but are more likely to depend on each other, which prevents parallel apply. plan
+// prefers the largest batches. If the applier is lagging or reads from disk, plan also estimates
+// the apply time for smaller batch sizes, and picks a smaller size if that saves more than 20%. The
+// result may contain no batch at all.
 func plan(txns []transaction, a Applier) []unit {
 	minSize := minTransactions
 	if a.Urgent {
@@ -114,9 +114,9 @@ func duration(txns []transaction, units []unit, a Applier) int {
 			cost += t.rowEvents*perEvent + len(t.statements)/bytesPerCost
 			after = max(after, t.order.After)
 		}
-		// Count the earlier units that must commit before this unit starts. This unit depends on
-		// the transaction with the sequence number "after", so it waits for the unit that contains
-		// that transaction, and for all units before that one.
+		// Count the earlier units that must commit before this unit starts. The variable "after" is
+		// the sequence number of the transaction on which this unit depends. This unit waits for
+		// the unit that contains that transaction, and for all preceding units.
 		needed, _ := slices.BinarySearchFunc(units[:i], after+1, func(u unit, sequence int64) int {
 			return int(txns[u.from].order.Sequence - sequence)
 		})

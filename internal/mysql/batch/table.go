@@ -11,8 +11,8 @@ import (
 
 const (
 	tableSchema, tableName = "mysql", "phxsql_batches"
-	// Table is the name of the table in which batches store their GTIDs. It has one row for each
-	// batch that can be in progress, so that batches never wait for each other.
+	// Table is the name of the table in which batches store their GTIDs. Each batch in progress has
+	// its own row, so batches never wait for each other's row locks.
 	Table = tableSchema + "." + tableName
 	// slots is the number of rows in Table.
 	slots = 64

@@ -39,7 +39,8 @@ func open(b []byte, h Header) ([]byte, int) {
 }
 
 // seal completes the event that begins at b[start]: it fills in the size and end position, and
-// appends the CRC32. A position of 0 means that the event belongs to no file.
+// appends the CRC32. The parameter pos is the event's offset in its binary log file, or 0 if the
+// event belongs to no file.
 func seal(b []byte, start int, pos uint32) []byte {
 	le := binary.LittleEndian
 	size := uint32(len(b) - start + ChecksumSize)
@@ -57,8 +58,8 @@ func seal(b []byte, start int, pos uint32) []byte {
 
 // AppendFormatDescription appends the event that describes the encoding of all later events. The
 // parameter position is the event's offset in its file, or 0 if the event is generated for a
-// connection. The parameter created is the file's creation time. A replica takes a nonzero creation
-// time to mean that the source has restarted; pass the zero time to avoid that.
+// connection. The parameter created is the file's creation time. If that time is nonzero, a replica
+// assumes that the source has restarted. Pass the zero time to prevent this.
 //
 //	+---------+----------------+---------+-------------+---------------------+----------+-------+
 //	| version | server version | created | header size | post-header lengths | checksum | CRC32 |
@@ -125,8 +126,9 @@ func (x XAID) String() string {
 //	for each: GTID | XA START | XA END | XA_PREPARE
 //
 // Each group of four events tells crash recovery that one transaction was prepared. The function
-// recoveryOrder determines the order of the groups. The groups have no rows, and use an already
-// executed GTID, so they are never sent to a replica. This is the body of an XA_PREPARE event:
+// recoveryOrder determines the order of the groups. The groups contain no row events. They are
+// never sent to a replica, because their GTID has already been executed. This is the body of an
+// XA_PREPARE event:
 //
 //	+-----------+--------+-------------+-------------+--------+--------+
 //	| one phase | format | global size | branch size | global | branch |

@@ -9,11 +9,11 @@ import "encoding/binary"
 // at a sequence number that does not increase (error 1755). Transactions from different logs would
 // also appear independent of each other.
 //
-// Clock also makes the replica apply a transaction serially if the transaction contains statements,
-// such as DDL. The master's logical clock can mark two statements as independent although both need
-// the lock on the privilege cache. A GRANT and an ALTER EVENT, for example, can then deadlock on
-// the replica, because the applier must also preserve the commit order. After such a deadlock, the
-// applier stalls, or omits the retried statement from gtid_executed.
+// If a transaction contains statement events, such as DDL, Clock also makes the replica apply that
+// transaction serially. The master's logical clock can mark two statements as independent although
+// both need the lock on the privilege cache. A GRANT and an ALTER EVENT, for example, can then
+// deadlock on the replica, because the applier must also preserve the commit order. After such a
+// deadlock, the applier stalls, or omits the retried statement from gtid_executed.
 type Clock struct {
 	// Workers limits how many transactions are applied concurrently. Each transaction waits until
 	// all earlier transactions, except the last Workers-1, have committed. Zero means no limit.
@@ -27,10 +27,10 @@ type Clock struct {
 	event   []byte // the last result of Write
 	barrier int64  // the replica's sequence number of the last serially applied transaction
 	merged  int64  // how many sequence numbers were eliminated by merging transactions into batches
-	// recent holds the sequence numbers of the transactions that were most recently passed to
-	// Write. They are needed to renumber the last_committed of later transactions. Older numbers
-	// are not needed: Workers limits concurrency, so a new transaction waits for those older
-	// transactions anyway.
+	// recent holds the sequence numbers of the latest batches and transactions that were passed to
+	// Write. Write needs them to renumber the last_committed of later transactions. Earlier entries
+	// can be dropped, because the Workers limit already makes a new transaction wait for the
+	// transactions that they describe.
 	recent  [64]written
 	written int
 }
@@ -94,10 +94,10 @@ func (c *Clock) Read(event []byte) Order {
 // the same size as the original, and is valid until the next call.
 //
 // The parameter contained holds the results of Read: one for a single transaction, or one for each
-// of the consecutive transactions that are merged into a batch. A batch has only one sequence
-// number, which would leave a gap in the numbers. At a gap, a replica waits for all its workers, so
-// Write renumbers later transactions to close the gap. If the parameter serial is true, the replica
-// applies the transaction serially.
+// of the consecutive transactions that are merged into a batch. A batch of n transactions uses only
+// one sequence number, which would leave a gap of n-1 numbers. At a gap, a replica waits until all
+// its workers have finished. Write therefore lowers the numbers of all later transactions to close
+// the gap. If the parameter serial is true, the replica applies the transaction serially.
 func (c *Clock) Write(event []byte, serial bool, contained ...Order) []byte {
 	c.event = append(c.event[:0], event...)
 	first, last := contained[0].Sequence, contained[len(contained)-1].Sequence
@@ -128,8 +128,8 @@ func (c *Clock) Write(event []byte, serial bool, contained ...Order) []byte {
 // is being written: first is the number that Read gave to its first transaction, and number is its
 // sequence number on the replica.
 //
-// If last_committed refers to a transaction in the same batch, it does not show which transactions
-// before the batch must commit first. The batch then waits for all of them.
+// If last_committed refers to a transaction in the same batch, the batch's dependencies on earlier
+// transactions are unknown. The batch then waits for all earlier transactions.
 func (c *Clock) numberOf(sequence, first, number int64) int64 {
 	if c.merged == 0 {
 		return sequence

@@ -42,8 +42,8 @@ func TestSequenceNumbersIncreaseAcrossBinlogFiles(t *testing.T) {
 			{1, numbers{2, 3}, numbers{16, 17}},
 			{1, numbers{0, 1}, numbers{17, 18}},
 		},
-		// Server 1 becomes the master again. Its sequence numbers continue to increase, but do not
-		// account for the transactions that server 2 has committed in between.
+		// Server 1 becomes the master again. Its sequence numbers continue from where they stopped,
+		// as if server 2 had committed nothing in between.
 		"an earlier master returns": {
 			{1, numbers{12, 14}, numbers{12, 14}},
 			{2, numbers{0, 1}, numbers{14, 15}},

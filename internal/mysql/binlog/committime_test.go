@@ -9,7 +9,7 @@ import (
 // The timestamp in an event header is the second in which the transaction began. Each commit time
 // must be shortly after that timestamp, because the test data has only short transactions. The data
 // comes from a real server, and has both tagged and untagged GTIDs.
-func TestCommitTimeMatchesServerEvents(t *testing.T) {
+func TestCommitTimeIsShortlyAfterHeaderTimestamp(t *testing.T) {
 	found := map[Type]int{}
 	for _, e := range mixed(t) {
 		h, err := ParseHeader(e)

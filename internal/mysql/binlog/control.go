@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// body returns the bytes between the header and the CRC32 of a complete event of one of the given
-// types.
+// body returns the bytes between an event's header and its CRC32. It fails unless b is exactly one
+// complete event of one of the given types.
 func body(b []byte, types ...Type) ([]byte, error) {
 	event, rest, err := Cut(b)
 	switch {

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// maxWindow limits the zstd window, and thus the memory for reading a compressed payload. It is
-	// large enough for the highest compression level. A payload that needs a larger window causes
-	// an error.
+	// maxWindow limits the size of the zstd window, and thus the memory that is needed to read a
+	// compressed payload. It is large enough for the highest compression level. A payload that
+	// needs a larger window causes an error.
 	maxWindow = 128 << 20
 	// maxPayloadHeader is the maximum total size, in bytes, of the fields that precede the events
 	// in a payload.

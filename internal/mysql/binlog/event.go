@@ -71,8 +71,9 @@ func AfterGTID(events []byte) []byte {
 	return rest
 }
 
-// Peek returns the header of the event at the start of b and as much of its body as b contains, and
-// reports whether the event is complete. It returns ErrTruncated only if the header is incomplete.
+// Peek examines the event at the start of b. It returns the header and as much of the body as b
+// contains, and reports whether the event is complete. It returns ErrTruncated only if the header
+// is incomplete.
 func Peek(b []byte) (h Header, body []byte, complete bool, err error) {
 	if len(b) < HeaderSize {
 		return Header{}, nil, false, ErrTruncated

@@ -180,8 +180,9 @@ func taggedField(b []byte, field uint64) (number []byte, ok bool) {
 
 // appendTaggedWithLength appends a copy of a tagged GTID event with an updated transaction length.
 // The parameter rest is the size of the transaction's other events. Two fields change: the
-// transaction length, and the size of the event's body. Each of these values includes the size of
-// its own variable-length encoding.
+// transaction length, and the size of the event's body. Both fields have a variable width, and each
+// value counts the bytes of its own field. The function therefore repeats the encoding until the
+// size no longer changes.
 func appendTaggedWithLength(b []byte, event Event, rest int) ([]byte, bool) {
 	body := event.Body()
 	r := serialReader{b: body}

@@ -31,7 +31,7 @@ func setField(head []byte, at uint64, value uint32) (checksum uint32) {
 }
 
 // timesX multiplies a CRC32 by x^n, which gives the checksum after n more zero bits. The most
-// significant bit is the coefficient of x^0.
+// significant bit of a CRC32 is the coefficient of x^0.
 func timesX(sum uint32, n uint64) uint32 {
 	for ; n != 0; n &= n - 1 {
 		sum = product(sum, powers[bits.TrailingZeros64(n)])

@@ -15,8 +15,8 @@ func (s *Splitter) Left() uint32 { return s.left }
 
 // Split processes the next chunk of the stream. For each event, it passes the header to the begin
 // callback, which may modify the header's bytes. It then passes the rest of the event to the body
-// callback, in one or more pieces. While the body callback runs, the result of Left still includes
-// the current piece.
+// callback, in one or more pieces. If the body callback calls Splitter.Left, the result still
+// counts the bytes of the current piece.
 func (s *Splitter) Split(b []byte, begin func(h Header, head []byte) error, body func([]byte) error) error {
 	for len(b) > 0 {
 		if s.left > 0 {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The events of a stream are found for every chunk size.
+// Splitter finds the same events, regardless of the size of the chunks in which a stream arrives.
 func TestSplitterHandlesAnyChunkSize(t *testing.T) {
 	var stream []byte
 	for _, n := range []int{0, 1, 40, 3} {

@@ -27,7 +27,7 @@ const maxRecoveryEntries = 1 << 18
 // data, and grows with the format ID.
 //
 // The returned order shapes the tree so that real identifiers with different format IDs are never
-// compared. The result is a perfect binary tree with one subtree for each format ID. The root and
+// compared. The tree is a perfect binary tree with one subtree for each format ID. The root and
 // right half of each subtree are placeholders. All nodes above the subtrees are placeholders too.
 // The nodes are listed level by level, because inserting a perfect tree in that order causes no
 // rotation.

@@ -82,8 +82,9 @@ func Statuses(ctx context.Context, q table.Queryer, scope Scope) ([]TableStatus,
 	return all, nil
 }
 
-// parseEstimate returns 0 for an unknown estimate. MySQL 8.0 and later report the largest 32-bit value
-// for a table that is dropped or renamed during the query.
+// parseEstimate parses a size estimate from information_schema, and returns 0 if the estimate is
+// unknown. The largest 32-bit value counts as unknown, because MySQL 8.0 and later report that
+// value for a table that is dropped or renamed during the query.
 func parseEstimate(text string) int64 {
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || n == math.MaxUint32 {

@@ -18,7 +18,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Kind is the type of an object. Its value is the SQL keyword, and is stored in import records.
+// Kind is the type of an object. Its value is the SQL keyword. The import from a source server
+// saves these values in its state.
 type Kind string
 
 // The kinds of objects.

@@ -49,9 +49,9 @@ var routineCharacteristics = regexp.MustCompile(`^.*\n(?: {4}.*\n)*`)
 
 // splitProgram splits the CREATE statement of a stored program into its head, parameters,
 // characteristics and body, because the server prints these parts in different character sets. The
-// parameter hasDictionary is false for MySQL 5.7, which has no data dictionary. MySQL 5.7 also
-// prints the head of a routine, and all of a trigger except its definer, in the client's character
-// set.
+// parameter hasDictionary is false for MySQL 5.7, which has no data dictionary. MySQL 5.7 uses the
+// client's character set for more parts than later versions do: for the head of a routine, and for
+// all of a trigger except its definer.
 func (o Object) splitProgram(hasDictionary bool) (p program, ok bool) {
 	text, isRoutine := o.Text, o.Kind == Function || o.Kind == Procedure
 	headMode, clientHead := o.Mode(), isRoutine && !hasDictionary

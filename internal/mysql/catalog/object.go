@@ -40,8 +40,8 @@ func IsDropped(err error) bool {
 func IsExpired(err error) bool { return wire.HasCode(err, 1544, 1588, 1589) }
 
 // Read returns the definition of an object. The object's kind must be listed in Contents. Read uses
-// SHOW CREATE, and corrects the parts that this statement prints inexactly. In a view's definition,
-// a name has no schema qualifier if it belongs to the session's default schema.
+// SHOW CREATE, and corrects the output where it would not recreate the object exactly. In a view's
+// definition, a name has no schema qualifier if it belongs to the session's default schema.
 //
 // If the object cannot be recreated exactly, the error is table.ErrInexact or ErrUnrepresentable.
 func Read(ctx context.Context, s table.Session, id ID) (Object, error) {
@@ -136,9 +136,9 @@ func (o Object) disabledEvent() string {
 }
 
 // CreateAll calls create for each object. A view cannot be created before the views that it refers
-// to, so CreateAll retries the failed objects until a round of retries creates none. It then
-// returns the errors of the last round in rejected. If fatal reports true for an error, CreateAll
-// stops at once, and returns that error in err.
+// to, so CreateAll retries the failed objects in rounds. It stops after a round that creates no
+// object, and returns that round's errors as the result "rejected". If the function fatal reports
+// true for an error, CreateAll stops at once, and returns that error as the result "err".
 func CreateAll[T any](objects []T, create func(T) error, fatal func(error) bool) (rejected []error, err error) {
 	for {
 		var remaining []T

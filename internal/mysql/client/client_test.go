@@ -51,8 +51,8 @@ func greeting(plugin string) string {
 
 func switchTo(plugin string) string { return "\xfe" + plugin + "\x00" + nonce + "\x00" }
 
-// A MySQL 9 server has no mysql_native_password to test against, so the client's response is
-// compared with a precomputed value.
+// The client's response is compared with a precomputed value, because MySQL 9 has no
+// mysql_native_password plugin against which to test it.
 func TestNativePasswordResponseMatchesReferenceValue(t *testing.T) {
 	const want = "7abe1a8776b59e931059451f81e596a60dbbf7a8"
 	for name, s := range map[string]*script{

@@ -72,7 +72,8 @@ func (c *Conn) NetConn() net.Conn { return c.conn }
 // over a buffered connection must read from this reader instead of NetConn.
 func (c *Conn) Reader() *bufio.Reader { return c.br }
 
-// ReadPacket returns the next payload, which is never empty and belongs to the caller.
+// ReadPacket returns the payload of the next packet. The payload is never empty, and the caller may
+// keep or modify it.
 func (c *Conn) ReadPacket() ([]byte, error) {
 	p, err := c.readPayload()
 	if err != nil {

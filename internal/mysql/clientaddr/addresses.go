@@ -122,10 +122,10 @@ func (a *Addresses) Dial(ctx context.Context, client netip.AddrPort) (net.Conn, 
 	return c, nil
 }
 
-// client looks up a connection that this program has opened to the server, by the address of this
-// program's end. The server may call getpeername before Dial has registered the connection, so
-// client waits for any Dial in progress. If none is in progress, an unknown connection belongs to
-// another process.
+// client looks up a connection that this program has opened to the server. The argument is the
+// connection's local address in this program. The server may call getpeername before Dial has
+// registered the connection, so the lookup waits for any Dial in progress. If no Dial is in
+// progress, an unknown connection belongs to another process.
 func (a *Addresses) client(own netip.AddrPort) (v *clientConn, ok bool) {
 	for {
 		a.mu.Lock()

@@ -85,7 +85,8 @@ func installFilter() (int, error) {
 		{Code: ret, K: unix.SECCOMP_RET_ALLOW},
 	}
 	prog := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
-	// With WAIT_KILLABLE_RECV, signals do not interrupt a call while its result is being written.
+	// With WAIT_KILLABLE_RECV, nonfatal signals do not interrupt the server's getpeername call
+	// while this program is writing the call's result.
 	const flags = unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_SPEC_ALLOW
 	fd, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags|unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV,
 		uintptr(unsafe.Pointer(&prog)))

@@ -88,8 +88,8 @@ type server struct {
 // not tested separately.
 func (s *server) check() error {
 	fd, err := unix.PidfdGetfd(s.pidfd, 0, 0)
-	// Retry on ESRCH. While the launcher process executes the server, its main thread is replaced,
-	// and the process briefly appears to have exited.
+	// Retry on ESRCH. When the launcher process calls exec to start the server, the process's main
+	// thread is replaced, and the process briefly appears to have exited.
 	for ; errors.Is(err, unix.ESRCH); fd, err = unix.PidfdGetfd(s.pidfd, 0, 0) {
 		const millisecond = 1
 		if exited, _ := unix.Poll([]unix.PollFd{{Fd: int32(s.pidfd), Events: unix.POLLIN}}, millisecond); exited > 0 {

@@ -98,8 +98,8 @@ func TestGetpeernameReturnsClientAddress(t *testing.T) {
 }
 
 // After starting the server, this program checks that it can access the server's file descriptors.
-// The launcher process may still be calling exec at that time. The check must succeed at any moment
-// of the start.
+// The launcher process may still be calling exec at that time. The check must succeed regardless of
+// how far exec has progressed.
 func TestClientAddressesWorkAfterEveryServerStart(t *testing.T) {
 	a, err := New()
 	if err != nil {

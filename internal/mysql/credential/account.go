@@ -81,14 +81,15 @@ func (a Account) NativeDigest(nonce, scramble []byte) ([]byte, bool) {
 	return nil, false
 }
 
-// Verifier verifies passwords, and remembers the results, because a verification takes
+// Verifier verifies passwords. It caches the results, because hashing a password takes
 // milliseconds. The zero value is ready for use. It is safe for concurrent use.
 type Verifier struct {
 	mu      sync.Mutex
 	results map[[sha256.Size]byte]bool
 }
 
-// maxResults limits the results that a Verifier remembers. At the limit, it forgets all of them.
+// maxResults limits the number of results that a Verifier caches. At the limit, the cache is
+// emptied.
 const maxResults = 4096
 
 // MayAttempt reports whether a password should be tried on a caching_sha2_password account. It

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-func TestMostSpecificHostIsSelected(t *testing.T) {
+func TestAccountWithMostSpecificHostIsSelected(t *testing.T) {
 	accounts := []Account{{Host: "10.1.2.4"}}
 	for _, host := range []string{"", "%", "10.%", "10.1.2._", "10.1.0.0/255.255.0.0", "10.0.0.0/8", "10.1.2.3"} {
 		accounts = append(accounts, Account{Host: host, Anonymous: true}, Account{Host: host})

@@ -44,7 +44,7 @@ const (
 	Lock
 )
 
-// Clause is one clause of ALTER TABLE. Its names are in the statement's character set.
+// Clause is one clause of ALTER TABLE. The names in it are in the statement's character set.
 type Clause struct {
 	Op Op
 	// Name is the column that the clause operates on, or the index or constraint that it drops. For

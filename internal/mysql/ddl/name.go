@@ -18,8 +18,9 @@ type Name struct {
 	From, To int
 }
 
-// readName reads name or schema.name at token i. It also accepts string literals as names, because
-// a statement that was prepared with ANSI_QUOTES can be logged without that mode.
+// readName reads name or schema.name at token i. It also accepts string literals as names. A
+// statement that was prepared with ANSI_QUOTES can be logged without that SQL mode, and a "quoted"
+// name then looks like a string.
 func readName(s sqltext.Tokens, i int) (Name, bool) {
 	identifier := func(i int) string {
 		if t := s.At(i); t.IsName() || t.Kind == sqltext.String {

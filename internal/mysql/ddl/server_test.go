@@ -22,8 +22,8 @@ import (
 // share one namespace.
 type object struct{ kind, schema, name, column string }
 
-// catalog maps each object to a description that changes whenever the object changes. A trigger's
-// description is its table.
+// catalog maps each object to a description that changes whenever the object changes. The
+// description of a trigger is the name of the trigger's table.
 type catalog map[object]string
 
 var schemas = []string{"a", "b c", "encryption"}
@@ -124,8 +124,8 @@ func (g *generator) begin() {
 	for i, variable := range []string{"$t", "$u", "$v", "$w", "$c", "$d", "$g"} {
 		g.objects[variable] = object{schema: g.pick(g.current, g.pick(schemas...)), name: names[i]}
 	}
-	// Put the trigger $g in the same schema as its table $o, as MySQL requires. In CREATE TRIGGER,
-	// the table name can therefore be unqualified.
+	// Put the trigger $g in the same schema as its table $t, as MySQL requires. $o is another
+	// symbol for that table, whose name can be unqualified in CREATE TRIGGER.
 	g.objects["$g"] = object{schema: g.objects["$t"].schema, name: g.objects["$g"].name}
 	g.objects["$o"], g.objects["$s"] = g.objects["$t"], object{schema: g.pick(schemas...)}
 }

@@ -205,9 +205,9 @@ func (d *Statement) readKind(s sqltext.Tokens) {
 // readDatabase reads the database name, which is optional in ALTER DATABASE.
 func (d *Statement) readDatabase(s sqltext.Tokens) {
 	reserved := []string{"default", "character", "char", "collate", "read"}
-	// CHARSET and ENCRYPTION are not reserved words, so either can be a database name. The word is
-	// a name if an option follows it, as in ALTER DATABASE encryption CHARSET gbk. Otherwise it
-	// begins an option.
+	// CHARSET and ENCRYPTION are not reserved words, so either can be a database name. Such a word
+	// is the database name if an option follows it, as in "ALTER DATABASE encryption CHARSET gbk".
+	// Otherwise the word begins an option, as in "ALTER DATABASE CHARSET gbk".
 	unreserved := s.Is(d.Next, "charset", "encryption") && !s.Is(d.Next+1, reserved...) && !s.Is(d.Next+1, "charset", "encryption")
 	if d.Verb == Alter && (s.Is(d.Next, reserved...) || unreserved) {
 		d.Objects = []Name{{From: d.Next, To: d.Next}}

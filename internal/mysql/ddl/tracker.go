@@ -11,10 +11,10 @@ import (
 // treats all tables as changed.
 const maxTracked = 10_000
 
-// Tracker records when DDL last changed each table, so that a caller that compares rows can discard
-// its results for tables that have since been altered. Tracker ignores the case of names, because
-// lower_case_table_names may be set. The zero value is ready for use. It is safe for concurrent
-// use.
+// Tracker records when DDL last changed each table. A caller that compares rows uses it to discard
+// the results for tables that have been altered in the meantime. Tracker ignores the case of names,
+// because lower_case_table_names may be set. The zero value is ready for use. It is safe for
+// concurrent use.
 type Tracker struct {
 	mu     sync.Mutex
 	newest time.Time

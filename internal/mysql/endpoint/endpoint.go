@@ -20,10 +20,11 @@ import (
 
 // Timeout limits how long it may take to connect. If an endpoint has several addresses, each gets
 // an equal share of this time. Otherwise a machine that is powered off, and never answers, would
-// use up all of it.
+// use up the whole timeout.
 const Timeout = 10 * time.Second
 
-// Charset is the character set of every session. Its collation also exists in MySQL 5.7.
+// Charset is the character set of every session. Sessions use the collation utf8mb4_general_ci,
+// which MySQL 5.7 also has.
 const (
 	Charset     = "utf8mb4"
 	collation   = "utf8mb4_general_ci"
@@ -35,8 +36,8 @@ type Endpoint struct {
 	Addrs          []string // host:port; the first address that answers is used
 	User, Password string
 	TLS            TLSMode
-	// CA is the PEM certificate of an authority. If it is set, the server must present a
-	// certificate from that authority, regardless of the field TLS.
+	// CA is the certificate of a certificate authority, in PEM format. If it is set, the server
+	// must present a certificate from that authority, regardless of the mode in Endpoint.TLS.
 	CA string
 }
 

@@ -36,8 +36,8 @@ func writeRSACertificate(t *testing.T) string {
 	return file
 }
 
-// The server is configured without elliptic-curve ciphers, which Oracle's builds of MySQL 5.7 lack.
-// It also overrides the character set that a client requests at login.
+// The test server has no elliptic-curve ciphers, like Oracle's builds of MySQL 5.7. The server is
+// also configured to ignore the character set that a client requests at login.
 func TestConnectionsToMySQL57UseRequestedTLSModeAndCharset(t *testing.T) {
 	file := writeRSACertificate(t)
 	s := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: mysqltest.Series(t, "5.7")}, TCP: true, Args: []string{

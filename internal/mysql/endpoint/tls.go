@@ -47,9 +47,9 @@ func (e Endpoint) tlsConfig() (conf *tls.Config, required bool, err error) {
 	return conf, required, nil
 }
 
-// cipherSuites returns Go's default suites, followed by those with RSA key exchange. Many builds of
-// MySQL 5.7 need the RSA suites: these builds lack elliptic curves, and Go lacks finite-field
-// Diffie-Hellman, so they have no other key exchange in common.
+// cipherSuites returns Go's default suites, followed by those with RSA key exchange. RSA is the
+// only key exchange that Go has in common with many builds of MySQL 5.7: these builds lack elliptic
+// curves, and Go lacks finite-field Diffie-Hellman.
 func cipherSuites() []uint16 {
 	var ids []uint16
 	for _, s := range tls.CipherSuites() {

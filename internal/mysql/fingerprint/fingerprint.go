@@ -1,10 +1,11 @@
 // Package fingerprint reduces SQL statements to a form without literals, comments or differences in
 // spelling.
 //
-// A statement has the same fingerprint as its digest text in the Performance Schema, so statements
-// with the same MySQL digest have the same fingerprint. Unlike a digest, a fingerprint does not
-// depend on the server's version, and ignores the case of names. A fingerprint is SQL text in
-// lowercase, and fingerprinting it again does not change it. For example:
+// A statement and its digest text in the Performance Schema have the same fingerprint. Two
+// statements with the same MySQL digest therefore also have the same fingerprint. Unlike a digest,
+// a fingerprint does not depend on the server's version, and ignores the case of names. A
+// fingerprint is SQL text in lowercase, and fingerprinting it again does not change it. For
+// example:
 //
 //	select * from t where a in ( ? ) and b = ? limit ? , ?
 package fingerprint

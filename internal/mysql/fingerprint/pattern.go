@@ -26,7 +26,8 @@ func (p Pattern) Matches(fingerprint []byte) bool {
 	return fingerprint[len(start)] == ' ' && string(fingerprint[:len(start)]) == start
 }
 
-// abbreviations expands the notation of digest texts to SQL. The longer forms come first.
+// abbreviations expands the abbreviations in digest texts to SQL, such as "(...)" to "(?, ?)". An
+// abbreviation that begins with a shorter one is listed before the shorter one.
 var abbreviations = strings.NewReplacer(
 	"(...) /* , ... */", "(?, ?), (?, ?)", "(?) /* , ... */", "(?), (?)", "(...)", "(?, ?)", "?, ...", "?, ?", "(_charset)", "")
 
@@ -69,8 +70,8 @@ var (
 	// MySQL stores as a single token becomes "?". The comment that marks repeated rows is removed,
 	// because it is not a separate token.
 	singleTokens = strings.NewReplacer("(...)", "?", "(?)", "?", "?, ...", "?", "(_charset)", "?", "/*+", "?", "*/", "?", "/* , ... */", "")
-	// lostName matches the places where a digest text misrepresents a name. It does not escape a
-	// backtick inside a name, and it prints dots in place of a name of more than 64 characters.
+	// lostName matches the places where a digest text misrepresents a name. MySQL does not escape a
+	// backtick inside a name, and prints dots in place of a name of more than 64 characters.
 	lostName = regexp.MustCompile("[^ @]`[^ @]|[^,] \\.{3}|[^?*] , \\.{3}[^ ]")
 )
 

@@ -126,8 +126,8 @@ func matches(t *testing.T, digestText, statement string, mode sqltext.Mode) bool
 	return true
 }
 
-// checkPrepared checks that the digest texts that MySQL 9 records for a prepared statement match
-// that statement.
+// checkPrepared reads the digest texts that MySQL 9 records for a prepared statement, and checks
+// that their patterns match the statement.
 func checkPrepared(t *testing.T, db *sql.DB, mode sqltext.Mode) {
 	const statement = "SELECT COUNT(*) AS marker FROM mysql.db WHERE user IN (?, ?) AND db > ?"
 	var texts sql.NullString

@@ -10,8 +10,8 @@ const (
 	// length byte, so the first record's header can be shorter than the others, by one byte for
 	// each NULL column.
 	maxNullColumns = 2
-	// maxPrefix limits the search for the end of a record. The search covers this many bytes before
-	// the next record's header.
+	// maxPrefix is the maximum number of bytes that heap.search scans backward from a record's
+	// header to find the end of the preceding record.
 	maxPrefix = 32
 )
 
@@ -83,8 +83,8 @@ func (h heap) plausible(origin, end int) bool {
 //
 // A record's length has a variable part and a fixed part. The variable part is the sum of the
 // column lengths that are stored before the record's header. The fixed part is not stored. To infer
-// it, fit subtracts the variable part from each record's length, and takes the most frequent
-// result.
+// the fixed part, fit estimates each record's length from the distance to the next record,
+// subtracts the variable part, and takes the most frequent result.
 func (h heap) fit(prefix int) map[int]int {
 	variable := func(origin int) (sum int) {
 		for _, length := range h.page[origin-prefix : origin-recordHeader] {

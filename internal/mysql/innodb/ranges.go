@@ -83,9 +83,9 @@ func (t *Tablespace) AddPages(ctx context.Context, pages *Bitmap, indexes ...Ind
 	return nil
 }
 
-// Translate converts a set of pages to key ranges. It also returns the pages that the ranges do not
-// cover. The argument budget points to the number of bytes available for the ranges. Translate
-// subtracts the memory that it uses, and stops when none is left.
+// Translate converts a set of pages to key ranges. It also returns those of the given pages that it
+// has not converted. The parameter budget points to the number of bytes of memory that the ranges
+// may use. Translate decreases that number, and adds no more ranges when it reaches zero.
 func (t *Tablespace) Translate(ctx context.Context, pages Bitmap, budget *int) (indexes []IndexRanges, rest Bitmap, err error) {
 	rest = slices.Clone(pages)
 	for position, root := range t.roots {
@@ -106,9 +106,9 @@ func (t *Tablespace) Translate(ctx context.Context, pages Bitmap, budget *int) (
 	return indexes, rest, nil
 }
 
-// ranges finds the leaf pages of one index that are in the bitmap "pages", which lists cached
-// pages. It returns the key ranges and the count of these leaf pages. It skips each subtree whose
-// root is not in the bitmap, because the parent of a cached page is nearly always cached.
+// ranges returns the key ranges and the number of the cached leaf pages of one index. The parameter
+// pages is the set of cached pages. A subtree is skipped if its root is not cached, because the
+// parent of a cached page is nearly always cached too.
 func (t *Tablespace) ranges(ctx context.Context, root node, pages Bitmap, budget *int) (ranges []Range, leaves int, err error) {
 	err = t.walk(ctx, root, func(n node) bool {
 		if !pages.Has(n.number) || *budget <= 0 {
@@ -133,8 +133,8 @@ func (t *Tablespace) ranges(ctx context.Context, root node, pages Bitmap, budget
 // compares them with the wanted pages. The score is the number of wanted pages found, minus the
 // number of other pages found.
 //
-// chooseOrder stores the best order in x, and returns the pages found with it. If no score exceeds
-// half the given number of leaf pages, it stores no order.
+// chooseOrder stores the best order in x, and returns the pages found with it. The parameter leaves
+// is the number of wanted leaf pages. If no score exceeds half of that number, x.Order stays empty.
 func (t *Tablespace) chooseOrder(ctx context.Context, x *IndexRanges, wanted Bitmap, leaves int) (found Bitmap, err error) {
 	best := leaves / 2
 	for _, order := range []Order{binaryOrder, caseInsensitive, descending} {

@@ -18,8 +18,8 @@ const (
 	testLeaves   = 100
 )
 
-// testFile returns the synthetic file's pages up to the root, and the size that the file would have
-// with its leaf pages.
+// testFile returns the start of the synthetic file, from page 0 to the index's root page. It also
+// returns the size of the whole file, including the leaf pages that follow the root.
 func testFile() (head []byte, size int64) {
 	head = make([]byte, (testRoot+1)*testPageSize)
 	put16, put32 := binary.BigEndian.PutUint16, binary.BigEndian.PutUint32
@@ -63,7 +63,7 @@ func roundTrip(t *testing.T, head []byte, size int64, budget int) (want, got Bit
 	return want, got, indexes
 }
 
-// The remaining pages are returned as page numbers.
+// Pages whose key ranges would exceed the memory limit are returned as page numbers instead.
 func TestConvertingPagesToKeyRangesStopsAtMemoryLimit(t *testing.T) {
 	head, size := testFile()
 	for budget, ranges := range map[int]int{1 << 20: testLeaves / 2, 10 * (rangeOverhead + 8): 10} {

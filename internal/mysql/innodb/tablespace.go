@@ -15,10 +15,10 @@ const (
 	offsetFlags     = 54
 	defaultPageSize = 16 << 10
 
-	// inodePage is the number of the INODE page, which lists the file's first segments. Each index
-	// has two segments. The list begins at offsetInodes. Each entry has inodeFixedPart bytes,
-	// followed by the numbers of the segment's first pages (up to half an extent). The root of an
-	// index is the first page of one of its segments.
+	// inodePage is the number of the INODE page, which lists the file's first segments. The list
+	// begins at offsetInodes, and has one entry for each segment. Each entry has inodeFixedPart
+	// bytes, followed by the numbers of the segment's first pages (up to half an extent). Each
+	// index has two segments, and the index's root is the first page of one of them.
 	inodePage      = 2
 	offsetInodes   = 50
 	inodeFixedPart = 64

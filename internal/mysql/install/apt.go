@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// suite is the only Debian suite that carries MySQL.
+// suite is the only Debian suite that has MySQL packages.
 const suite = "unstable"
 
 // keyrings are the possible paths of Debian's archive keyring, newest layout first.
@@ -180,7 +180,7 @@ func (a *apt) output(ctx context.Context, args ...string) (string, error) {
 	return string(out), nil
 }
 
-// run runs apt-get. A partially failed update is an error.
+// run runs apt-get. "apt-get update" fails if any package list cannot be downloaded.
 func (a *apt) run(ctx context.Context, o Options, args ...string) error {
 	args = append([]string{"-c", filepath.Join(a.dir, "apt.conf"), "-q", "-o", "APT::Update::Error-Mode=any"}, args...)
 	cmd := exec.CommandContext(ctx, "apt-get", args...)

@@ -195,7 +195,8 @@ func TestPerconaTelemetryIsDisabled(t *testing.T) {
 	}
 }
 
-// The installation still works after it is renamed into place, and a second call downloads nothing.
+// The installation must still work after it is moved from the temporary directory to its final
+// path. Requesting the same release again must download nothing.
 func TestMySQLInstalledFromCondaWorks(t *testing.T) {
 	testenv.OnlyLong(t)
 	o := cacheWith(t)

@@ -36,7 +36,8 @@ type tree struct {
 	fill func(ctx context.Context, work, root string) (manifest, error)
 }
 
-// errOtherTree is returned for a cached tree that is intact, but does not have the wanted contents.
+// errOtherTree is returned if a downloaded installation is intact, but does not have the wanted
+// contents.
 var errOtherTree = errors.New("the tree has other contents")
 
 var engineTree = tree{
@@ -53,7 +54,8 @@ var engineTree = tree{
 	},
 }
 
-// lockPoll is the interval at which a waiting fetch retries the lock.
+// lockPoll is the interval between attempts to take the download lock while another process holds
+// it.
 const lockPoll = 200 * time.Millisecond
 
 // fetchDebian returns the MySQL installation made from Debian's packages, and downloads it if
@@ -151,7 +153,7 @@ func (t tree) populate(ctx context.Context, o Options, work, root string) (manif
 // moveIntoPlace moves a completely downloaded installation to its final path, replacing any broken
 // installation there.
 func moveIntoPlace(root, final string) (string, error) {
-	// The files must be durable before the rename that marks the tree as complete.
+	// The files must be durable before the rename that marks the installation as complete.
 	if err := datadir.SyncFileSystem(root); err != nil {
 		return "", err
 	}
@@ -215,8 +217,9 @@ func (t tree) trim(root string) error {
 	return nil
 }
 
-// manifest returns the tree's manifest. It takes the version from the main package's file name,
-// which is NAME_VERSION_ARCH.deb with ':' written as %3a.
+// manifest returns the manifest of an installation that is made from the given .deb files. It takes
+// the version from the main package's file name, which is NAME_VERSION_ARCH.deb with ':' written as
+// %3a.
 func (t tree) manifest(debs []string) manifest {
 	m := manifest{Name: t.name, Version: "0", Suite: suite}
 	for _, deb := range debs {

@@ -86,7 +86,7 @@ type Install struct {
 	// Server is the mysqld program.
 	Server string
 	// Root is the root directory of a downloaded installation that has its own dynamic loader, that
-	// is, one made from Debian's packages. It is empty for all other installations.
+	// is, one made from Debian's packages. Root is empty for all other installations.
 	Root string
 
 	file    fileID // identity of the Server file when its version was read
@@ -109,7 +109,8 @@ func idOf(path string) fileID {
 // the installation was found. An upgrade of the system's packages can cause this.
 var ErrSeriesChanged = errors.New("replaced by another series")
 
-// CheckUnchanged returns ErrSeriesChanged if the mysqld program has changed its release series.
+// CheckUnchanged returns ErrSeriesChanged if the mysqld program has been replaced with one from
+// another release series.
 func (in Install) CheckUnchanged(ctx context.Context) error {
 	if in.file == (fileID{}) || in.file == idOf(in.Server) {
 		return nil
@@ -179,9 +180,10 @@ func (o Options) candidates() ([]string, error) {
 	return append(paths, roots...), err
 }
 
-// Ensure returns the first usable MySQL installation, and downloads MySQL if there is none. It
-// refuses a mysqld that AppArmor confines to the distribution's data directory. If the user
-// specified that installation explicitly, Ensure only warns.
+// Ensure returns the first usable MySQL installation, and downloads MySQL if there is none. If an
+// AppArmor profile confines the installed mysqld, Ensure returns an error, because the profile may
+// deny access to the node's data. If the user specified that installation explicitly, Ensure warns
+// instead of failing.
 func Ensure(ctx context.Context, o Options) (Install, error) {
 	in, err := Find(ctx, o)
 	if errors.Is(err, ErrNotFound) {

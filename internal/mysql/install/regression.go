@@ -34,7 +34,7 @@ var regressionTree = tree{
 // FetchRegression returns the suite from the user's cache directory, and downloads it if necessary.
 func FetchRegression(ctx context.Context, o Options) (Regression, error) {
 	// Fetch Debian's MySQL even if another MySQL is installed, because mysqltest needs the C
-	// library that comes with it.
+	// library that is downloaded with Debian's MySQL.
 	in, err := fetchDebian(ctx, o)
 	if err != nil {
 		return Regression{}, err
@@ -57,7 +57,8 @@ func (r Regression) check(ctx context.Context) error {
 	return nil
 }
 
-// Command prepares a run of mysqltest. Tests find their include files from Dir.
+// Command returns a command that runs mysqltest. The working directory is r.Dir, so that tests find
+// their include files.
 func (r Regression) Command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := treeCommand(ctx, r.root, filepath.Join(r.Dir, "bin/mysqltest"), args)
 	cmd.Dir = r.Dir

@@ -37,8 +37,8 @@ func (v *Version) series(release string) bool {
 	return n == 2 && err == nil
 }
 
-// CheckUpgrade refuses an upgrade between two releases or series that skips an LTS series. See
-// "Upgrade Paths" in the MySQL manual.
+// CheckUpgrade returns an error if an upgrade would skip an LTS series. Each argument is a release
+// or a series. See "Upgrade Paths" in the MySQL manual.
 func CheckUpgrade(from, to string) error {
 	for _, lts := range longTerm {
 		if NewerSeries(lts, from) && NewerSeries(to, lts) {
@@ -61,10 +61,11 @@ func FindPreferred(ctx context.Context, o Options, series ...string) (Install, e
 	})
 }
 
-// FindUpgrade returns the MySQL installation to which the given release should be upgraded. This is
-// the latest installed series that MySQL supports as a direct upgrade. If later series are
-// installed, but each would skip an LTS series, FindUpgrade returns one of them anyway; the caller
-// must then refuse the upgrade. If no later series is installed, FindUpgrade behaves like Find.
+// FindUpgrade returns the MySQL installation to which the given release should be upgraded. It
+// selects the latest installed series to which MySQL supports a direct upgrade. If an upgrade to
+// any of the later installed series would skip an LTS series, FindUpgrade still returns one of
+// them, and the caller must refuse the upgrade (see CheckUpgrade). If no later series is installed,
+// FindUpgrade behaves like Find.
 func FindUpgrade(ctx context.Context, o Options, from string) (Install, error) {
 	const last = 1 << 30 // greater than the numeric value of any series
 	return findBest(ctx, o, func(v Version) int {

@@ -118,7 +118,7 @@ func readManifest(root string) (manifest, error) {
 	return m, nil
 }
 
-// root is the final location of the tree.
+// root returns the installation's final path in the cache directory.
 func (m manifest) root(cache string) string { return filepath.Join(cache, m.Name+"-"+m.Version) }
 
 func (m manifest) write(root string) error {

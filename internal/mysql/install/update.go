@@ -68,7 +68,7 @@ func updateDebian(ctx context.Context, o Options, cache string, old Install) (in
 	return in, err == nil, err
 }
 
-// latestVersion asks the mirror for the version of the engine's package.
+// latestVersion asks the mirror for the version of its MySQL server package.
 func latestVersion(ctx context.Context, o Options, cache string) (string, error) {
 	work := filepath.Join(cache, ".tmp-update")
 	if err := os.RemoveAll(work); err != nil {

@@ -36,8 +36,8 @@ type tableTranslator struct {
 }
 
 // Table translates the output of MariaDB's SHOW CREATE TABLE to MySQL. It leaves the ENGINE clause
-// and the table options of the Aria engine unchanged, because a cluster rewrites those in every
-// statement that it receives.
+// and the table options of the Aria engine unchanged, because a PhxSQL cluster itself rewrites
+// these parts of every statement that it receives.
 func Table(create string) (string, []Change) {
 	var t tableTranslator
 	t.Text = t.collations(create, sqltext.Mode{})
@@ -121,8 +121,8 @@ func (t *tableTranslator) defaultValue(column string, dataType sqltext.Token, va
 }
 
 // needsHex reports whether a default expression that contains the character must be written as a
-// hexadecimal literal. MySQL stores a default expression as text and parses it again, which does
-// not preserve every character.
+// hexadecimal literal. MySQL stores a default expression as text and parses that text again later.
+// Not every character survives this round trip.
 func needsHex(r rune) bool { return r < ' ' || r > '~' || r == '\\' || r == '\'' }
 
 // constraint translates an index or a constraint.

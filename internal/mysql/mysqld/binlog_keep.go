@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// These constants limit what readBinlogs reads. A follower's files are much smaller, because they
-// hold no replicated transactions.
+// These constants limit the number and the size of the files that readBinlogs reads. A follower's
+// binary log files are far below the size limit, because they hold no replicated transactions.
 const (
 	maxReadBinlogs    = 16
 	maxReadBinlogSize = 1 << 20
@@ -35,8 +35,9 @@ func (s *Server) binlogs() []string {
 }
 
 // keepBinlog passes the path of the newest binary log file to the callback Config.KeepBinlog,
-// before the server's start removes the file. All transactions without a semi-sync acknowledgement
-// are in that file, because the server rotates its binary log only when no commit is waiting.
+// before the binary log is reset for the next server start. All transactions without a semi-sync
+// acknowledgement are in that file, because the server rotates its binary log only when no commit
+// is waiting.
 func (s *Server) keepBinlog() {
 	if paths := s.binlogs(); s.cfg.KeepBinlog != nil && len(paths) > 0 {
 		if err := s.cfg.KeepBinlog(paths[0]); err != nil {

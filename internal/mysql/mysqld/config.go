@@ -46,8 +46,10 @@ type Config struct {
 	// KeepBinlog, if not nil, is called before each start with the path of the newest binary log.
 	// The file is removed afterward. KeepBinlog must not block.
 	KeepBinlog func(file string) error
-	// ReadBinlog, if not nil, is called before each start, including that of AdoptPrepared, with the
-	// content of each of the newest small binary log files.
+	// ReadBinlog, if not nil, receives the content of the binary log files before each server
+	// start, including the start in AdoptPrepared. It is called once for each file, newest first.
+	// The calls stop after maxReadBinlogs files, or at the first file larger than
+	// maxReadBinlogSize.
 	ReadBinlog func(content []byte)
 	// Clients is the TCP address on which the server accepts the client connections that the agent
 	// forwards. If the address is invalid, the server does not listen on TCP.

@@ -53,7 +53,8 @@ const ZoneOption = "system_time_zone"
 // only when a server starts.
 func StartupOptions() []string { return append(TokenOptions(), ZoneOption) }
 
-// Startup holds values of the StartupOptions, by name. An option that has its default value is omitted.
+// Startup maps the names that StartupOptions returns to their values. An option that has its
+// default value is omitted.
 type Startup map[string]string
 
 // StartupOf returns the StartupOptions among a set of options with normalized names.
@@ -84,7 +85,7 @@ func (s Startup) Override(options map[string]string) map[string]string {
 type runtimeOptions struct {
 	options map[string]string // by normalized name
 	zone    string
-	// connections is the server's max_connections, less the reserved connections.
+	// connections is the server's max_connections minus the reserved connections.
 	connections int
 	persisted   map[string]string
 }
@@ -136,10 +137,10 @@ func (o *Options) Configure(options map[string]string, zone string) {
 	o.options, o.zone = maps.Clone(options), zone
 }
 
-// SetClusterWide replaces the server options that operators have set cluster-wide. It accepts any
-// option, including those that are allowed to differ between members (see CommonOption). The given
-// options override those passed to Open. They take effect at the next start, or when Apply is
-// called.
+// SetClusterWide replaces the server options that operators have set cluster-wide. Unlike
+// Configure, it is not limited to the options that must be equal on all members (see CommonOption).
+// The given options override those passed to Open. They take effect at the next start, or when
+// Apply is called.
 func (o *Options) SetClusterWide(options map[string]string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -193,7 +194,8 @@ func (o *Options) wanted() map[string]string {
 	return withoutCacheLimits(all)
 }
 
-// configured returns the configuration for the next start, and records its options as applied.
+// configured returns the configuration for the next start, and records that the server will run
+// with these options.
 func (o *Options) configured() Config {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -345,8 +347,9 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 
 // assignmentOrder returns the options that differ between two sets of options, in the order in
 // which SET GLOBAL must assign them. Assigning either character_set_server or collation_server
-// changes both. If either differs, character_set_server and collation_server therefore come last,
-// in that order. This applies only to those of the two that the new set of options contains.
+// changes both variables. If either variable differs, the two are therefore assigned last, with
+// character_set_server first. A variable is moved or added to the end only if the new options (the
+// parameter "to") contain it.
 func assignmentOrder(from, to map[string]string) []string {
 	const charset, collation = "character_set_server", "collation_server"
 	names := sqladmin.ChangedOptions(from, to)

@@ -55,7 +55,7 @@ func TestClusterWideOptionsAreAppliedToRunningServer(t *testing.T) {
 	apply(false, "default_time_zone", "innodb_ft_min_token_size")
 	s.Options.Configure(map[string]string{"innodb_ft_min_token_size": "2"}, "UTC")
 
-	// SetClusterWide also accepts options that may differ between members.
+	// SetClusterWide is not limited to the options that must be equal on all members.
 	s.Options.SetClusterWide(map[string]string{"long_query_time": "0.5", "slow_query_log": "", "sql_mode": "ANSI", "back_log": "77"})
 	apply(true, "back_log")
 	look := "SELECT CONCAT_WS(' ', @@GLOBAL.long_query_time, @@GLOBAL.slow_query_log, @@GLOBAL.sql_mode LIKE '%ANSI', @@back_log = 77)"

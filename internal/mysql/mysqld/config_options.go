@@ -247,8 +247,9 @@ var harmfulOptions = map[string]refusal{
 	"max_binlog_cache_size":   refusedCacheLimit, "max_binlog_stmt_cache_size": refusedCacheLimit,
 }
 
-// CheckNewOption returns an error for an option that may not be added to a configuration.
-// CheckOption still accepts such an option, so that existing nodes that have it can start.
+// CheckNewOption returns an error for an option that users must not add to a configuration.
+// CheckOption still accepts such an option, so that a node whose configuration already contains the
+// option can start.
 func CheckNewOption(name string) error {
 	base := canonical(name)
 	// Reject the prefix "plugin_", which mysqld accepts before a plugin's option. A name with this

@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-func TestEventSchedulerIsDisabledInEverySpelling(t *testing.T) {
+func TestEventSchedulerOptionIsRecognizedInEverySpelling(t *testing.T) {
 	for option, want := range map[string]bool{
 		"event_scheduler=ON": true, "event_scheduler=": true, "enable-event-scheduler=": true, "skip_show_database=": true,
 		"event_scheduler=off": false, "event_scheduler=DISABLED": false, "skip_event_scheduler=": false, "loose-disable-event-scheduler=": false,
