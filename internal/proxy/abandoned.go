@@ -7,8 +7,8 @@ import (
 
 // Abandoned rolls back the transactions of clients that an unreachable member had forwarded to this
 // node. A machine that loses power or freezes does not close its connections, so these transactions
-// stay open. They would hold their locks for a minute, until TCP keepalive fails, or for a quarter
-// of an hour if a response was in flight.
+// stay open. They would hold their locks until TCP gives up on the connection. That takes a minute
+// with TCP keepalive, or 15 minutes if a response was in flight.
 //
 // It is not safe for concurrent use.
 type Abandoned struct {
@@ -16,14 +16,14 @@ type Abandoned struct {
 	idle  map[*session]uint64 // the sessions that the next Sweep may end, with their last session.activity
 }
 
-// Abandoned returns a new finder of abandoned transactions.
+// Abandoned returns a new Abandoned, whose Sweep method ends this proxy's abandoned transactions.
 func (p *Proxy) Abandoned() *Abandoned { return &Abandoned{proxy: p} }
 
-// Sweep ends the forwarded sessions that appear to be abandoned. The function lost reports whether
-// a member is unreachable. A session is ended if the member that forwards it was unreachable at
-// this Sweep and at the previous Sweep, and the session's transaction has had no traffic in
-// between. Sessions with traffic continue, because a member can be partitioned from its peers and
-// still forward clients.
+// Sweep ends the forwarded sessions that appear to be abandoned. The callback "lost" reports
+// whether a member is unreachable. A session is ended if the member that forwards it was
+// unreachable at this Sweep and at the previous Sweep, and the session's transaction has had no
+// traffic in between. Sessions with traffic continue, because a member can be partitioned from its
+// peers and still forward clients.
 func (a *Abandoned) Sweep(lost func(member uint64) bool) {
 	idle, ended := map[*session]uint64{}, map[uint64]int{}
 	for _, s := range a.proxy.rw.all() {

@@ -8,8 +8,9 @@ import (
 )
 
 // FoldRoutineName returns the same text for all spellings of a routine's name in UTF-8. The server
-// compares these names in utf8mb3_general_ci, which ignores case, and the accents of most Latin, Greek
-// and Cyrillic letters. A few rare letters are folded although the server distinguishes them.
+// compares these names in utf8mb3_general_ci, which ignores case. That collation also ignores the
+// accents of most Latin, Greek and Cyrillic letters. FoldRoutineName treats a few rare letters as
+// equal although the server distinguishes them.
 func FoldRoutineName(name string) string {
 	return strings.Map(func(r rune) rune {
 		switch {

@@ -57,10 +57,10 @@ func (d Definition) RowChecksum(version Checksum) string {
 	return "CAST(CONV(LEFT(SHA2(" + concat + "(" + strings.Join(parts, ", ") + "), 256), 16), 16, 10) AS UNSIGNED)"
 }
 
-// checksummed returns the SQL string expressions that represent a column in the row checksum. Each
-// string either contains no comma or is preceded by its length, so the boundaries are unambiguous.
-// Large values are hashed separately, because the result of CONCAT is limited by
-// max_allowed_packet.
+// checksummed returns the SQL string expressions that represent a column in the row checksum.
+// RowChecksum joins the strings with commas. Each string either contains no comma or is preceded by
+// its length, so the boundaries are unambiguous. Large values are hashed separately, because the
+// result of CONCAT is limited by max_allowed_packet.
 func (d Definition) checksummed(c Column, version Checksum) []string {
 	name, raw := sqltext.Name(c.Name), version == ChecksumSHA256Raw
 	switch class := c.class(); {

@@ -59,8 +59,8 @@ func NewChunker(ctx context.Context, s Session, name Name, choice KeyChoice) (*C
 
 // NextChunk reads the table's current definition, and returns it together with the next range (see
 // Chunker.Next). It is meant for callers that keep a digest of each row in memory, and therefore
-// need chunks of limited size. It therefore divides the table only by a complete unique index, and
-// returns ErrNoChunkKey for a large table that has none.
+// need chunks of limited size. Only a complete unique index can guarantee that limit, so NextChunk
+// uses no other key. It returns ErrNoChunkKey for a large table without such an index.
 func NextChunk(ctx context.Context, s Session, name Name, rest Range, size int) (Definition, Range, error) {
 	c, err := NewChunker(ctx, s, name, WholeKey)
 	if err != nil {

@@ -18,9 +18,9 @@ const maxEnvironments = 256
 
 // Planner finds the session variables that reproduce the values of stored generated columns. Those
 // values can depend on the session that wrote the row. For example, DATE(ts) depends on time_zone,
-// and a division depends on div_precision_increment. The server does not record these variables, so
-// the planner inserts the rows into a temporary table with candidate settings, and compares the
-// generated values. It caches the settings that reproduce a row.
+// and a division depends on div_precision_increment. The server does not record the writer's
+// variables, so the planner inserts the rows into a temporary table with candidate settings, and
+// compares the generated values. The planner caches the settings that reproduce a row.
 type Planner struct {
 	table  Definition
 	known  []environment

@@ -67,8 +67,8 @@ func (p *Planner) Replicates(ctx context.Context, s Session, rows []Row) (bool, 
 }
 
 // tryDefaults finds the rows whose generated columns get different values when they are computed
-// with the server's default variables. It returns these rows in rest. The map positions gives each
-// one's index in the input, and is keyed by &row[0].
+// with the server's default variables. It returns these rows as "rest". The result "positions" maps
+// &row[0] of each such row to the row's index in the input.
 func (p *Planner) tryDefaults(ctx context.Context, s Session, rows []Row) (positions map[*[]byte]int, rest []Row, err error) {
 	if err := p.prepare(ctx, s); err != nil {
 		return nil, nil, err

@@ -9,9 +9,9 @@ import (
 )
 
 // PlanZones returns, for each row, the time zone that reproduces the row's stored generated values.
-// It is meant for row events in the replicated log, for which time_zone is the only one of the
-// Planner's session variables that can be recorded. A row's zone is empty if the server's defaults
-// reproduce the row, or if no time zone does.
+// It is meant for row events in the replicated log. The log can record time_zone for such events,
+// but none of the other session variables that a Planner varies. A row's zone is empty if the
+// server's defaults reproduce the row, or if no time zone does.
 func (p *Planner) PlanZones(ctx context.Context, s Session, rows []Row) (zones []string, err error) {
 	zones = make([]string, len(rows))
 	if !p.table.HasStoredGenerated() {

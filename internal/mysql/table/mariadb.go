@@ -22,7 +22,8 @@ func (c Column) exactFloat(value string) string {
 	return "CAST(" + value + " AS JSON)"
 }
 
-// copiedAsText reports whether the column has a type that MySQL lacks. Its values are copied as text.
+// copiedAsText reports whether the column has a MariaDB type that MySQL lacks. The values of such a
+// column are copied as text.
 func (c Column) copiedAsText() bool { return mariadb.TextType(c.DataType) != "" }
 
 // sortsSameInMySQL reports whether the column's values sort in the same order after they are copied from

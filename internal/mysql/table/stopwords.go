@@ -68,7 +68,8 @@ func ReadStopwords(ctx context.Context, s Session, t Name) (config Stopwords, er
 	err = Each(ctx, s, "SELECT MAX(IF(`key` = 'use_stopword', value, NULL)), MAX(IF(`key` = 'stopword_table_name', value, NULL)), "+
 		"@@GLOBAL.innodb_ft_aux_table FROM information_schema.innodb_ft_config", nil,
 		func(rows *sql.Rows) error { return rows.Scan(&enabled, &list, &current) })
-	// The variable cannot be restored if its previous value names a table that has been dropped.
+	// Restore innodb_ft_aux_table. That fails if the previous value names a table that has been
+	// dropped, so fall back to the default.
 	if _, failed := s.ExecContext(ctx, "SET GLOBAL innodb_ft_aux_table = ?", previous); failed != nil {
 		err = errors.Join(err, Exec(ctx, s, "SET GLOBAL innodb_ft_aux_table = DEFAULT"))
 	}

@@ -19,7 +19,7 @@ func ZoneDependence(definition string) (columns []string, depends bool) {
 
 // VariableColumns returns the generated columns that may depend on the time zone (see
 // ZoneDependence) or on one of the PinnedVariables. It includes every column that formats a date,
-// because the format may not be a literal.
+// because the format string might not be a literal, and its effect is then unknown.
 func VariableColumns(definition string) []string {
 	operations := zoneFunctions
 	for _, v := range PinnedVariables {

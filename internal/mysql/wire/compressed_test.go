@@ -62,8 +62,8 @@ func TestCompressionRoundTrip(t *testing.T) {
 	}
 }
 
-// A Read may already be blocked when the login ends. That Read must decompress the next data that
-// arrives.
+// A Read may already be waiting for data when the login ends and compression starts. That Read must
+// decompress the next data that arrives.
 func TestCompressionStartsDuringBlockedRead(t *testing.T) {
 	client, server := net.Pipe()
 	c := NewCompressed(server, CapCompress)

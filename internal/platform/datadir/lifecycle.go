@@ -22,18 +22,21 @@ const (
 const JoinFileName = "join.json"
 
 // Settle prepares the data directory at the start of a node that is configured with
-// bootstrap.members. It returns the node's ID, or 0 if the node must choose a new ID. If Discard
-// was called or the replicated log is missing, Settle moves the directory's content to the
-// subdirectory ".former", and returns 0. If ".former" still holds the data of an earlier ID, the
-// content stems from an incomplete join, and Settle deletes it instead. Settle also returns 0 after
-// an interrupted restore, join or cluster creation.
+// bootstrap.members. It returns the node's ID, or 0 if the node must choose a new ID.
+//
+// If Discard was called or the replicated log is missing, Settle moves the directory's content to
+// the subdirectory ".former", and returns 0. However, if ".former" already holds the data of an
+// earlier ID, the current content comes from an incomplete join. Settle then deletes the current
+// content, and keeps ".former". Settle also returns 0 after an interrupted restore, join or cluster
+// creation.
 func Settle(dir string) (paxos.NodeID, error) {
 	id, err := Owner(dir)
 	switch {
 	case err != nil:
 		return 0, err
 	case has(dir, discardName):
-		// A move that a crash has interrupted leaves node.json in only one of the two directories.
+		// If both dir and ".former" have a node.json, the content of dir comes from an incomplete
+		// join. An interrupted setAside would leave that file in only one of them.
 		if id != 0 && has(filepath.Join(dir, formerName), nodeFileName) {
 			if err := abandonJoin(dir); err != nil {
 				return 0, err
@@ -59,7 +62,7 @@ func Settle(dir string) (paxos.NodeID, error) {
 	return id, nil
 }
 
-// BeginCreation records that the node creates a cluster.
+// BeginCreation records that the node has begun to create a cluster.
 func BeginCreation(dir string) error {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return fmt.Errorf("create data directory: %w", err)
@@ -74,8 +77,8 @@ func Creating(dir string) bool { return has(dir, creatingName) }
 func EndCreation(dir string) error { return os.RemoveAll(filepath.Join(dir, creatingName)) }
 
 // Discard marks a data directory, so that the next call of Settle moves the directory's content to
-// a hidden subdirectory. Discard also deletes any content that was moved there earlier, unless the
-// node has not finished joining since then.
+// a hidden subdirectory. Discard also deletes any content that was moved there earlier. However, it
+// keeps that content if the node is still joining its cluster.
 func Discard(dir string) error {
 	if has(dir, discardName) {
 		return nil // Settle may have begun to move or delete the content

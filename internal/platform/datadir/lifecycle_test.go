@@ -63,7 +63,7 @@ func TestInterruptedJoinKeepsFormerData(t *testing.T) {
 	}
 }
 
-func TestDiscardKeepsDataOfLastCompleteMembership(t *testing.T) {
+func TestDiscardKeepsDataOfLastNodeIDThatFinishedJoining(t *testing.T) {
 	settle := func(dir string) error { _, err := Settle(dir); return err }
 	join := func(dir string) error {
 		return errors.Join(Claim(dir, 107), WriteFile(filepath.Join(dir, JoinFileName), nil), os.Mkdir(LogDir(dir), 0o750))

@@ -22,9 +22,9 @@ import (
 // fail.
 const protocol = "phxsql-peer"
 
-// Node certificate lifetimes. A certificate is renewed at its first use after two thirds of its
-// lifetime. Any certificate that a node presents therefore has at least a third of its lifetime
-// left, apart from clock skew.
+// Node certificate lifetimes. Once two thirds of a certificate's lifetime have passed, the
+// certificate is renewed before its next use. Any certificate that a node presents therefore has at
+// least a third of its lifetime left, apart from clock skew.
 const (
 	// CertificateLifetime is the default lifetime.
 	CertificateLifetime = 90 * 24 * time.Hour
@@ -34,7 +34,7 @@ const (
 	MaxCertificateLifetime = 10 * 365 * 24 * time.Hour
 	// backdate is subtracted from a certificate's issue time to give the start of its validity.
 	// Peers thus accept the certificate even if the issuer's clock is ahead by this much. The
-	// margin is enough for a clock that is wrongly set to local time.
+	// margin is enough for a clock that is wrongly set to local time instead of UTC.
 	backdate = 24 * time.Hour
 )
 
@@ -62,7 +62,7 @@ type CertOptions struct {
 }
 
 // Credentials authenticate a node and verify its peers. The certificate is issued on first use, and
-// renewed on the first use after two thirds of its lifetime. Renewal therefore needs no timer, a
+// is renewed before any use in the last third of its lifetime. Renewal therefore needs no timer, a
 // long suspend needs no special handling, and a long-lived tls.Config never presents a stale
 // certificate. Established connections are not affected. Credentials are safe for concurrent use.
 type Credentials struct {

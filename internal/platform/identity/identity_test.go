@@ -48,7 +48,8 @@ func TestDerivedKeysAreDeterministicAndDistinct(t *testing.T) {
 	}
 }
 
-// An existing secret file is never replaced. A file that other users can read is rejected.
+// CreateSecret never replaces an existing secret file. LoadSecret rejects a file that other users
+// can read.
 func TestCreateSecretFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
 	made, err := CreateSecret(path)

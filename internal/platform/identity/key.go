@@ -49,8 +49,8 @@ func LoadKey(dir string) (*Key, error) {
 }
 
 // MakeKey reads the key from a data directory, or creates the key if it is missing. If other users
-// can access the key file, MakeKey restricts its permissions. Copying the directory can leave the
-// permissions too open.
+// can access the key file, as can happen after the directory was copied, MakeKey restricts the
+// file's permissions.
 func MakeKey(dir string) (*Key, error) {
 	k, err := LoadKey(dir)
 	if errors.Is(err, ErrSecretMode) {

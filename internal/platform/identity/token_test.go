@@ -67,7 +67,8 @@ func TestTokenIsSentOnlyToIssuingCluster(t *testing.T) {
 	}
 }
 
-// Storing a secret must never overwrite an existing one.
+// LoadSecret reads the secret that StoreSecret has written. StoreSecret must never overwrite an
+// existing secret file.
 func TestStoredSecretCanBeLoaded(t *testing.T) {
 	dir := t.TempDir()
 	a, b := filepath.Join(dir, "a"), filepath.Join(dir, "b")

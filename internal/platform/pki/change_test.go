@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// During a secret rotation, members that are at most one step apart can forward clients to each
-// other. A client can verify them with the CA file of either member.
+// In a secret rotation, each member first accepts the new secret, then uses it, and finally drops
+// the old secret. Two members that are at most one of these steps apart can forward clients to each
+// other. A client can verify both members with the CA file of either one.
 func TestPortsAcceptOldAndNewSecretDuringRotation(t *testing.T) {
 	old := Source{derive, "old"}
 	fresh := Source{func(l string) []byte { return derive("new " + l) }, "new"}

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-func TestGeneratedCAIsNotTrustedAfterItsDeletion(t *testing.T) {
+func TestCAGeneratedByMysqldIsNotTrustedAfterItsFileIsDeleted(t *testing.T) {
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	template := &x509.Certificate{IsCA: true, BasicConstraintsValid: true}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)

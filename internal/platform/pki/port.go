@@ -28,8 +28,8 @@ const innerName = "client-port.phxsql.internal"
 // a client that has no certificate.
 var noClientCertURI = &url.URL{Scheme: "phxsql", Host: "client-port", Path: "/no-client-certificate"}
 
-// Source holds the inputs from which the CAs are derived. Derive derives a key from one cluster
-// secret, and Cluster is the cluster's name, which appears in the CAs' names.
+// Source holds the inputs from which the CAs are derived. The function Derive computes a key from
+// one cluster secret. Cluster is the cluster's name, which appears in the names of the CAs.
 type Source struct {
 	Derive  func(label string) []byte
 	Cluster string
@@ -278,9 +278,9 @@ func renewed(c **tls.Certificate, now time.Time, issue func() (*tls.Certificate,
 	return fresh, err
 }
 
-// Client returns the certificate that a client presented to this node or to the member that
-// forwards it. It returns nil if the client presented no certificate, and an error for an untrusted
-// certificate.
+// Client returns the certificate that a client presented, either to this node or to the member that
+// forwards the client. It returns nil if the client presented no certificate, and an error for an
+// untrusted certificate.
 //
 // Certificates from the inner (member-to-member) CA are accepted only if forwarded is true, which
 // means that the peer has already authenticated as a member. Such a certificate alone does not

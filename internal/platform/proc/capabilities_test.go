@@ -42,7 +42,8 @@ func startChildAndExec() error {
 	return Exec(os.Args[0], os.Args, []string{capabilityStage + "=restarted"})
 }
 
-// The process itself must keep its capabilities when it restarts through exec.
+// Child processes must not inherit the ambient capabilities. The process itself must keep them,
+// even when it restarts through exec.
 func TestCapabilitiesAreNotPassedToChildProcesses(t *testing.T) {
 	if _, sets, err := currentCapabilities(); err != nil || sets[0].Permitted&(1<<unix.CAP_NET_RAW) == 0 {
 		t.Skip("granting a capability needs root")

@@ -27,7 +27,8 @@ func policies(t *testing.T, pid int) map[[2]int]int {
 	return counts
 }
 
-// A nice value or scheduling policy that an administrator has set must be preserved.
+// UseBatchPolicy changes the policy of all threads, but must preserve their nice value. If an
+// administrator has already chosen a nondefault policy, that policy must remain.
 func TestBatchSchedulingPolicyAppliesToAllThreads(t *testing.T) {
 	if os.Getenv("PHXSQL_TEST_POLICY_CHILD") != "" {
 		fmt.Println()

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// runQueueMaxAge is how long a reading of the run queues is reused.
+// runQueueMaxAge is how long Saturated caches its result.
 const runQueueMaxAge = 200 * time.Microsecond
 
 // machine returns an open descriptor for /proc/loadavg and the number of online CPUs. The count
@@ -24,7 +24,7 @@ var machine = sync.OnceValues(func() (loadavg, cpus int) {
 	return loadavg, bytes.Count(stat, []byte("\ncpu")) // counts the per-CPU lines; the first line, which is the total, has no preceding newline
 })
 
-// runQueues caches the latest reading of the run queues.
+// runQueues caches the latest result of Saturated, and the time at which it was computed.
 var runQueues struct {
 	sync.Mutex
 	long bool

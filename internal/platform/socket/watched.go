@@ -87,7 +87,7 @@ func (l *Loop) add(w *Watched) error {
 }
 
 // Pair declares that data read from either connection is written to the other, as in a proxy. The
-// read callback of a can then block in a write to b, or the reverse. When a write to a paired
+// read callback of one connection can then block in a write to the other. When a write to a paired
 // connection has to wait, another goroutine takes over the event loop, so that the loop does not
 // stall.
 func Pair(a, b net.Conn) {
@@ -123,9 +123,9 @@ func (w *Watched) HandOff() {
 // arrived. ServeReads returns nil when onRead returns false, and an error when the read deadline
 // passes or the connection is closed.
 //
-// onRead must drain the socket, because events are edge-triggered. If its argument is true, an EOF
-// may follow the data, so onRead must read until a read would block. If the argument is false,
-// onRead may stop after a read that does not fill its buffer.
+// onRead must drain the socket, because events are edge-triggered. If its argument "all" is true,
+// an EOF may follow the data, so onRead must read until a read would block. If the argument is
+// false, onRead may stop after a read that does not fill its buffer.
 func (w *Watched) ServeReads(onRead func(all bool) bool) error {
 	w.mu.Lock()
 	w.onRead, w.busy, w.again = onRead, true, false

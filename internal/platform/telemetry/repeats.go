@@ -18,9 +18,9 @@ const (
 	repeatKeys   = 1000 // distinct records tracked; beyond that, all counts are reset
 )
 
-// repeats is a log handler that rate-limits repeated records. The last record that is logged before
-// the limit takes effect says when the suppression will end. The first record after the suppression
-// says how many records were suppressed.
+// repeats is a log handler that rate-limits repeated records. When a record reaches its limit, the
+// handler adds the time until which further repetitions are suppressed. To the first repetition
+// after that time, it adds the number of suppressed records.
 type repeats struct {
 	out   slog.Handler
 	seen  *seenRecords

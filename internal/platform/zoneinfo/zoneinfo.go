@@ -213,8 +213,8 @@ func convert(loc *time.Location, year, limit int) Zone {
 			return z
 		}
 		// Make sure that the loop advances. ZoneBounds can report the end of a year as the end of a
-		// period, even without a transition. On the last day of a leap year, that end time may not
-		// be after t. Skip one day in that case.
+		// period, even without a transition. On the last day of a leap year, that end time can be
+		// equal to or earlier than t. Skip one day in that case.
 		if !end.After(t) {
 			end = t.Add(24 * time.Hour)
 		}
