@@ -20,8 +20,9 @@ const (
 
 // balancer distributes the queries of this node's splitting port among the members. A session keeps
 // its connection to a follower (its link) as long as all followers have about the same number of
-// links. A query that could run on a follower goes to the master only if the follower is saturated,
-// and the balancer has fewer queries running on the master than on that follower.
+// links. The master takes over a query from an available follower only if two conditions hold: the
+// follower is saturated, and the balancer has fewer queries running on the master than on that
+// follower.
 type balancer struct {
 	cluster Cluster
 
@@ -88,7 +89,7 @@ func (b *balancer) choose(current *link) (chosen Follower, ok bool) {
 // finish records the end of a query that was sent to the follower with the given ID. If the query
 // yielded no usable result, the follower gets no queries for a while in two cases: the follower
 // itself has failed, or the attempt took longer than minPenalty. The parameter took is the duration
-// of the attempt. If the query's own content caused the failure, the caller passes 0, so that the
+// of the attempt. If the query itself caused the failure, the caller passes 0 for took, so that the
 // follower is not penalized.
 func (b *balancer) finish(id uint64, answered, failed bool, took time.Duration) {
 	b.mu.Lock()

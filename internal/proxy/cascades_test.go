@@ -13,8 +13,9 @@ import (
 )
 
 // TestDeadlockInACascadeIsReported checks that a deadlock in a foreign key cascade reaches the
-// client as an error. One session waits for the second child row of a parent row, and a larger
-// transaction then closes the lock cycle.
+// client as an error. The client's cascade waits for a child row that another transaction has
+// locked. That transaction then causes the deadlock. It has changed more rows, so InnoDB rolls back
+// the client's transaction.
 func TestDeadlockInACascadeIsReported(t *testing.T) {
 	n, s := masterNode(t, func(opt *Options) { realMysqld(t).withTracking(t, opt) })
 	s.exec(t, "CREATE TABLE t.parent (k INT PRIMARY KEY)")

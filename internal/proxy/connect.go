@@ -14,10 +14,10 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// connect connects the session to the target of its port's route, and returns the server's first
-// bytes. If there is no route or the server is unreachable, a session of the read-write port waits
-// for up to Options.HoldLimit. To the client, a failover therefore looks like a slow connection
-// attempt. The second result is false if the session has ended.
+// connect connects the session to the server that its port currently routes to, and returns the
+// server's first bytes. If there is no route or the server is unreachable, a session of the
+// read-write port waits for up to Options.HoldLimit. To the client, a failover therefore looks like
+// a slow connection attempt. The second result is false if the session has ended.
 func (s *session) connect() ([]byte, bool) {
 	hold := s.port.proxy.limits.Load().hold
 	limit := time.Now().Add(hold)
@@ -70,9 +70,10 @@ func (s *session) connect() ([]byte, bool) {
 	}
 }
 
-// resolveRoute returns the session's route, which is never remote if localOnly is true. If it
-// matters whether another member has forwarded the connection, resolveRoute first waits briefly for
-// a hop header: the PROXY protocol header with which a member begins each forwarded connection.
+// resolveRoute returns the session's route, which is never remote if localOnly is true. It first
+// waits briefly for a hop header if the route leads to another member, or if port.maybeMember is
+// true. A hop header is the PROXY protocol header with which a member begins each forwarded
+// connection.
 func (s *session) resolveRoute(localOnly bool) resolvedRoute {
 	w := s.port.routeFor(localOnly || s.forwarded())
 	if !s.awaitedHop && (w.route.Kind == RouteRemote || s.port.maybeMember(s.socket.RemoteAddr())) {

@@ -27,11 +27,11 @@ import (
 
 const (
 	// maxSessionIDs limits the IDs that are remembered for one session. At the limit, the oldest ID
-	// other than that of the login is forgotten.
+	// is forgotten, except that the ID from the client's login is always kept.
 	maxSessionIDs = 8
-	// The IDs of the last maxEndedIDs ended sessions stay reserved, because a late KILL may be
-	// meant for one of these sessions. If the client itself closed the session, the IDs are
-	// reserved only if the session lasted at least minReservedAge.
+	// The connection IDs of the maxEndedIDs sessions that ended most recently stay reserved,
+	// because a late KILL may be meant for one of these sessions. If the client itself closed the
+	// session, the IDs are reserved only if the session lasted at least minReservedAge.
 	maxEndedIDs    = 1024
 	minReservedAge = time.Second
 	// heldIDsTimeout limits how long a new master waits for the other members to report the
@@ -44,7 +44,8 @@ const (
 	firstHandshakeID = 1 << 30
 )
 
-// connectionIDs maps the connection IDs that the clients of one port may know to their sessions.
+// connectionIDs maps connection IDs to the sessions of one port. A session can have several IDs,
+// because its client may still use an ID from before a migration.
 type connectionIDs struct {
 	mu     sync.Mutex
 	byID   map[uint32]*session
@@ -70,13 +71,14 @@ type sessionIDs struct {
 	refused uint32   // the last ID that connectionIDs.register rejected for this session
 }
 
-// errIDInUse means that the server assigned a connection ID by which clients know another session.
+// errIDInUse means that the server assigned a connection ID that another session has or had.
+// Clients may still use the ID to refer to that other session.
 var errIDInUse = errors.New("the connection ID belongs to another session")
 
 // register records the connection ID from a server's greeting on the read-write port. It returns
-// errIDInUse if clients may know another session by that ID. The caller then reconnects to get a
-// different ID. If the server offers this session the same ID twice in a row, register accepts the
-// ID, because the server might never offer another.
+// errIDInUse if clients may still use that ID to refer to another session. The caller then
+// reconnects to get a different ID. If the server offers this session the same ID twice in a row,
+// register accepts the ID, because the server might never offer another.
 func (l *connectionIDs) register(s *session, greeting []byte, w resolvedRoute) error {
 	if len(greeting) < wire.HeaderSize || len(greeting) < wire.HeaderSize+wire.PayloadLen(greeting) {
 		return nil
@@ -250,7 +252,7 @@ func (l *connectionIDs) find(id uint32) *session {
 	return l.byID[id]
 }
 
-// of returns the IDs by which clients may know a session.
+// of returns the current and former connection IDs of a session.
 func (l *connectionIDs) of(s *session) []uint32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

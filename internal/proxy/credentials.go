@@ -88,12 +88,12 @@ func (p *Proxy) accountsOf(user string) accountList {
 	})
 }
 
-// passwordSharing is how long a password can take, after a login, to get from the master's password
-// cache to this node's cache.
+// passwordSharing is the time that the proxy allows, after a login, for the master to copy the
+// client's password to this node's password cache.
 const passwordSharing = 3 * time.Second
 
-// passwordDelay returns how much longer the session's password may take to get from the master's
-// password cache to this node's cache.
+// passwordDelay returns how much longer the session may have to wait for the master to copy its
+// password to this node's cache; see passwordSharing.
 func (m *migration) passwordDelay() time.Duration {
 	if m.s.port.proxy.opt.Passwords == nil {
 		return 0

@@ -20,9 +20,9 @@ var errDetached = errors.New("the connection to the server is lost")
 // dispatcher sends a session's commands to the server, one at a time.
 //
 // Only the goroutine that has acquired the dispatcher may send commands and use dispatcher.state.
-// The exception is the time while a client's command is waiting for its response. The session's mu
-// then guards dispatcher.state, because a protocol.Observer updates it from the response with mu
-// held.
+// There is one exception: while a client's command waits for its response, a protocol.Observer
+// updates dispatcher.state from that response. During that time, the session's mu guards
+// dispatcher.state.
 type dispatcher struct {
 	s *session
 

@@ -49,9 +49,9 @@ func startLoad(db *sql.DB, workers int, pause time.Duration) *load {
 }
 
 // end stops the load and checks its failures. A command is allowed to fail only if it raced with
-// the close of its connection. The function mayRace receives the number of failures, and reports
-// whether these races can account for that many. The failure must be either a lost connection, or
-// an error that says that the command was not executed.
+// the close of its connection. The function mayRace reports whether such races can explain the
+// given number of failures. Each failure must be either a lost connection, or an error that says
+// that the command was not executed.
 func (l *load) end(t *testing.T, mayRace func(failures int64) bool) {
 	t.Helper()
 	close(l.stop)
@@ -181,9 +181,10 @@ func drainUnderLoad(t *testing.T, master *node, s *realServer, addr string, paus
 		master.Resume()
 	}
 	// A command that races with the close of its connection is not executed. The race can occur
-	// after a client's pause, or in a forwarded session, where the close passes through two
-	// proxies. A busy client that is connected directly to the master is affected only if the
-	// client is starved of CPU. In that case, the master counts the command in PortStats.Late.
+	// after a client has paused. It can also occur in a forwarded session, because the close must
+	// pass through two proxies. A busy client that is connected directly to the master is affected
+	// only if the client is starved of CPU. In that case, the master counts the command in
+	// PortStats.Late.
 	l.end(t, func(failures int64) bool {
 		late := int64(master.Stats().RW.Late - before.Late)
 		return pause > 0 || addr != master.rw || failures <= late

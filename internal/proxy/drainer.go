@@ -50,8 +50,8 @@ func (d *drainer) migrates() bool {
 const retryIdle = 1500 * time.Millisecond
 
 // postpone schedules another attempt to migrate the session, after obstacle o has prevented the
-// migration. That helps only if the client can remove the obstacle, for example by releasing a
-// lock. For any other obstacle, postpone marks the session to be closed.
+// migration. Another attempt helps only if the client can remove the obstacle, for example by
+// releasing a lock. For any other obstacle, postpone marks the session to be closed.
 func (d *drainer) postpone(o *state.Obstacle) {
 	if d.retryAt, d.activity = time.Now().Add(retryIdle), d.s.activity; !o.Reason.Releasable() {
 		d.closing = o
@@ -143,9 +143,10 @@ func (d *drainer) ending() ending {
 }
 
 // returnsCommands reports whether a drained session must send its unexecuted commands back to the
-// member that forwarded them, after a protocol.Marker message. That is needed if the forwarding
-// member cannot be asked to migrate the session (protocol.DrainStarted), because it runs an earlier
-// release or forwards the session from its read-only port.
+// member that forwarded them, after a protocol.Marker message. Normally, this node instead sends
+// protocol.DrainStarted, which asks the forwarding member to migrate the session. That is
+// impossible if the member runs an earlier release, or forwards the session from its read-only
+// port.
 func (d *drainer) returnsCommands() bool {
 	s := d.s
 	return s.ending.kind == endDrained && (s.hop.Version == header.Markers || s.hop.Version == header.Positions) &&
@@ -182,9 +183,9 @@ func (d *drainer) notify() {
 	}()
 }
 
-// watchUpstream moves a session that this node forwards away from a master that is being drained.
-// For as long as the master's proxy reports the drain, a goroutine repeatedly tries to migrate or
-// close the session while it is idle; see drainer.sweep.
+// watchUpstream handles a session that this node forwards to the master, when that master is being
+// drained. For as long as the master's proxy reports the drain, a goroutine repeatedly tries to
+// migrate or close the session while it is idle; see drainer.sweep.
 func (d *drainer) watchUpstream() {
 	s := d.s
 	if d.polling || !s.conversation.Upstream.Draining {

@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// A cache record yields its encrypted password only if the client's scramble of the nonce is
-// correct. The record itself does not contain the decryption key.
+// A cache record holds an encrypted password, but not the decryption key. The cache returns the
+// password only if the client's scramble of the nonce is correct.
 func TestCachedPasswordIsReturnedOnlyForValidScramble(t *testing.T) {
 	p, other := New(), New()
 	p.Learn("app", []byte("first"))

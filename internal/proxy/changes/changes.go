@@ -21,7 +21,7 @@ import (
 const (
 	// maxTables limits the tables in the index. At the limit, all tables count as changed.
 	maxTables = 100_000
-	// loadTimeout limits one call of the function that lists cascades.
+	// loadTimeout limits one call of the Cascades function.
 	loadTimeout = time.Minute
 )
 
@@ -76,7 +76,7 @@ func (x *Index) Record(position uint64, events []byte, isStatement bool) {
 // privileges.
 func (x *Index) Generation() uint64 { return x.generation.Load() }
 
-// Unchanged reports whether no table with one of the names has changed after a log position.
+// Unchanged reports whether all of the named tables are unchanged since the log position after.
 func (x *Index) Unchanged(names []statement.Name, after uint64) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
