@@ -103,8 +103,9 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 // settleGTIDs therefore also waits before FLUSH TABLES WITH READ LOCK, and again before the next
 // command.
 //
-// WAIT_FOR_EXECUTED_GTID_SET() cannot see the gaps. While that function runs, the follower
-// continues to apply batches, but adds the GTIDs of each batch to gtid_executed without delay.
+// WAIT_FOR_EXECUTED_GTID_SET() needs no such wait, because it does not reveal the gaps. While that
+// function runs, the follower continues to apply batches, but adds the GTIDs of each batch to
+// gtid_executed without delay.
 func (d *dispatcher) settleGTIDs(c *state.Command) error {
 	s := d.s
 	opt := &s.port.proxy.opt

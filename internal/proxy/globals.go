@@ -144,9 +144,10 @@ func (d *dispatcher) restorable(payload []byte) []byte {
 	return payload
 }
 
-// setGlobals carries out the SET GLOBAL statement g, and responds to the client. It first sends the
-// server the payload substitute, a statement that only evaluates the assigned expressions. From
-// then on, the client's command is never retried: a lost server connection ends the session.
+// setGlobals carries out the SET GLOBAL statement g, and responds to the client. The parameter
+// substitute is a statement that only evaluates the assigned expressions, and is sent to the server
+// first. From then on, the client's command is never retried: a lost server connection ends the
+// session.
 func (d *dispatcher) setGlobals(substitute []byte, o protocol.Observer, g *statement.Global, allowed bool) error {
 	s := d.s
 	ok, values, err := d.evaluate(substitute, o)

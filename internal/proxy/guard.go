@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// Guard checks statements before the local server executes them. It intervenes if followers could
-// not reproduce a statement from the binary log alone. The Guard also checks the sessions that
+// Guard checks statements before the local server executes them. It acts on statements that
+// followers could not reproduce from the binary log alone. The Guard also checks the sessions that
 // other members forward to this node, whichever release those members run.
 type Guard interface {
 	// Concerns reports whether Admit must be called for a statement. It is called for every query,
@@ -58,8 +58,8 @@ type GuardedSession struct {
 type guardState struct {
 	GuardedSession
 	// prepared holds the texts of a forwarded session's prepared statements, by ID. The server's
-	// max_prepared_stmt_count limits its size. The map concerning holds those that the Guard must
-	// see even if the session is not watched.
+	// max_prepared_stmt_count limits its size. The second map holds the subset that the Guard must
+	// check even if GuardedSession.Watched is not set.
 	prepared, concerning map[uint32]string
 
 	watch atomic.Bool     // set by Proxy.WatchSessions, from any goroutine
@@ -199,12 +199,12 @@ func (p *Proxy) Refuse(connection uint32, e *wire.Error) {
 	p.withSession(connection, func(s *session) { s.stop(ending{kind: endClosed, failure: *e}) })
 }
 
-// Variables is what the proxy knows about a session's variables without a query.
+// Variables is what the proxy knows about a session's system variables without asking the server.
 type Variables struct {
 	// Reset is when the session's variables last got their global values: at the login, at a
 	// migration, at COM_CHANGE_USER or at COM_RESET_CONNECTION.
 	Reset time.Time
-	// Changed holds the values that the server has reported since then for
+	// Changed holds the values that the server has reported since the time Reset for
 	// Options.RecordedVariables. The server reports a change when the client's statement has ended.
 	Changed map[string]string
 }
@@ -217,7 +217,8 @@ func (p *Proxy) Variables(connection uint32) (v Variables) {
 	return v
 }
 
-// resetVariables records that the session's variables get their global values. The caller holds mu.
+// resetVariables records that the session's system variables are reset to their global values. The
+// caller holds mu.
 func (d *dispatcher) resetVariables() {
 	if s := d.s; s.port.rw && s.target.Kind == RouteLocal {
 		d.guard.reset = time.Now()

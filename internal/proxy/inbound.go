@@ -124,7 +124,8 @@ func (in *inbound) parseHeader(b []byte) (o origin, n int, err error) {
 
 // identify records the client's address and the forwarding member from a PROXY protocol header. If
 // the header shows that another member has already forwarded the session, identify aborts any
-// connection to a third member, because a session may be forwarded only once.
+// connection that this node has opened to forward the session again. A session may be forwarded
+// only once.
 func (in *inbound) identify(o origin) {
 	s := in.s
 	s.mu.Lock()
@@ -303,8 +304,8 @@ func (in *inbound) skipLongCommand() (skipped byte) {
 
 // linger reads and discards any bytes that the client sends after the session has ended. Closing a
 // socket with unread bytes would reset the connection, and the client could lose the last response.
-// If the parameter returns is true, linger sends the bytes back to the forwarding member instead,
-// because they are commands that were not executed; see drainer.returnsCommands.
+// If its argument is true, linger sends the bytes back to the forwarding member instead, because
+// the bytes are commands that were not executed; see drainer.returnsCommands.
 func (in *inbound) linger(returns bool) {
 	s := in.s
 	s.mu.Lock()

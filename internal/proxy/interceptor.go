@@ -191,9 +191,10 @@ func (x *Exchange) Amend(sql string, edit func(string) string, warning string) e
 	}
 	if changed {
 		r.Payloads[end] = protocol.WithWarnings(r.Payloads[end], 1)
-		// Raise the warning in the server with SIGNAL rather than in this proxy, because another
-		// member may be tracking the session's state. The following SHOW WARNINGS resets
-		// ROW_COUNT() to the value that it normally has after a query.
+		// Raise the warning in the server with SIGNAL, so that the client's SHOW WARNINGS finds it.
+		// This proxy cannot store the warning itself, because it keeps no such state for a session
+		// that another member forwards. The following SHOW WARNINGS resets ROW_COUNT() to the value
+		// that it normally has after a query.
 		for _, q := range []string{"SIGNAL SQLSTATE '01000' SET MESSAGE_TEXT = " + sqltext.Text(warning), "SHOW WARNINGS LIMIT 0"} {
 			if _, err := x.execute(q); err != nil {
 				return err

@@ -26,9 +26,8 @@ type Outcomes interface {
 type interruption struct {
 	lost outcome.Lost
 	seq  byte // sequence number of the response packet
-	// The field resolved is set once it is certain that the command has committed nothing. The
-	// field returned is set if the old master's proxy sent the command back to this node without
-	// passing it to a server.
+	// resolved: the command is known to have committed nothing. returned: the old master's proxy
+	// sent the command back to this node without passing it to a server.
 	resolved, returned bool
 }
 

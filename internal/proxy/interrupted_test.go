@@ -101,8 +101,8 @@ func (l *failoverFixture) checkVariable(t *testing.T, when, want string) {
 	}
 }
 
-// A failover rolls back the client's open transaction. The next statement that depends on that
-// transaction gets an error, but the session continues.
+// A failover rolls back the client's open transaction. The client's next statement, such as INSERT
+// or COMMIT, gets a deadlock error, but ROLLBACK succeeds. The session continues.
 func TestFailoverRollsBackOpenTransaction(t *testing.T) {
 	for _, next := range []string{"INSERT INTO k (v) VALUES ('gone')", "COMMIT", "ROLLBACK"} {
 		l := startFailoverFixture(t)

@@ -45,8 +45,8 @@ type Kill struct {
 // the target's current statement will not be retried after a change of master.
 //
 // ExpectKill returns the sessions that the KILL may be meant for. These are the sessions whose
-// clients know the connection ID k.ID, although their current ID on the server is different. The
-// result also includes the session that has k.ID on the local server now, in two cases: the KILL
+// clients were given the connection ID k.ID, but that now have another ID on their server. In two
+// cases, the result also includes the session that currently has k.ID on the local server: the KILL
 // was received on a read-only port, or that session uses the read-only port and has called
 // CONNECTION_ID().
 func (p *Proxy) ExpectKill(k Kill) []Client {
@@ -249,8 +249,8 @@ func resolveKillTarget(caller killCaller, k Kill, known, sessions []Client) (tar
 		return Client{Connection: k.ID}, true, true
 	}
 	// The session that currently has this ID on the local server is a candidate too. The exception
-	// is a KILL QUERY with the caller's own ID. That cannot be meant for the caller, whose only
-	// running statement is the KILL itself.
+	// is a KILL QUERY whose ID equals the caller's current ID. The caller cannot be the target,
+	// because its only running statement is the KILL itself.
 	if i := slices.IndexFunc(sessions, func(c Client) bool { return c.Connection == k.ID }); i >= 0 && (!k.Query || k.ID != caller.Connection) {
 		candidates = append(candidates, sessions[i])
 	}
@@ -258,9 +258,10 @@ func resolveKillTarget(caller killCaller, k Kill, known, sessions []Client) (tar
 	case caller.listed && k.ReadOnly && k.ID < firstHandshakeID: // the ID comes from this server's process list
 		return Client{Connection: k.ID}, true, true
 	case len(candidates) > 1 && !caller.listed:
-		// A caller that has not read the process list knows only the IDs of its own sessions. A
-		// driver that cancels a statement uses the ID from the handshake, and sends the KILL to the
-		// same port.
+		// A caller that has not read the process list knows only the IDs of its own sessions, so
+		// the target must have the caller's user name and IP address. The target must also use the
+		// caller's port, because a driver sends its KILL to the port that gave it the ID. An ID
+		// from CONNECTION_ID() may be used on any port.
 		candidates = slices.DeleteFunc(candidates, func(c Client) bool {
 			return c.User != caller.User || c.Addr.Addr() != caller.Addr.Addr() || c.Port != caller.Port && !c.KnowsID
 		})

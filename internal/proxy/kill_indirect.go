@@ -11,13 +11,13 @@ import (
 
 // Killer translates the connection ID of a KILL only if the KILL is a statement of its own, with a
 // simple operand. Any other KILL, such as one in a stored program, is called indirect: the proxy
-// does not know its target. An indirect KILL is handled by the node that tracks the session state
-// of the client that sends it.
+// does not know its target. When a client sends an indirect KILL, the node that tracks that
+// client's session state handles the KILL.
 
 // announceIndirectKill notifies all members before a command that may execute a KILL whose target
 // the proxy does not know, for example in a stored program. It refuses the command if the KILL
-// could end the wrong session. That is the case if a read-only session now has a connection ID that
-// a read-write session had before it migrated.
+// could end the wrong session. That risk exists if a read-write session has migrated, and one of
+// its former connection IDs now belongs to a read-only session.
 func (d *dispatcher) announceIndirectKill(c *state.Command) error {
 	s, p := d.s, d.s.port.proxy
 	if !s.port.rw || !c.MayKill(p.opt.Programs) || (Killer{}).Handles(wire.ComQuery, []byte(c.Text)) {

@@ -291,9 +291,9 @@ func TestOnlyKillStatementsWithSimpleOperandAreIntercepted(t *testing.T) {
 	}
 }
 
-// After a migration, every form of KILL accepts the connection ID from the login. The exception is
-// a KILL in a stored routine, which fails. No form of KILL ends a read-only session that has the
-// same ID on the new master.
+// After a migration, every form of KILL accepts the connection ID from the login, except a KILL in
+// a stored routine, which fails. A read-only session may have the same ID on the new master. No
+// form of KILL may end that read-only session.
 func TestAllFormsOfKillFindMigratedSession(t *testing.T) {
 	realMysqld(t).exec(t, "CREATE PROCEDURE IF NOT EXISTS t.cancel(id INT) KILL QUERY id")
 	realMysqld(t).exec(t, "CREATE FUNCTION IF NOT EXISTS t.canceled(id INT) RETURNS INT NO SQL BEGIN KILL QUERY id; RETURN 1; END")

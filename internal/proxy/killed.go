@@ -76,8 +76,8 @@ func (k *killState) endsSession() bool {
 //
 // The proxy does not know the target of a KILL in a stored program. That matters only during a
 // drain, when a killed session would otherwise continue on the next master. During a drain,
-// endIfKilled therefore assumes a KILL if the server closes the connection during a command but is
-// still running.
+// endIfKilled therefore assumes a KILL if the server has closed the connection in the middle of a
+// command, and still accepts new connections.
 func (s *session) endIfKilled() {
 	s.mu.Lock()
 	announced := s.kill.endsSession()

@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// The command must be a single statement that rolls back the whole transaction.
+// isRollback accepts a command only if it is a single statement that rolls back the whole
+// transaction.
 func TestRollbackStatementIsRecognized(t *testing.T) {
 	for text, want := range map[string]bool{
 		"ROLLBACK":                         true,
@@ -31,8 +32,8 @@ func TestRollbackStatementIsRecognized(t *testing.T) {
 	}
 }
 
-// A function such as SLEEP() returns a value instead of an error after KILL QUERY, so the command
-// can go on to change data.
+// When KILL QUERY interrupts a function such as SLEEP(), the function returns a value instead of an
+// error. The killed command can then still change data, so the proxy must detect these functions.
 func TestFunctionsThatHideKillQueryAreDetected(t *testing.T) {
 	for text, want := range map[string]bool{
 		"UPDATE t SET a = SLEEP (1)":                   true,

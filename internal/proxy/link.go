@@ -21,8 +21,9 @@ import (
 )
 
 const (
-	// maxResultSize limits the size of a follower's result. The proxy buffers that result until it
-	// is complete, and until the master has confirmed that it has committed the data that was read.
+	// maxResultSize limits the size of a follower's result, because the proxy buffers the whole
+	// result. The result is sent to the client only after the master has committed the data that
+	// the query read.
 	maxResultSize = 4 << 20
 	// livenessInterval is how often a link checks, during a query, that its follower is still healthy.
 	livenessInterval = 100 * time.Millisecond
@@ -129,8 +130,9 @@ func (l *link) close() {
 	_ = l.socket.Close()
 }
 
-// Read implements io.Reader. It fails if the follower sends nothing for followerTimeout. While a
-// query is running, it keeps waiting instead, until l.waiting returns an error.
+// Read implements io.Reader. It fails if the follower sends nothing for followerTimeout. That
+// timeout does not apply while a query is running: Read then waits until l.waiting returns an
+// error.
 func (l *link) Read(b []byte) (int, error) {
 	for {
 		limit := followerTimeout

@@ -14,8 +14,8 @@ type Client struct {
 	User       string
 	TLS        bool
 	Since      time.Time
-	// KnowsID is true if the session has called CONNECTION_ID(), whose result an administrator may
-	// use on any port.
+	// KnowsID is true if the session has called CONNECTION_ID(). An administrator may then use that
+	// ID in a KILL on any port.
 	KnowsID bool
 }
 

@@ -185,10 +185,10 @@ func (m *migration) serverClosed() {
 var errLoginLost = &state.Obstacle{Reason: state.Authentication, Detail: "the connection to the master was lost during the login"}
 
 // handleDrainMarker migrates or ends a forwarded session after the member that served it has sent
-// protocol.Marker. That message means that the member has closed the session for a drain, and has
-// not executed any unanswered command. Only read-only ports, and masters that run an earlier
-// release, end sessions in this way. The caller holds mu, and must write the last response to the
-// client afterward.
+// protocol.Marker. That message means that the member has closed the session for a drain. Any
+// command that is still unanswered was not executed. Only read-only ports, and masters that run an
+// earlier release, end sessions in this way. The caller holds mu, and must write the last response
+// to the client afterward.
 func (m *migration) handleDrainMarker() {
 	s, c := m.s, &m.s.conversation
 	if s.relaysReads() {

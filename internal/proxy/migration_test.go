@@ -276,7 +276,8 @@ func TestUserLocksAreNotRestoredAfterFailover(t *testing.T) {
 		t.Error(err)
 	}
 
-	// After a drain times out, the old server ends the sessions that remain.
+	// Simulate a drain that has timed out, after which the old server kills the remaining sessions.
+	// The client's error must name the lost lock.
 	if conn, err = openDB(t, n.all[2].rw, "sha2", nil).Conn(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -93,12 +93,14 @@ type Options struct {
 	// returns errors.ErrUnsupported, the proxy logs in without that check, and
 	// mysql_native_password sessions do not migrate.
 	Credentials func(ctx context.Context, user string) ([]credential.Account, error)
-	// Writable reports whether the local server may accept writes. While it does, the proxy refuses
-	// writes on the read-only port. Writable is called for each command on that port, and must be
-	// cheap. If it is nil, only the server refuses writes.
+	// Writable reports whether the local server may accept writes. While Writable returns true, the
+	// proxy itself must refuse writes on the read-only port. Writable is called for each command on
+	// that port, and must be cheap. If it is nil, only the server refuses writes.
 	Writable func() bool
-	// WritesLocally is like Writable, but reports that a follower has cleared super_read_only for
-	// the node's own changes. The proxy then also refuses statements such as FLUSH STATUS.
+	// WritesLocally reports whether this follower has cleared super_read_only so that the node can
+	// make changes of its own. The proxy then refuses writes on the read-only port, as for
+	// Writable. It also refuses statements that the server would write to its binary log, such as
+	// FLUSH STATUS.
 	WritesLocally func() bool
 	// OnConnection, if set, is called for each login, failed login and end of a session. It must not
 	// block or call the proxy.
@@ -177,13 +179,13 @@ const (
 	// masterLossTimeout is the longest time that this node can take to notice that the master has
 	// failed.
 	masterLossTimeout = 3 * time.Second
-	// epochTimeout limits the check whether a server has closed a connection because it stopped
-	// being the master. The check waits for the replicated log to show a new epoch; see
-	// migration.checkEpoch.
+	// epochTimeout limits a wait that follows when the master's server closes a connection. The
+	// proxy waits for a new epoch in the replicated log, which would show that the server has
+	// stopped being the master; see migration.checkEpoch.
 	epochTimeout = 500 * time.Millisecond
-	// gateTimeout is how long a response is held back while this node has no valid lease as the
-	// master; see Options.Gate. A master whose lease has expired stops its mysqld in less than this
-	// time.
+	// gateTimeout is the longest time that a response is held back while this node has no valid
+	// lease as the master; see Options.Gate. A master whose lease has expired stops its mysqld in
+	// less than this time.
 	gateTimeout = 2 * time.Second
 	// errorWriteTimeout bounds the writing of an error packet to a client.
 	errorWriteTimeout = 200 * time.Millisecond
@@ -197,8 +199,9 @@ const (
 	lingerTimeout = 500 * time.Millisecond
 	// cutTimeout limits how long Cut waits for the sessions to close.
 	cutTimeout = time.Second
-	// minDrainAge is how long a session must have been connected before a drain may close it
-	// immediately after a response. Drivers do not expect to be disconnected right after the login.
+	// minDrainAge is the minimum age of a session that a drain closes immediately after a response.
+	// A younger session stays open, because drivers do not expect to be disconnected right after
+	// the login.
 	minDrainAge = 50 * time.Millisecond
 	// loginGrace is how long a drain waits for a session that is idle during its login. The wait is
 	// limited because some health checks connect and never log in.

@@ -36,8 +36,8 @@ func (s *session) greet(b []byte) (again bool) {
 	if _, ok := wire.ParseGreeting(greeting[wire.HeaderSize:]); !ok || s.target.Kind == RouteExternal {
 		return s.relay()
 	}
-	// Do not read from the server until the login is sent, because the server connection may switch
-	// to TLS.
+	// Do not read from the server until the client's login packet has been sent to the server,
+	// because the server connection may switch to TLS.
 	for late := s.lateHop; ; late = nil {
 		select {
 		case <-s.inbound.loginSent:

@@ -18,8 +18,8 @@ import (
 // ROLLBACK, the proxy closes the session.
 //
 // The client is told of the refusal only if the server has reported the interruption, or if the
-// proxy has not forwarded the command. A transaction that has already reached its commit therefore
-// succeeds.
+// proxy has not forwarded the command. A transaction that commits before the interruption takes
+// effect is therefore reported as successful.
 
 // codeOversized is ER_TRANS_CACHE_FULL, MySQL's error for a transaction that is too large.
 const codeOversized = 1197
@@ -33,9 +33,9 @@ type Transactions interface {
 // sizeState is a session's state for enforcing the limit on the number of rows that a transaction
 // may change.
 type sizeState struct {
-	// began tells whether a search for oversized transactions can have seen the current
-	// transaction. It is the number of searches (calls of RefuseOversized) that had started when
-	// the transaction began. The session's mu guards it.
+	// began is the number of RefuseOversized calls that had started when the current transaction
+	// began. Only a later call may refuse the transaction, because an earlier call may have
+	// measured the session's previous transaction. The session's mu guards the field.
 	began uint64
 	// rollingBack is set during the ROLLBACK of a refused transaction. The session's mu guards it.
 	rollingBack bool

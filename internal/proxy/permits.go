@@ -153,7 +153,8 @@ func (d *dispatcher) requestPermits(rules []*limit.Active, yields bool) error {
 	return nil
 }
 
-// lendPermits responds to protocol.ComPermit.
+// lendPermits responds to protocol.ComPermit, with which a forwarding member requests permits for a
+// session's next command.
 func (d *dispatcher) lendPermits(payload []byte) error {
 	s, lent := d.s, &d.rules.permits.lent
 	s.mu.Lock()

@@ -8,8 +8,9 @@ import (
 )
 
 // A follower can apply a transaction before the master's server has committed it. A client that saw
-// such a transaction could miss it in a later read on the master. The result of a read on a follower is
-// therefore withheld until the master has confirmed everything that the read can have seen.
+// such a transaction could miss it in a later read on the master. The proxy therefore withholds the
+// result of a read on a follower until the master has committed every transaction that the read may
+// have seen.
 
 // Confirmation is the master's assurance that its server has committed the log through a position.
 type Confirmation struct {

@@ -47,7 +47,8 @@ func TestConcurrentReadsShareOneRequestToMaster(t *testing.T) {
 	})
 }
 
-// The check also fails for a read that began before the locks were released.
+// Confirm fails while a session on the master holds write locks from LOCK TABLES. After the locks
+// are released, Confirm still fails for a read that began before the release.
 func TestMasterCommitCheckFailsDuringTableLocks(t *testing.T) {
 	lockedUntil := uint64(math.MaxUint64)
 	c := &Confirmer{Chosen: func() uint64 { return 9 }, Ask: func(_ context.Context, through uint64) (Confirmation, error) {

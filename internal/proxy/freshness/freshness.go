@@ -40,9 +40,9 @@ type Server interface {
 	PID() int
 }
 
-// roundTimeout limits one round, in which the master is asked for its log position (ReadIndex) and
-// the local server catches up to that position. If a round times out, callers whose own deadline
-// has not passed join the next round.
+// roundTimeout limits one round. A round asks the master for its log position (ReadIndex), and
+// waits until the local server has reached that position. If a round times out, each caller of Wait
+// joins the next round, unless the caller's own deadline has passed.
 const roundTimeout = 3 * time.Second
 
 // Reads delays reads until the local server is up to date. It is safe for concurrent use.
@@ -93,8 +93,9 @@ func (r *Reads) Wait(ctx context.Context, lag time.Duration) error {
 }
 
 // join returns the catch-up round that the caller must wait for. It never returns a round that is
-// already running, because that round could miss writes that were acknowledged before the call. The
-// result is nil if the server's data is already fresh enough.
+// already running, because such a round obtained its log position earlier, and could miss writes
+// that were acknowledged before the call. The result is nil if the server's data is already fresh
+// enough.
 func (r *Reads) join(lag time.Duration) *round {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -48,8 +48,9 @@ func NewMonitor(log Log, applied func() paxos.Instance) *Monitor {
 	return &Monitor{log: log, applied: applied}
 }
 
-// Staleness returns a duration d such that the server has every write that was acknowledged more than
-// d ago, or Unknown. It is cheap, and safe for concurrent use.
+// Staleness returns an upper bound on how stale the server's data is, or Unknown. For example, 2s
+// means that the server has every write that was acknowledged more than 2 seconds ago. The method
+// is cheap, and safe for concurrent use.
 func (m *Monitor) Staleness() time.Duration {
 	s := m.reached.Load()
 	if s == nil || m.applied() < s.through {

@@ -55,9 +55,9 @@ const (
 	Markers                      // a marker before the greeting, and a marker that ends a drained session
 	Positions                    // the log position after each response
 	Notices                      // drain notices, which ask the forwarding member to migrate the session
-	// Reads marks the connection on which a session of the splitting port runs queries on a
-	// follower. Despite its higher number, it does not include the messages of the versions above.
-	// Its only message is the marker before the greeting.
+	// Reads is the version for a connection on which a session of the splitting port runs queries
+	// on a follower. Despite its higher number, this version does not include the messages of the
+	// versions above. Its only message is the marker before the greeting.
 	Reads
 )
 

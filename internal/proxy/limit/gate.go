@@ -17,10 +17,10 @@ var (
 // pollInterval is how often a waiting statement checks whether it should stop waiting.
 const pollInterval = 50 * time.Millisecond
 
-// minWait is the minimum time that a statement waits for a permit under a concurrency limit, even
-// if its rule allows no wait. A node that forwards a session gives the permit back to the master
-// only after the client has received the response. Without the wait, the next statement could be
-// refused because of a statement that has already ended.
+// minWait is the lower bound on Rule.Wait for a concurrency limit: a statement may wait this long
+// for a permit even if its rule allows no wait. A node that forwards a session gives the permit
+// back to the master only after the client has received the response. Without minWait, the next
+// statement could be refused because a finished statement still holds the permit.
 const minWait = 20 * time.Millisecond
 
 // gate admits the statements of one rule, in the order of their arrival.

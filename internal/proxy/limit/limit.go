@@ -57,9 +57,9 @@ type Current struct {
 // Load returns the rules, or nil if there are none.
 func (c *Current) Load() *Set { return c.set.Load() }
 
-// Replace puts new rules into effect. A waiting statement checks the rules again when its wait
-// ends. Replace therefore makes the new rules visible to Load before it changes the limits that end
-// such waits. Replace must not be called concurrently.
+// Replace puts new rules into effect. Changing a limit can wake a waiting statement, which then
+// checks the rules again and must see the new ones. Replace therefore makes the new rules visible
+// to Load before it changes the existing limits. Replace must not be called concurrently.
 func (c *Current) Replace(rules []Rule) {
 	before := c.set.Load()
 	next := before.with(rules)

@@ -22,7 +22,7 @@ func one(r Rule) (*Current, *Active) {
 
 func never() bool { return false }
 
-func TestMatch(t *testing.T) {
+func TestRulesMatchByUserDatabaseAndStatement(t *testing.T) {
 	set := (*Set)(nil).with([]Rule{
 		{Name: "user", User: "app", Refuse: true}, {Name: "db", Database: "shop", Rate: 1}, {Name: "idle", IdleTransaction: time.Second},
 		{Name: "show", Statement: "show table status", Timeout: time.Second}, {Name: "both", User: "app", Statement: "select ?", Concurrency: 1},
@@ -108,7 +108,8 @@ func TestRateLimitAdmitsStatementsAtConfiguredRate(t *testing.T) {
 	})
 }
 
-// Removing the rule then admits the statement that is waiting.
+// Statements that are already running count toward a rule's new concurrency limit. Removing the
+// rule admits a statement that is waiting for a permit.
 func TestRunningStatementsCountTowardChangedConcurrencyLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set, counting := one(Rule{Concurrency: 1, Wait: time.Second, CountOnly: true})

@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-func TestDecide(t *testing.T) {
+func TestVerdictAndResponseForInterruptedCommand(t *testing.T) {
 	rows := func(d Done) Done { d.Transactions, d.Rows, d.Schema, d.Table = 1, true, "s", "k"; return d }
 	one, row, keyed := Done{Transactions: 1}, rows(Done{Inserted: 1, Column: "id", First: 9}), rows(Done{Updated: 1, Column: "ID", KeyedByAutoIncrement: true})
 	open, found := Statement{InTransaction: true}, Statement{FoundRows: true}

@@ -31,8 +31,8 @@ import (
 // Lost identifies a command whose response was lost.
 type Lost struct {
 	Epoch uint64 // a log position within the epoch of the master that received the command
-	// After is the log position that separates the session's earlier commits from the command's
-	// commits. The earlier commits are at or before this position.
+	// After is a log position. The command's commits, if any, come after this position, and the
+	// session's earlier commits are at or before it.
 	After      uint64
 	Connection uint32
 	Rows       bool // whether Find must count the changed rows

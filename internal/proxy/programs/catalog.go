@@ -61,8 +61,8 @@ const (
 	minPause    = 100 * time.Millisecond
 	maxPause    = time.Minute
 	pauseFactor = 10
-	// maxObserved limits the number of observed definitions that are kept until the next load.
-	// Beyond the limit, the catalog is incomplete.
+	// maxObserved limits the number of program definitions that Observe keeps until the catalog is
+	// next loaded from the server. Beyond the limit, the catalog is marked as incomplete.
 	maxObserved = 100_000
 	// maxRetired limits the number of dropped or redefined programs that are remembered by name.
 	// Beyond the limit, the catalog forgets the names of the older half. Every session that began

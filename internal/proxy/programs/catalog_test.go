@@ -82,7 +82,8 @@ func TestRoutineNamesIgnoreAccents(t *testing.T) {
 	}
 }
 
-// A column that has the same name as a writing function does not count as a call.
+// A column name is not mistaken for a call, even if a stored function that writes data has the same
+// name.
 func TestWritesThroughStoredFunctionsAreDetected(t *testing.T) {
 	catalog := New(Source{})
 	for _, definition := range []string{

@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// adder is an Observer that adds earlier session state changes to every result.
+// adder is an Observer that adds a fixed list of session state changes to every result.
 type adder struct {
 	Observer
 	earlier []byte

@@ -38,9 +38,8 @@ type Config struct {
 	// the password.
 	Key       KeySource
 	Passwords *authcache.Cache
-	// NativeHash is optional. If the proxy converts an account's logins to caching_sha2_password,
-	// NativeHash returns that account's mysql_native_password hash. For other accounts it returns
-	// nil.
+	// NativeHash is optional. It returns an account's mysql_native_password hash if the proxy
+	// converts that account's logins to caching_sha2_password, and nil otherwise.
 	NativeHash func(user string) []byte
 	// TerminatesTLS is set if the proxy terminates client TLS, and RequireTLS if clients must use
 	// TLS.
