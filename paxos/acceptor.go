@@ -59,9 +59,9 @@ func (a *acceptor) follow(b Ballot) {
 // lead switches the acceptor to this member's own ballot, when the member becomes the leader.
 func (a *acceptor) lead(b Ballot) { a.ballot, a.held = b, a.log.chosen }
 
-// accept stores the entries of the MsgAccept m that this member does not have yet. The result gap
-// is true if entries before m.First are missing, or if the entries of m are not contiguous. The
-// result fresh is true if at least one entry was stored.
+// accept stores the entries of the MsgAccept m that this member does not have yet. The first result
+// (gap) is true if entries before m.First are missing, or if the entries of m are not contiguous.
+// The second result (fresh) is true if at least one entry was stored.
 func (a *acceptor) accept(m *Message) (gap, fresh bool) {
 	if m.First > a.held+1 {
 		return true, false
@@ -147,10 +147,10 @@ func (a *acceptor) onDurable(m *Message) bool {
 // noteLeaderChosen records a leader's announcement that everything through i is chosen.
 func (a *acceptor) noteLeaderChosen(i Instance) { a.leaderChosen = max(a.leaderChosen, i) }
 
-// provenChosen returns the last instance that this member may treat as chosen on the leader's word.
-// The leader announces only "chosen through instance i", without the values. A local entry is
-// certain to have the chosen value only if this member accepted it under the same leader's ballot.
-// The entry must also be durable.
+// provenChosen returns the last instance that this member may treat as chosen, based on the
+// leader's announcement. The leader announces only "chosen through instance i", without the values.
+// A local entry is certain to have the chosen value only if this member accepted it under the same
+// leader's ballot. The entry must also be durable.
 func (a *acceptor) provenChosen() Instance {
 	if a.durableAt != a.ballot {
 		return 0
@@ -158,13 +158,13 @@ func (a *acceptor) provenChosen() Instance {
 	return min(a.leaderChosen, a.durable)
 }
 
-// learned records that entries have become chosen. Chosen entries need not be accepted again, so it
-// advances a.held past them.
+// learned is called after entries have become chosen. It advances a.held, the end of this member's
+// contiguous entries, past the chosen entries, because they need not be accepted again.
 func (a *acceptor) learned() { a.held = max(a.held, a.log.chosen) }
 
-// preempted reports whether es shows that another member has led since this member won its ballot.
-// The evidence is an entry with a higher ballot, at an instance that this member does not know to
-// be chosen.
+// preempted reports whether the entries es show that another member has been the leader since this
+// member won its ballot. That is the case if an entry has a higher ballot, and its instance is not
+// known to be chosen.
 func (a *acceptor) preempted(es []Entry) bool {
 	for i := range es {
 		if es[i].Instance > a.log.chosen && a.ballot.Less(es[i].Ballot) {

@@ -7,8 +7,8 @@ func BenchmarkChoose(b *testing.B) {
 	cfg := Defaults(1, func(int64) int64 { return 0 })
 	c, now := newLeaderOfThree(b, cfg)
 	data := make([]byte, 256)
-	// execute runs the leader's effects. It passes the leader's pending acknowledgments back to the
-	// leader, and makes member 2 acknowledge the entries sent to it.
+	// execute runs the leader's effects. It delivers the acknowledgments that the leader sends to
+	// itself after a sync, and makes member 2 acknowledge the entries sent to it.
 	var own, answer Message
 	execute := func() {
 		for eff := c.Take(); !eff.Empty(); eff = c.Take() {

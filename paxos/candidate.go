@@ -55,8 +55,8 @@ type position struct {
 
 func (d *candidate) set(able bool, delay time.Duration) { d.able, d.delay = able, delay }
 
-// abstain ends the current election attempt, and stops this member from leading and voting. The
-// method resume ends this state.
+// abstain ends the current election attempt. This member then neither leads nor votes until
+// candidate.resume is called.
 func (d *candidate) abstain() { d.abstains, d.try = true, attempt{} }
 
 func (d *candidate) resume() { d.abstains = false }
@@ -77,10 +77,10 @@ func (d *candidate) postpone(t Time) {
 // campaignNow schedules the next campaign for the next tick.
 func (d *candidate) campaignNow() { d.at = d.env.now }
 
-// startTimeout schedules a retry for the case that the current election attempt gets no result in
-// time. The timeout grows while attempts get too few responses (see backOff), because the network
-// latency may be high. It is normally capped at one lease duration (see grants.grace): members that
-// take longer to respond could not renew a leader's lease anyway.
+// startTimeout schedules a retry in case the current election attempt times out. The timeout grows
+// while attempts get too few responses (see backOff), because the network latency may be high. It
+// is normally capped at one lease duration (see grants.grace): members that take longer to respond
+// could not renew a leader's lease anyway.
 func (d *candidate) startTimeout() {
 	least := d.env.cfg.Spread + 2*d.env.cfg.Heartbeat
 	d.timeout = min(max(d.timeout, least), max(d.grants.grace(), least))
@@ -121,9 +121,9 @@ func (d *candidate) begin(s stage) {
 	d.try = attempt{stage: s, ballot: d.env.nextBallot(), first: d.log.chosen + 1, sentAt: d.env.now}
 }
 
-// resendPrepare repeats the Prepare request to the members that have not promised. The request
-// keeps its ballot, so that responses still count if a slow disk or network has delayed them. If
-// this member has seen a ballot with a higher round, resendPrepare sends nothing and returns false.
+// resendPrepare repeats the Prepare request to the members that have not promised. The repeated
+// request uses the same ballot, so that late responses to the earlier request still count. If this
+// member has seen a ballot with a higher round, resendPrepare sends nothing and returns false.
 func (d *candidate) resendPrepare() bool {
 	if d.env.round > d.try.ballot.Round {
 		return false
@@ -215,10 +215,10 @@ func (d *candidate) onRejection(m *Message) {
 	}
 }
 
-// retryIfCaughtUp restarts the election if a voter answered RejectBehind, and this member has
-// caught up since. Normally the missing entries arrive in a MsgLearn, and Core.onLearn restarts the
-// election. retryIfCaughtUp also covers a member that catches up without a MsgLearn: it had already
-// accepted the entries, and only had to find out that they are chosen.
+// retryIfCaughtUp restarts the election once this member has the chosen entries whose absence made
+// a voter reject it (RejectBehind). Normally the missing entries arrive in a MsgLearn, and
+// Core.onLearn restarts the election. retryIfCaughtUp also covers a member that catches up without
+// a MsgLearn: it had already accepted the entries, and only had to find out that they are chosen.
 func (d *candidate) retryIfCaughtUp() {
 	if d.try.behind != 0 && d.try.behind <= d.log.chosen && !d.try.raising {
 		d.abandon()

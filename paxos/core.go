@@ -71,8 +71,8 @@ func Defaults(self NodeID, rand func(n int64) int64) Config {
 // sync by accident; AfterSync returns the message.
 type PendingAck struct{ m Message }
 
-// AfterSync returns the message, which may be sent only after a sync. The caller must first make
-// all Effects.Records durable that Take has returned up to and together with this PendingAck.
+// AfterSync returns the message, which may be sent only after a sync. The sync must cover the
+// Records of the Effects that contained this PendingAck, and the Records of all earlier Effects.
 func (a PendingAck) AfterSync() Message { return a.m }
 
 // Vow is the earlier name of PendingAck.
@@ -91,8 +91,8 @@ type Fetch struct {
 
 // Effects is the work that a Core has produced since the last Take. The caller must do the
 // following: append Records to the log in order; serve Fetches, which are requests to send entries
-// from disk; and apply the Chosen entries in order. The messages in the field Free may be sent at
-// any time. The acknowledgments in the field Vows may be sent only after the records are synced.
+// from disk; and apply the Chosen entries in order. The messages in Effects.Free may be sent at any
+// time. The acknowledgments in Effects.Vows may be sent only after the records are synced.
 type Effects struct {
 	Records []Record
 	// Lazy reports that no message depends on Records, so the caller need not sync them now.
@@ -129,9 +129,9 @@ const (
 	// It is for a member that has lost its stored promises or votes, and could therefore contradict
 	// them.
 	//
-	// EventResume ends this state. Resuming is safe once the member has learned that a membership
-	// proposed after EventAbstain is chosen. Phase 1 runs again after every membership change, so
-	// the lost promises and votes no longer count.
+	// EventResume ends this state. Resuming is safe only after a membership change: the change must
+	// be proposed after EventAbstain, and the member must have learned that it is chosen. Phase 1
+	// runs again after every membership change, so the lost promises and votes no longer count.
 	EventAbstain EventKind = 10
 	EventResume  EventKind = 11
 )
@@ -376,8 +376,8 @@ func (c *Core) onAccept(m *Message) {
 }
 
 // follow accepts the sender of m as the leader, grants it a lease, and returns the lease duration.
-// The leader may be told about the lease only after the next sync, because the promised ballot and
-// the lease duration must survive a restart.
+// The promised ballot and the lease duration must be on disk before the leader is told about the
+// lease, so that this member still honors the lease after a restart.
 func (c *Core) follow(m *Message) time.Duration {
 	c.stepDown()
 	c.candidate.abandon()
@@ -491,9 +491,9 @@ func (c *Core) prepare(raising bool) {
 	c.onPrepare(&own)
 }
 
-// win completes phase 1, and makes this member lead under the new ballot. A member that is already
-// the leader also runs phase 1, to raise its ballot. If the promises then show that another leader
-// has proposed values under a higher ballot, this member's term is already over, and it steps down.
+// win completes phase 1, and makes this member lead under the new ballot. There is one exception,
+// for a leader that has repeated phase 1 to raise its ballot. If the promises show that another
+// member has led in the meantime, this member steps down instead.
 func (c *Core) win() {
 	if try := &c.candidate.try; try.raising && c.acceptor.preempted(try.found) {
 		c.stepDown()
@@ -526,8 +526,9 @@ func (c *Core) stepDown() {
 //
 // The MsgHandover names the ballot whose lease the leader gives up, so that voters can stop
 // honoring that lease. This is always the ballot that the leader last won, even if phase 1 for a
-// higher ballot is running. The higher ballot might not be on disk yet. After a restart, this
-// member could then win it again, and would rely on a lease that voters ignore.
+// higher ballot is running. Naming the higher ballot would be unsafe, because that ballot might not
+// be on disk yet. After a restart, this member could use the same ballot again, and would then rely
+// on a lease that the voters consider given up.
 func (c *Core) transfer(to NodeID) {
 	if to == 0 {
 		to = c.lead.successor()
@@ -568,7 +569,7 @@ type Leadership struct {
 	// Ready reports that this member leads and knows everything that was chosen
 	// before its term.
 	Ready bool
-	// Given reports that this member became leader through a leadership transfer, without waiting
+	// Given is true if this member became the leader through a leadership transfer, without waiting
 	// for a lease to expire.
 	Given bool
 }

@@ -29,7 +29,8 @@ type peer struct {
 
 // leadership is the leader's side of phase 2, in which many proposals may be in flight at once. It
 // tracks the proposals, the progress of each member, the lease, and any membership change that
-// blocks further proposals. The embedded struct term is zero while this member does not lead.
+// blocks further proposals. Its embedded struct, of type term, has the zero value while this member
+// does not lead.
 type leadership struct {
 	env      *env
 	log      *log
@@ -118,8 +119,8 @@ func (l *leadership) adopt(try *attempt) {
 }
 
 // restart resets what the leader knows about each member's progress, after phase 1. Acknowledgments
-// under the previous ballot no longer count. For each member that sent a promise, replication
-// resumes after the chosen instance in that promise.
+// under the previous ballot no longer count. A promise states up to which instance its sender has
+// the chosen entries, and replication to that sender resumes there.
 func (l *leadership) restart(positions []position) {
 	l.raising, l.barrier, l.last = false, 0, l.log.chosen
 	for i := range l.peers {
@@ -133,9 +134,9 @@ func (l *leadership) restart(positions []position) {
 	}
 }
 
-// raise prepares for this leader to switch to a higher ballot: it blocks new proposals until phase
-// 1 has been repeated. It returns true if the caller must start phase 1, and false if phase 1 is
-// already running.
+// raise is called when this leader needs a higher ballot. It blocks new proposals until phase 1 has
+// been repeated with that ballot. It returns true if the caller must start phase 1, and false if
+// phase 1 is already running.
 func (l *leadership) raise() (begin bool) {
 	begin = !l.raising
 	l.raising = true
@@ -184,8 +185,8 @@ func (l *leadership) append(k EntryKind, data []byte) {
 }
 
 // requestMembers schedules the membership ms to be proposed once all earlier proposals are chosen.
-// The parameter was is the membership from which ms was derived. The request is dropped if another
-// change replaces that membership first.
+// The second argument is the membership on which ms is based. The request is dropped if another
+// membership change takes effect first.
 func (l *leadership) requestMembers(ms, was *Members) {
 	if l.active() && ms.Check() == nil && l.stillValid(was) {
 		l.pendingMembers, l.baseMembers = ms, was
@@ -205,8 +206,8 @@ func (l *leadership) proposeMembers() {
 	}
 }
 
-// stillValid reports whether a requested membership change may still be proposed. The parameter was
-// is the membership that the requester saw, and must be nil or equal to the current membership.
+// stillValid reports whether a requested membership change may still be proposed. The argument is
+// the membership on which the request is based. It must be nil or equal to the current membership.
 // Otherwise the request would undo another change that was chosen in between.
 func (l *leadership) stillValid(was *Members) bool {
 	return was == nil || slices.Equal(was.List, l.log.members.List)
@@ -336,9 +337,8 @@ func (l *leadership) countVotes() Instance {
 	return votes[n-l.log.members.Quorum()]
 }
 
-// passBarrier reports whether this leader's pending membership change has just been chosen. A
-// pending change blocks all other proposals, so passBarrier then also clears l.barrier, which
-// enforces the block.
+// passBarrier reports whether this leader's pending membership change has just been chosen. If so,
+// it clears l.barrier, which has blocked all other proposals while the change was pending.
 func (l *leadership) passBarrier() bool {
 	if l.barrier == 0 || l.log.chosen < l.barrier {
 		return false

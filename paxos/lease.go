@@ -55,10 +55,10 @@ type grants struct {
 	// may still be valid. It is stored in the newest RecordLease, and is 0 if there is no such
 	// record yet.
 	bound time.Duration
-	// durableBound is the shortest lease duration that this member could read from disk after a
-	// crash right now. It can be lower than grants.bound, because a crash may lose unsynced
-	// RecordLease records. A response that is sent without waiting for a sync must not grant a
-	// longer lease, or the lease could outlast this member's wait after a restart.
+	// durableBound is the longest lease that this member may grant without waiting for a sync.
+	// After a restart, a member honors its forgotten leases by waiting for the duration in the
+	// newest RecordLease on disk. A crash may lose unsynced records, so durableBound is the
+	// shortest duration that could be found there. It can be lower than grants.bound.
 	durableBound time.Duration
 	records      uint64 // sequence number of the newest RecordLease since the start
 	// longUntil is the time by which all leases that are longer than the current duration have
@@ -81,12 +81,14 @@ func newGrants(e *env, st State) grants {
 // maxGrace caps the grace period, which is used only for waits that do not affect safety.
 const maxGrace = 5 * time.Second
 
-// grace returns how long a member waits for another member to finish an action, for example to
-// become leader after a promise. It is the lease duration, capped at maxGrace.
+// grace returns how long a member waits for another member to finish an action, for example for a
+// candidate to become the leader after receiving a promise. It is the lease duration, capped at
+// maxGrace.
 func (g *grants) grace() time.Duration { return min(g.length, maxGrace) }
 
-// longest returns the longest lease that this member currently grants. It is at least Config.Lease,
-// because a leader of an older release ignores the duration in a grant and assumes Config.Lease.
+// longest returns the longest time for which a leader may rely on a lease that this member grants
+// now. It is at least Config.Lease, because a leader of an older release ignores the duration in a
+// grant and assumes Config.Lease.
 func (g *grants) longest() time.Duration { return max(g.length, g.env.cfg.Lease) }
 
 // setLength changes the length of leases that are granted from now on.
@@ -113,9 +115,9 @@ func (g *grants) persistBound() {
 	}
 }
 
-// relaxBound shortens the wait after a restart, following a reduction of the lease duration. Once
-// all longer leases have expired, it writes the shorter duration in a new RecordLease. That record
-// needs no sync: if it is lost, the member only waits longer than necessary.
+// relaxBound records a reduced lease duration in a new RecordLease, once all longer leases have
+// expired. This shortens the time for which this member must reject all candidates after a restart.
+// That record needs no sync: if it is lost, the member only waits longer than necessary.
 func (g *grants) relaxBound() {
 	if d := g.longest(); g.bound > d && g.env.now >= g.longUntil {
 		g.recordBound(d)
@@ -188,15 +190,16 @@ func leaseBlocks(lease Ballot, m *Message) bool {
 	return lease.Node != m.From && !isRenounced(lease, m.Consent)
 }
 
-// isRenounced reports whether a leader has given up a lease by transferring leadership. The
-// parameter lease is the ballot under which the lease was granted, and consent is the ballot in the
+// isRenounced reports whether a leader has given up a lease by transferring leadership. The first
+// argument is the ballot under which the lease was granted. The second is the ballot in the
 // leader's MsgHandover. A transfer gives up the same leader's leases under that ballot and under
 // all lower ballots.
 func isRenounced(lease, consent Ballot) bool {
 	return consent.Node != 0 && consent.Node == lease.Node && !consent.Less(lease)
 }
 
-// renounce records that the holder of b has renounced its leases. It ignores the zero ballot.
+// renounce records that the leader with ballot b has given up its leases by transferring
+// leadership. It ignores the zero ballot.
 func (g *grants) renounce(b Ballot) {
 	if !b.IsZero() {
 		g.renounced = b

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// TestLeaseGrantNeverExceedsPersistedDuration checks that a member grants no lease that is longer
-// than the duration that it could find on disk after a crash. The test raises the lease duration,
-// lowers it, and raises it again. Each change writes a record, but only the first record is synced.
-// A crash could leave the second record, with the short duration, as the newest one. No grant may
+// TestLeaseGrantNeverExceedsPersistedDuration checks that a member limits its lease grants to the
+// duration that is certain to be on disk after a crash. The test raises the lease duration, lowers
+// it, and raises it again. Each change writes a record, but only the first record is synced. A
+// crash could leave the second record, with the short duration, as the newest one. No grant may
 // therefore exceed the short duration.
 func TestLeaseGrantNeverExceedsPersistedDuration(t *testing.T) {
 	const short, long = time.Second, 10 * time.Second

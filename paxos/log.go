@@ -130,8 +130,8 @@ func (l *log) askAll(except NodeID) {
 }
 
 // onAsk responds to a MsgAsk with chosen entries. If the sender is ahead of this member, onAsk
-// instead requests entries from the sender. That request lets a new voter catch up even if it does
-// not yet know any other member.
+// instead requests entries from the sender. This member can thus catch up even if it is a new voter
+// that does not yet know any other member.
 func (l *log) onAsk(m *Message) {
 	if m.First > l.chosen+1 {
 		l.ask(m.From)

@@ -27,8 +27,9 @@ type Member struct {
 	Addr string `json:"addr,omitempty"`
 	// Name is a human-readable label.
 	Name string `json:"name,omitempty"`
-	// Moves counts how often Addr has changed. If a process is started at an earlier address from
-	// an old copy of the member's disk, its lower count distinguishes it from the real member.
+	// Moves counts how often Addr has changed. A process that is started from an old copy of the
+	// member's disk has an earlier address and a lower count. The count thus distinguishes that
+	// process from the real member.
 	Moves uint64 `json:"moves,omitempty"`
 	// Recovery identifies the member's latest request to resume voting. A member makes this request
 	// after it has lost its stored promises or votes; see EventAbstain.

@@ -34,8 +34,7 @@ func (c *Core) tickFollower() {
 		}
 	default:
 		// This member hears from no leader and cannot campaign, so ask the other members for chosen
-		// entries. It may have missed a membership change, and the current leader may be a node
-		// that it does not know.
+		// entries. This member may have missed the membership change that added the current leader.
 		c.candidate.postpone(now.Add(c.grants.grace()))
 		c.log.askAll(0)
 	}
@@ -48,8 +47,8 @@ const idleHeartbeats = 10
 // is harmless; a late tick delays heartbeats or an election.
 //
 // The interval between ticks is at least a tenth of a heartbeat, and at most idleHeartbeats
-// heartbeats. It is at most one heartbeat if this member leads, or has yet to record its newest
-// chosen instance.
+// heartbeats. The interval is at most one heartbeat if this member leads, or if it has not yet
+// written a RecordChosen for its newest chosen instance.
 func (c *Core) Deadline() Time {
 	heartbeat := c.env.cfg.Heartbeat
 	at := c.tickedAt.Add(heartbeat)

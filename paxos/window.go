@@ -42,7 +42,7 @@ func (w *window) put(e Entry) {
 	}
 }
 
-// end returns the byte offset just after instance i.
+// end returns the cumulative size in bytes of the entries up to and including instance i.
 func (w *window) end(i Instance) int64 {
 	switch {
 	case i <= w.base:

@@ -88,7 +88,7 @@ func decodeChunk(b []byte) (p chunk, isChunk bool) {
 
 // assemble returns the application's value for a chosen entry. If the entry is the last chunk of a
 // large value, assemble searches the log backward for the other chunks, and joins them. It searches
-// only the instances after the parameter through.
+// only the instances that are higher than the second argument.
 //
 // The result ok is false if the entry is a chunk other than the last. It is also false if a chunk
 // is missing or another value lies between the chunks; every member then skips the value.
@@ -167,7 +167,7 @@ func (g *group) proposeChunks(ctx context.Context, value []byte, count uint32) o
 }
 
 // proposeChunk queues one chunk of a large value, other than the last chunk. If the chunk is not
-// chosen, the error is sent to the channel lost, which keeps only the first such error.
+// chosen, the error is sent to the channel "lost", which keeps only the first such error.
 func (g *group) proposeChunk(ctx context.Context, p *chunk, lost chan error) error {
 	size := int64(len(p.data)) + callSize
 	if err := g.window.Acquire(ctx, size); err != nil {

@@ -175,10 +175,10 @@ func (g *group) propose(ctx context.Context, value []byte) outcome {
 
 // proposeOne proposes a value that fits into one instance.
 //
-// The caller must already hold the semaphore g.gate, which keeps other values from coming between
-// the chunks of a large value. The parameter width is the weight that the caller holds, and
-// proposeOne releases it once the value is queued. Always acquire g.gate before g.space, the
-// semaphore that limits pending bytes, so that a holder of g.space never waits for g.gate.
+// The caller must have acquired the semaphore g.gate with the weight given by the last argument.
+// proposeOne releases that weight once the value is queued. g.gate keeps other values from coming
+// between the chunks of a large value. Always acquire g.gate before g.space, the semaphore that
+// limits pending bytes, so that a holder of g.space never waits for g.gate.
 func (g *group) proposeOne(ctx context.Context, value []byte, width int64) outcome {
 	size := int64(len(value)) + callSize
 	if err := g.space.Acquire(ctx, size); err != nil {
@@ -231,9 +231,9 @@ func (g *group) chosen(c *call, i paxos.Instance, err error) {
 	}
 }
 
-// advanced tells the applier goroutine that all instances through i are chosen. It also hands over
-// the Propose calls that are waiting for those instances (g.newlyChosen). Both happen under one
-// lock, so that the applier never applies a value without knowing who waits for the result.
+// advanced tells the applier goroutine that all instances through i are chosen. It also passes the
+// applier the Propose calls that are waiting for those instances (g.newlyChosen). Both steps happen
+// under one lock, so that the applier always knows which call is waiting for a value's result.
 //
 // The event loop of package host calls advanced after it has called g.chosen for those proposals.
 func (g *group) advanced(i paxos.Instance) {
@@ -242,9 +242,9 @@ func (g *group) advanced(i paxos.Instance) {
 	g.target = i
 	over := g.applierDone
 	// If only one Propose call is waiting, ask its goroutine to apply the value itself. Send this
-	// request before releasing mu. Afterward, the applier goroutine could complete the call, and
-	// another Propose could reuse the call struct and receive the request. The send does not block,
-	// because the channel's buffer is still empty.
+	// request while mu is still held. Otherwise the applier goroutine could complete the call
+	// first, and another Propose could reuse the call struct and receive the request by mistake.
+	// The send does not block, because the channel's buffer is still empty.
 	delegated := len(g.queue) == 1 && len(g.newlyChosen) == 1 && !over && g.queue[0].call.state.CompareAndSwap(pending, applyRequested)
 	if delegated {
 		g.queue[0].call.done <- outcome{apply: true}
@@ -369,8 +369,8 @@ func (g *group) applyEntry(e paxos.Entry) (outcome, error) {
 
 func (g *group) stopped() bool { return g.ended.Load() || g.node.ctx.Err() != nil }
 
-// abandon marks the applier goroutine as stopped. It fails the Propose calls in rest and in g.queue
-// with ErrUnknown, because their values are chosen but will not be applied on this node.
+// abandon marks the applier goroutine as stopped. It fails the given Propose calls, and those in
+// g.queue, with ErrUnknown, because their values are chosen but will not be applied on this node.
 func (g *group) abandon(rest []chosenCall) {
 	g.mu.Lock()
 	rest = append(rest, g.queue...)

@@ -36,9 +36,10 @@ func (h *history) begin(at, chosen paxos.Instance, ms paxos.Members) {
 }
 
 // readAhead determines the membership at h.base, the instance from which the state machine started.
-// It is needed if the state machine started ahead of the local log. The instances in between are
-// never applied, so a membership change among them would go unnoticed. readAhead therefore reads
-// those instances from the log.
+// The state machine can start ahead of the local log: for example, it has applied instance 100, but
+// the log is known to be chosen only through 90. Instances 91 to 100 are not applied again, so a
+// membership change among them would go unnoticed. readAhead therefore reads those instances from
+// the log.
 func (h *history) readAhead(read func(paxos.Instance) (paxos.Entry, error)) error {
 	for ; h.unread <= h.base; h.unread++ {
 		e, err := read(h.unread)
@@ -58,9 +59,9 @@ func (h *history) readAhead(read func(paxos.Instance) (paxos.Entry, error)) erro
 
 // add records a membership change that was applied at instance i.
 //
-// The history starts with the log's newest membership, and assumes that it was already in effect at
-// h.base. If the log is then replayed from h.base and contains a membership change, that assumption
-// was wrong, and add drops the assumed membership.
+// At first, the history assumes that the log's newest membership was already in effect at h.base,
+// the instance from which the state machine started. A membership change among the replayed entries
+// disproves that assumption, so add then drops the assumed membership.
 func (h *history) add(i paxos.Instance, data []byte) {
 	ms, err := paxos.DecodeMembers(data)
 	if err != nil {

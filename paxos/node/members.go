@@ -56,10 +56,10 @@ func (g *group) followMembers() {
 }
 
 // bootstrap writes the first membership of the group. The other members learn the membership only
-// through an election, so the node that writes it must be able to campaign. It is the voter with the
-// lowest ID among those that may lead. It waits until all initial members are up and none of them
-// has a membership. If SetCandidacy is called meanwhile, two nodes can write the membership. This is
-// safe, because both write the same value.
+// through an election, so the node that writes it must be able to campaign. The writer is therefore
+// the voter with the lowest ID among those that may lead. It writes the membership only when all
+// initial members are up, and only if none of them has a membership yet. If SetCandidacy is called
+// meanwhile, two nodes can write the membership. This is safe, because both write the same value.
 //
 // If another member already has a membership, the group already exists, and this node waits. The
 // other members then send it the membership. If this node's disk was replaced since it joined, they

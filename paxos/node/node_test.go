@@ -337,7 +337,7 @@ func TestFailoverAfterLeaderStops(t *testing.T) {
 	c.wantValues(0, c.propose(0, 40, 1), seq(0, 41))
 }
 
-func TestCheckpointsTrimOnlyEntriesThatAllMembersHave(t *testing.T) {
+func TestLogIsTrimmedOnlyUpToEntriesThatAllMembersHave(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, func(c *cluster) { c.every = 10 })
 	next := uint64(0)
@@ -477,7 +477,7 @@ func TestApplyRequestPrecedesProposalResult(t *testing.T) {
 	wg.Wait()
 }
 
-func TestGroupFormsIfLowestVoterMayNotLead(t *testing.T) {
+func TestGroupFormsIfVoterWithLowestIDIsNotAllowedToLead(t *testing.T) {
 	t.Run("from the start", func(t *testing.T) {
 		newCluster(t, func(c *cluster) { c.never = []paxos.NodeID{1} }).propose(0, 1, 1)
 	})

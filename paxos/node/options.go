@@ -85,8 +85,8 @@ type Options struct {
 	Listener net.Listener
 	// Members lists the initial members of every group, and must be the same on all of those
 	// members. It is used only while a group has no membership: when all listed members are up, the
-	// first voter that may lead (see Group.Never) bootstraps the group. A node that joins an existing
-	// cluster lists members that it can reach, excluding itself, and is added with AddMember on the
+	// first voter that may lead (see Group.Never) bootstraps the group. To join an existing
+	// cluster, list some reachable members but not the new node itself, and call AddMember on the
 	// leader.
 	Members []paxos.Member
 	Groups  []Group

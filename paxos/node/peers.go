@@ -112,7 +112,8 @@ type identityReply struct {
 	Log string `json:"log"`
 	// Blank lists the node's groups that have no membership yet.
 	Blank []paxos.Group `json:"blank"`
-	// Never lists those of the Blank groups that the node may not lead. Older releases omit it.
+	// Never lists the groups in Blank that the node is not allowed to lead; see Group.Never. Older
+	// releases omit this field.
 	Never []paxos.Group `json:"never,omitempty"`
 }
 

@@ -24,9 +24,10 @@ const MaxReference = 1 << 20
 type Snapshotter interface {
 	Checkpointer
 	// Snapshot identifies a snapshot of the state. It returns the last instance that the snapshot
-	// includes, and a reference of at most MaxReference bytes. It must return quickly, so it should
-	// refer to the newest checkpoint. A snapshot is unusable if it is older than the instance that
-	// Applied returned at Open, or older than the log's trim point.
+	// includes, and a reference of at most MaxReference bytes. The method must return quickly, so
+	// it should refer to the newest existing checkpoint instead of writing a new snapshot. A
+	// snapshot is unusable if it is older than the instance that Applied returned at Open, or older
+	// than the log's trim point.
 	Snapshot() (through paxos.Instance, reference []byte, err error)
 	// Restore replaces the state with another member's snapshot, which the reference identifies,
 	// and makes the new state durable. Afterward, Applied must return the given instance. If

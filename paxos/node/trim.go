@@ -80,9 +80,10 @@ func (d *durable) of(id paxos.NodeID, g paxos.Group) paxos.Instance {
 }
 
 // Trim removes the values of a group up to and including the given instance, and returns the last
-// removed instance. The result may be lower than requested. The log keeps values that the local
-// state machine has not applied, and values that another member may not have on disk (up to
-// Group.Retain). Disk space is freed in whole segments, once no group needs them.
+// removed instance. The result may be lower than requested. The log keeps the values that the local
+// state machine has not applied. It also keeps the values that another member might not have on
+// disk yet, within the limit of Group.Retain. Disk space is freed in whole segments, once no group
+// needs them.
 //
 // The caller's state must be durable up to the given instance, because the removed values cannot be
 // applied again after a restart.

@@ -6,8 +6,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 )
 
-// similarRows changes one of several distinct rows that look equal to a checksum, a collation or a
-// comparison.
+// similarRows checks that the follower updates the right row when several different rows look
+// equal. The rows have the same checksum, or compare as equal, such as 'k' and 'K', or 0 and -0.
 func (k *keylessRig) similarRows(t *testing.T) {
 	defer k.run(t, "SET binlog_row_image = FULL")
 	for _, image := range []string{"FULL", "MINIMAL"} {

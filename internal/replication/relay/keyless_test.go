@@ -107,8 +107,8 @@ func (k *keylessRig) followerRowsRead(t *testing.T) int {
 // events.
 const keylessRows = 2000
 
-// rowsRead checks that the follower does not scan a table without a key once per row event. In this
-// test, such scans would read each row 50 times.
+// rowsRead checks that the follower does not scan a table without a key once per row event. If it
+// did, it would read each row of the test table 50 times.
 func (k *keylessRig) rowsRead(t *testing.T) {
 	k.run(t, "CREATE TABLE history (id INT)")
 	for _, c := range []struct{ name, keys, options, prepare, reset string }{
@@ -195,8 +195,8 @@ func (k *keylessRig) smallStatementsKeepTheOrder(t *testing.T) {
 	}
 }
 
-// partialJSON runs one statement that logs both ordinary row events, which can be rewritten for the
-// follower, and partial JSON updates, which cannot.
+// partialJSON runs one statement that logs two kinds of events: ordinary row events and partial
+// JSON updates. The Source can rewrite only the ordinary row events for the follower.
 func (k *keylessRig) partialJSON(t *testing.T) {
 	k.run(t, "CREATE TABLE documents (id INT, j JSON)", "INSERT INTO documents SELECT i, JSON_ARRAY(0, REPEAT('j', 200)) FROM n WHERE i <= 200",
 		"SET binlog_row_value_options = PARTIAL_JSON")

@@ -24,7 +24,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// rig consists of a master, its tail and the log of a single-node cluster.
+// rig is the test setup: a master, the Tail that reads its binary log, and the log of a single-node
+// cluster.
 type rig struct {
 	t       *testing.T
 	ctx     context.Context // lasts for the whole test
@@ -142,7 +143,7 @@ func (r *rig) tailError() error {
 	}
 }
 
-// serve starts a source of the rig's log.
+// serve starts a Source, from which replicas can read the rig's log.
 func (r *rig) serve(refused func(error)) (net.Addr, *Source) {
 	r.t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

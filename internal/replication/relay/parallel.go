@@ -8,8 +8,8 @@ import "github.com/phxsql/phxsql/internal/mysql/binlog"
 // overhead.
 const maxPacked = 32 << 10
 
-// writeTxn writes the first events of a transaction, starting with its GTID event. It adjusts the
-// transaction in three ways.
+// writeTxn writes the first events of a transaction, starting with its GTID event. writeTxn adjusts
+// the transaction in three ways.
 //
 // First, it keeps the replica's coordinator thread from spinning. While all workers are busy, the
 // coordinator spins on sched_yield (Mts_submode_logical_clock::get_least_occupied_worker), which
@@ -22,8 +22,8 @@ const maxPacked = 32 << 10
 // could otherwise deadlock with other workers. MySQL ignores a deadlock error within a scan, so the
 // transaction would be rolled back but not retried.
 //
-// Third, it packs a small transaction (see maxPacked), which saves a tenth of the replica's CPU
-// time.
+// Third, it wraps the events of a small transaction in one Transaction_payload event (see
+// maxPacked), which saves a tenth of the replica's CPU time.
 func (d *dump) writeTxn(events []byte) error {
 	if err := d.writeGathered(); err != nil {
 		return err

@@ -51,8 +51,8 @@ type SourceOptions struct {
 	// ServerVersion is the version that the source reports, such as the local server's @@version.
 	ServerVersion string
 
-	// Workers, if not nil, returns how many transactions the replica may apply at a time. The
-	// number must not exceed the replica's worker threads; see writeTxn.
+	// Workers, if not nil, returns how many transactions the replica may apply at a time. That
+	// number must not exceed the number of the replica's worker threads; see writeTxn.
 	Workers func() (n int, diskBound bool)
 	// Batches, if set, lets the source merge consecutive transactions into a single transaction.
 	// Merging is active only while BatchedApply returns true.
@@ -66,7 +66,8 @@ type SourceOptions struct {
 	// cluster, or false if that instance is not known yet. The source reports a replica as diverged
 	// only after the journal has reached that instance.
 	CaughtUp func() (paxos.Instance, bool)
-	// SyncLog, if set, makes this node's log durable, including which entries are chosen.
+	// SyncLog, if set, syncs this node's log to disk, including the information about which entries
+	// are chosen.
 	SyncLog func(ctx context.Context) error
 	// Errant, if set, identifies the errant transactions that the replica is allowed to have.
 	Errant ErrantFunc
@@ -81,10 +82,11 @@ type SourceOptions struct {
 	// transactions with empty transactions, and does not reject the replica with ErrSkipped.
 	OmitSkipped func() bool
 
-	// HoldForAudit, if set, is called for each log entry that announces a round of a consistency
-	// check, and receives the announcement's text. At the time of the call, the replica has been
-	// sent exactly the transactions before that entry. The source sends nothing more until the
-	// function returns, so the function must return within seconds.
+	// HoldForAudit, if set, is called for each log entry that announces the position at which a
+	// consistency check compares the members' data, and receives the announcement's text. At the
+	// time of the call, the replica has been sent exactly the transactions before that entry. The
+	// source sends nothing more until the function returns, so the function must return within
+	// seconds.
 	HoldForAudit func(ctx context.Context, text []byte)
 	// Alters, if set, can run an ALTER TABLE on the replica before the source sends that statement.
 	Alters Alters
@@ -174,8 +176,8 @@ func (s *Source) accepted() []string {
 	return slices.Clone(s.passwords)
 }
 
-// Stats returns the source's counters. In the result, the field Through is the last log position
-// that was sent to the most recently connected replica.
+// Stats returns the source's counters. SourceStats.Through is the last log position that was sent
+// to the most recently connected replica.
 func (s *Source) Stats() SourceStats {
 	return SourceStats{
 		Replicas: int(s.replicas.Load()), Dumps: s.dumps.Load(), Transactions: s.txns.Load(), Bytes: s.bytes.Load(),

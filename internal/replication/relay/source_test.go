@@ -139,8 +139,8 @@ func nextEvent(t *testing.T, w *client.Conn) []byte {
 	return b[1:]
 }
 
-// A replica receives exactly the chosen transactions that it lacks, as soon as they are complete,
-// and heartbeats with correct positions.
+// A replica must receive exactly the chosen transactions that it lacks, each as soon as it is
+// complete. The heartbeats that it receives must have correct positions.
 func TestSourceSendsOnlyMissingTransactions(t *testing.T) {
 	l := memlog.New(t)
 	s := newTestSource(l, SourceOptions{})
@@ -193,8 +193,9 @@ func TestSourceSendsOnlyMissingTransactions(t *testing.T) {
 	}
 }
 
-// A replica receives no replacement of a voided transaction until the voiding is durable. One sync
-// covers all transactions that were voided together.
+// An import can cancel (void) transactions in the log, and a replica then gets empty transactions
+// instead. The Source must first sync the log, so that the cancellation is durable. One sync must
+// cover all transactions that were canceled together.
 func TestLogIsSyncedBeforeVoidedTransactionIsReplaced(t *testing.T) {
 	for _, chunkSize := range []int{3000, 1 << 20} {
 		l, f := memlog.New(t), newFakeServer()
@@ -246,7 +247,8 @@ func gtidEventOf(t *testing.T, f *fakeServer, n int64) []byte {
 	return nil
 }
 
-// No replica is reported as diverged before the log has caught up.
+// A replica has transactions that this node's log lacks. The Source must not report the replica as
+// diverged until the log has caught up with the cluster.
 func TestDivergenceIsReportedOnlyAfterCatchUp(t *testing.T) {
 	l := memlog.New(t)
 	asked := make(chan struct{}, 100)

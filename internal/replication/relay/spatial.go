@@ -27,7 +27,8 @@ type SpatialIndexes interface {
 
 // spatialGuard remembers the tables whose SPATIAL indexes have already been made invisible on the
 // replica, where necessary. Row changes for these tables can be sent at once. The indexes stay
-// invisible across consecutive row changes, so they are hidden only once for a whole backlog.
+// invisible between consecutive transactions, so that a whole backlog needs only one ALTER TABLE to
+// hide them.
 type spatialGuard struct {
 	ctx    context.Context // canceled when the dump ends, or when a newer dump begins
 	finder *rowevent.GeometryFinder
@@ -50,8 +51,8 @@ func (d *dump) guardSpatialIndexes() (end func()) {
 }
 
 // prepareIndexes hides or shows the replica's SPATIAL indexes as needed before a transaction is
-// sent. The parameter first holds the transaction's first events. Each call of open returns a new
-// reader of all the transaction's events.
+// sent. The parameter "first" holds the transaction's first events. Each call of the function
+// "open" returns a new reader of all the transaction's events.
 func (d *dump) prepareIndexes(first []byte, open func() io.Reader) error {
 	indexes, g := d.s.o.SpatialIndexes, &d.spatial
 	if indexes == nil {

@@ -36,13 +36,13 @@ func rareCharacterSets(_ *testing.T, r *rig, follower *server) {
 }
 
 // createTableAsSelect tests statements whose logged text the server generates itself: CREATE TABLE
-// ... SELECT, and the header of a routine. The server still logs that text with the session's
-// settings.
+// ... SELECT, and the header of a routine. Although the server generates the text, it logs the text
+// together with the session's settings, such as the character set and sql_mode.
 func createTableAsSelect(_ *testing.T, r *rig, follower *server) {
 	r.master.mustSession("CREATE DATABASE made", "USE made", "SET NAMES latin1, sql_mode = 'NO_BACKSLASH_ESCAPES,ANSI_QUOTES'",
 		`CREATE TABLE a (e ENUM('\', 'b') DEFAULT '\') SELECT 1 AS n`,
 		"CREATE TABLE IF NOT EXISTS \xe9 (c CHAR(9) DEFAULT '\xe9\\') PARTITION BY HASH (n) PARTITIONS 2 SELECT 1 AS n",
-		// These transactions are split into chunks, because of their rows or their text.
+		// These transactions are split into chunks, because their rows or their SQL text are large.
 		"CREATE TABLE big (c CHAR(9) DEFAULT '\xe9\\') SELECT REPEAT('x', 2000000) AS n",
 		"CREATE VIEW v\xe9 AS SELECT LENGTH('"+strings.Repeat("x", 1500000)+"') AS n",
 		"SET binlog_transaction_compression = ON", "CREATE TABLE packed (c CHAR(9) DEFAULT '\xe9\\') SELECT REPEAT('x', 2000000) AS n")

@@ -144,7 +144,8 @@ func (s *stream) next() error {
 	return fmt.Errorf("read dump: %w: %v event at %s:%d is outside a transaction with a GTID", ErrUnsuitableMaster, h.Type, s.file, h.LogPos)
 }
 
-// header consumes the packet prefix, and parses the event header without consuming it.
+// header reads and discards the packet headers that precede an event (see packetHead). It returns
+// the parsed event header, whose bytes remain in the read buffer.
 func (s *stream) header() (binlog.Header, error) {
 	b, err := s.br.Peek(wire.HeaderSize + 1)
 	if err != nil {

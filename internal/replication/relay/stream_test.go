@@ -227,9 +227,10 @@ type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-// A transaction that was already proposed is not proposed again. Its end position is acknowledged
-// only after the preceding transactions are chosen.
-func TestResentTransactionIsNotProposedAgain(t *testing.T) {
+// After a reconnect, mysqld can send a transaction that the Tail has already proposed. The Tail
+// must not propose it again. The Tail must acknowledge the transaction's end position only after
+// the preceding transactions are chosen.
+func TestTransactionReceivedTwiceIsProposedOnce(t *testing.T) {
 	f := newFakeServer()
 	f.txn(true, 100, 31)
 	first := f.pos

@@ -120,9 +120,9 @@ type Tail struct {
 	logger *slog.Logger
 	cancel context.CancelCauseFunc
 
-	// The next two GTID sets detect a transaction from the server whose GTID is already in use. If
-	// the log had the GTID before this Tail started, the server has reused it, which is an error.
-	// If this Tail has proposed the GTID, the server is resending the transaction after a
+	// The next two GTID sets detect when the server sends a transaction with a GTID that is already
+	// in use. If the log had the GTID before this Tail started, the server has reused it, which is
+	// an error. If this Tail has proposed the GTID, the server is resending the transaction after a
 	// reconnect, and the Tail skips it. Only Run's goroutine uses these fields.
 	before   *gtid.Set // transactions that were in the log when the Tail started
 	proposed *gtid.Set // transactions that this Tail has proposed
@@ -208,10 +208,10 @@ func isPermanent(err error) bool {
 	return slices.ContainsFunc(permanent, func(target error) bool { return errors.Is(err, target) })
 }
 
-// propose submits a value to the log. The parameter end is the position in the server's binary log
-// at which the value's last transaction ends. The Tail may acknowledge that position once the value
-// is chosen. The position is zero if there is nothing to acknowledge, as for a chunk that does not
-// complete its transaction.
+// propose submits a value to the log. The parameter "end" is the position in the server's binary
+// log at which the value's last transaction ends. The Tail may acknowledge that position once the
+// value is chosen. The position is zero if there is nothing to acknowledge, as for a chunk that
+// does not complete its transaction.
 func (t *Tail) propose(data []byte, txns []entry.Txn, end semisync.Position, size int) error {
 	t.mu.Lock()
 	t.stats.Values++
@@ -251,7 +251,8 @@ func (t *Tail) done(i paxos.Instance, err error) {
 // position. The packet acknowledges nothing, but wakes mysqld's acknowledgement receiver thread.
 func (t *Tail) requestEmptyAck() { t.emptyAcks.Send() }
 
-// skipped records that the server resent a transaction that was already proposed.
+// skipped records that the Tail has skipped a transaction, because the server sent it again after
+// it had been proposed.
 func (t *Tail) skipped(end semisync.Position) {
 	t.mu.Lock()
 	t.tracker.Sent(end)

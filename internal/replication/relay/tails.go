@@ -57,8 +57,8 @@ func (t *Tails) Abandon() {
 }
 
 // Attach starts a Tail for an epoch, and waits until mysqld treats that Tail as its semi-sync
-// replica. The callback named ended receives the Tail's error if the Tail later stops for any
-// reason other than Detach, Close or Abandon.
+// replica. The callback "ended" receives the Tail's error if the Tail later stops for any reason
+// other than Detach, Close or Abandon.
 func (t *Tails) Attach(ctx context.Context, epoch uint64, ended func(error)) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -155,8 +155,9 @@ func TestXATransactionsSurviveKills(t *testing.T) {
 	f.crashAndRejoin(addr)
 	r.sameXA(f)
 
-	// Trim the log. Trimming may remove transactions whose GTIDs the replica will lose when it is
-	// killed. It must retain the entries that the replica needs to recover.
+	// Trim the log, and then kill the replica. The kill makes the replica lose some GTIDs, whose
+	// transactions may have been trimmed. The log must still have all entries that the replica
+	// needs to recover.
 	m.prepare("'held'", "'held'")
 	m.prepare("'x'", "REPEAT('x', 3 << 20)")
 	m.mustSession("XA COMMIT 'x'", "INSERT INTO t.a (v) VALUES (REPEAT('x', 3 << 20))", "INSERT INTO t.a (v) VALUES ('end')")

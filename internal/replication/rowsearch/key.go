@@ -19,8 +19,8 @@ type Match struct {
 }
 
 // matchKey reports whether the before-image or the after-image of a row change has all the given
-// column values. If neither does, the row might still be the one that the user is looking for, for
-// example if a value differs only in case. The second result then explains the doubt.
+// column values. A row that does not match might still be the one that the user is looking for, for
+// example if a value differs only in case. The second result then says why the row might match.
 func matchKey(c *rowevent.Change, key []Match) (match bool, caveat string) {
 	for _, row := range []rowevent.Row{c.Before, c.After} {
 		if row == nil {

@@ -19,7 +19,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// maxNotes limits how many notes a search remembers in order to avoid repeating them.
+// maxNotes limits how many distinct notes (see Found.Note) a search remembers. The search remembers
+// them so that it reports each note only once.
 const maxNotes = 10_000
 
 // Query selects changes. The zero Query selects all.
@@ -30,7 +31,7 @@ type Query struct {
 	GTIDs *gtid.Set
 	// Tables are qualified names, such as shop.orders or `shop`.`orders`.
 	Tables []string
-	// Key lists values that a row must all have, before or after the change.
+	// Key selects the rows that have all of these column values, either before or after the change.
 	Key []Match
 	// Cascades, if set, returns a map from each parent table to the child tables that its foreign
 	// key cascades can change. The search uses the map to warn of row changes that MySQL has not
@@ -38,7 +39,8 @@ type Query struct {
 	Cascades func() (children map[string][]string, err error)
 }
 
-// Found is a row change, a statement or a note.
+// Found is one search result: a row change, a statement, or a note about something that could not
+// be searched.
 type Found struct {
 	// GTID and At are zero in a note about the log as a whole.
 	GTID gtid.GTID
