@@ -120,7 +120,7 @@ func (l *leadership) adopt(try *attempt) {
 
 // restart resets what the leader knows about each member's progress, after phase 1. Acknowledgments
 // under the previous ballot no longer count. A promise states up to which instance its sender has
-// the chosen entries, and replication to that sender resumes there.
+// the chosen entries, and replication to that sender resumes after that instance.
 func (l *leadership) restart(positions []position) {
 	l.raising, l.barrier, l.last = false, 0, l.log.chosen
 	for i := range l.peers {
