@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// validateTimeout limits mysqld --validate-config, which takes about a second.
+// validateTimeout limits the run time of "mysqld --validate-config", which normally takes about a
+// second.
 const validateTimeout = 20 * time.Second
 
 // Validate runs mysqld --validate-config on the options of the next start, and returns its errors.
@@ -45,7 +46,7 @@ func (c Config) Validate(ctx context.Context) error {
 }
 
 // optionErrors extracts the option errors from the output of mysqld. A plugin that cannot be loaded
-// also counts as an error: mysqld reports it in the same format, but continues without the plugin.
+// also counts as an error, although mysqld only logs the failure and continues without the plugin.
 func optionErrors(out string) []string {
 	var faults []string
 	for line := range strings.Lines(out) {

@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-// An option that mysqld rejects would take the node down at its next restart, so Validate has
-// mysqld check the options in advance.
+// An option that mysqld rejects would take the node down at its next restart, so Validate runs
+// mysqld to check the options in advance.
 func TestValidateReportsMysqldErrors(t *testing.T) {
 	for name, tt := range map[string]struct {
 		options map[string]string

@@ -11,14 +11,15 @@ const (
 	// SpareConnections is the number of connections that administrators can use when clients have
 	// reached their limit.
 	SpareConnections = 4
-	// reservedConnections is added to the clients' limit to give the server's max_connections, so
-	// that the agent and administrators can always connect.
+	// reservedConnections is the number of connections that are reserved for the agent and
+	// administrators. The server's max_connections is the limit on client sessions plus this
+	// number.
 	reservedConnections = sqladmin.MaxConnections + 2 + SpareConnections
 )
 
 // SetMaxConnections changes the limit on client sessions, which is initially Config.MaxConnections.
-// ClientLimit returns a lower limit immediately. A higher limit takes effect at the next start, or
-// when Apply is called.
+// A decrease shows in the result of ClientLimit immediately. An increase takes effect at the next
+// start, or when Apply is called.
 func (o *Options) SetMaxConnections(n int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -39,8 +40,9 @@ func (o *Options) ClientLimit() int {
 }
 
 // applyConnections changes the running server's limit on client sessions, and returns the limit
-// that is then in effect. It never lowers the limit below the number of open sessions, because the
-// excess sessions would occupy the connections that are reserved for the agent and administrators.
+// that is then in effect. It never lowers the limit below the number of open sessions. Otherwise
+// the sessions above the limit would occupy the connections that are reserved for the agent and
+// administrators.
 func (o *Options) applyConnections(ctx context.Context, from, to int) (int, error) {
 	if to < from {
 		var open int

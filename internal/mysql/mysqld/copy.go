@@ -43,8 +43,8 @@ type Donor struct {
 	Bytes    int64  // size of the donor's data
 }
 
-// Clones clones the data of another server to this server. It also prepares this server to be the
-// donor of a clone.
+// Clones manages both roles in MySQL's clone operation. It copies another server's data to this
+// server, and it prepares this server to be a donor.
 type Clones struct {
 	*sqladmin.Client
 	cfg    Config
@@ -60,10 +60,10 @@ func (c *Clones) Password() string { return c.agents.CopyPassword() }
 // failure.
 const donorTimeoutMinutes = 2
 
-// PrepareDonor prepares the server to be cloned. Call PrepareDonor after
-// account.Agents.AllowCopies. It logs in as CopyUser once, so that caching_sha2_password has the
-// account in its cache. Otherwise the server would require full authentication, which is not
-// possible over the clone's connection.
+// PrepareDonor prepares the server to be cloned. Call it after account.Agents.AllowCopies.
+// PrepareDonor logs in as CopyUser once, so that caching_sha2_password caches the account.
+// Otherwise the recipient's login would need full authentication, which is not possible over the
+// clone's connection.
 func (c *Clones) PrepareDonor(ctx context.Context) error {
 	err := c.Exec(ctx, "configure the clone's network timeout", "SET GLOBAL clone_donor_timeout_after_network_failure = "+strconv.Itoa(donorTimeoutMinutes))
 	if err != nil {
@@ -91,9 +91,9 @@ func (c *Clones) Fetch(ctx context.Context, d Donor) (err error) {
 		return err
 	}
 	// Make all plugins available in plugin_dir during the clone, because the server checks that it
-	// could load each of the donor's plugins. Normally, plugin_dir omits the plugins so that
-	// clients cannot install them. No client can run INSTALL PLUGIN now, because the server is
-	// read-only.
+	// could load each of the donor's plugins. At other times, plugin_dir hides the plugins so that
+	// clients cannot install them. Exposing them now is safe: the server is read-only, so no client
+	// can run INSTALL PLUGIN.
 	if _, err := c.life.plugins.open(ctx); err != nil {
 		return err
 	}
@@ -132,8 +132,8 @@ func (c *Clones) Fetch(ctx context.Context, d Donor) (err error) {
 
 // clone runs CLONE INSTANCE, and kills the statement when ctx ends. If the connection to the donor
 // breaks, the server tries for several minutes to resume. TLS is normally unnecessary, because the
-// server connects to the local agent, which encrypts the traffic between nodes. Set tls only for
-// data that the donor refuses to send without TLS.
+// server connects to the local agent, which encrypts the traffic between nodes. Set the parameter
+// tls to true only for data that the donor refuses to send without TLS.
 func (c *Clones) clone(ctx context.Context, d Donor, dir string, tls bool) error {
 	conn, err := c.DB().Conn(ctx)
 	if err != nil {
@@ -283,8 +283,8 @@ func (c Config) discard(name string) error {
 
 // recoverCopy finishes a replacement of the data directory that a crash interrupted. If the data
 // directory is missing, recoverCopy installs a complete clone or, if there is no complete clone,
-// restores the old data. It never restores data that is retained for inspection, because that data
-// has diverged. It removes any clone that it does not install.
+// restores the old data. It never restores old data that is retained for inspection, because such
+// data differs from the master's. It removes any clone that it does not install.
 func (c Config) recoverCopy() error {
 	_, err := os.Stat(c.path(dataName))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

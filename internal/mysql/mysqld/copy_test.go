@@ -10,7 +10,7 @@ import (
 )
 
 // A server clones a donor through the donor's socket. The server keeps running on its own data
-// until Adopt installs the clone. The old data is kept.
+// until Adopt installs the clone. The replaced data is moved aside, not deleted.
 func TestCloneReplacesData(t *testing.T) {
 	t.Parallel()
 	donor := startServer(t, testConfig(t))

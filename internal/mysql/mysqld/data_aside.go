@@ -14,16 +14,17 @@ import (
 )
 
 // If the server cannot run on its data, the data directory is renamed to data.old and replaced with
-// an empty data directory. The replicated log or a clone then fills the new directory. Before the
-// replacement, the server must start successfully on the new directory, which confirms that the
-// data is at fault rather than the machine.
+// an empty data directory. The replicated log or a clone then fills the new directory. The
+// directories are swapped only after the server has started successfully on the empty one. That
+// test shows that the old data caused the failure, and not the machine.
 //
-// Replacement data is unverified until MarkVerified is called. The original data is never discarded
-// in favor of unverified data. If the unverified data must be replaced too, the original therefore
-// stays in data.old. The unverified data is deleted, unless it was found to be wrong: then it is
-// moved to data.refused for inspection. That directory holds only the most recently rejected data.
+// Replacement data is unverified until MarkVerified is called. Until then, the original data stays
+// in data.old, even if the unverified data must be replaced too. In that case the unverified data
+// is deleted or, if it was found to be wrong, moved to data.refused for inspection. data.refused
+// holds only the most recently rejected data.
 
-// freshSize is the disk space needed for a new data directory and a trial start on it.
+// freshSize is the disk space needed for a new data directory and for starting the server on it
+// once as a test.
 const freshSize = 256 << 20
 
 // keepName is the name of a file that marks a replaced data directory as retained for inspection.
@@ -117,10 +118,10 @@ func (c Config) replaceData(from string, keep bool) error {
 	return syncTree(data)
 }
 
-// vacate removes data.old or data.refused, so that the current data directory can be renamed to
-// that name. Normally it deletes the directory. The exception is a data.old that is retained for
-// inspection (see keepName). That directory is renamed to data.old.TIME, because its data differed
-// from the master's and might be the only copy of some rows.
+// vacate frees the name data.old or data.refused, so that the current data directory can be renamed
+// to that name. Normally it deletes the directory that has the name. The exception is a data.old
+// that is retained for inspection (see keepName). That directory is renamed to data.old.TIME,
+// because its data differed from the master's and might be the only copy of some rows.
 func (c Config) vacate(name string) error {
 	if _, err := os.Stat(filepath.Join(c.path(name), keepName)); name != dataOldName || errors.Is(err, fs.ErrNotExist) {
 		return c.discard(name)
@@ -133,7 +134,7 @@ func (c Config) vacate(name string) error {
 	return nil
 }
 
-// readMarker returns the marker of a data directory.
+// readMarker reads the marker file phxsql.json of a data directory.
 func (c Config) readMarker(name string) (m marker, err error) {
 	m, found, err := datadir.Load[marker](filepath.Join(c.path(name), markerName))
 	if err == nil && !found {

@@ -82,8 +82,9 @@ func TestDamagedDataIsSetAside(t *testing.T) {
 	}
 }
 
-// A data directory without the file phxsql.json counts as damaged if agent.secret shows that this
-// package has run a server here before. Otherwise Open rejects the data directory.
+// The test opens a data directory that lacks the marker file phxsql.json. If the file agent.secret
+// exists, this package has run a server here before, so the data counts as damaged. Without
+// agent.secret, the data belongs to someone else, and Open rejects it.
 func TestDataDirWithoutMarkerFileCountsAsDamaged(t *testing.T) {
 	cfg := Config{Dir: t.TempDir(), ServerID: 7, Install: mysqltest.Engine(t)}
 	data := filepath.Join(cfg.Dir, dataName)
@@ -110,8 +111,8 @@ func TestDataDirWithoutMarkerFileCountsAsDamaged(t *testing.T) {
 	}
 }
 
-// If a node's data is known to differ from the master's data, a rebuild keeps it. Later rebuilds do
-// not delete it either.
+// If a node's data is known to differ from the master's data, a rebuild moves the differing data
+// aside instead of deleting it. Later rebuilds do not delete that data either.
 func TestDivergedDataIsKeptAcrossRebuilds(t *testing.T) {
 	c := Config{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}
 	data := Data{cfg: c}

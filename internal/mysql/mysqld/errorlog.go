@@ -24,7 +24,8 @@ const (
 var abortNotice = regexp.MustCompile(`\[MY-(010020|010119|010334)\]|Plugin initialization aborted with error Generic error`)
 
 // lastErrors returns the likely cause of an exit, from the part of the error log after the given
-// offset. The cause is the last [ERROR] lines, or just the last lines if no error was logged.
+// offset. It takes the last [ERROR] lines as the cause. If no error was logged, it takes the last
+// lines of any kind.
 func lastErrors(path string, offset int64) string {
 	f, err := os.Open(path)
 	if err != nil {
@@ -50,9 +51,9 @@ func pickErrors(text string) string {
 	var all, marked []string
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
-		// Skip the errors of the replication channel through which a follower runs an ALTER TABLE
-		// before the master has committed it. Errors are expected there whenever the ALTER is
-		// rolled back.
+		// Skip the errors of sqladmin.AlterChannel. A follower uses this replication channel to run
+		// an ALTER TABLE before the master has committed it, so errors are expected whenever the
+		// master rolls the ALTER back.
 		if line == "" || strings.Contains(line, "'"+sqladmin.AlterChannel+"'") {
 			continue
 		}

@@ -94,8 +94,8 @@ func (c Config) makeFresh(ctx context.Context, run func(context.Context) error, 
 
 // syncTree makes dir, its directory entry and everything below it durable. On the file systems in
 // reliableSyncfs, one syncfs call suffices. Other file systems, such as FUSE, may never receive the
-// syncfs call, so on them syncTree also syncs each file. Syncing ten thousand files takes seconds,
-// even if no file has unwritten changes.
+// syncfs call, so on them syncTree also syncs each file. syncTree avoids this where possible,
+// because syncing ten thousand files takes seconds, even if no file has unwritten changes.
 func syncTree(dir string) error {
 	if err := datadir.SyncFileSystem(dir); err != nil {
 		return err

@@ -21,9 +21,8 @@ func TestLogsAreRotated(t *testing.T) {
 	s := startServer(t, cfg)
 	s.DB().SetMaxOpenConns(1)
 	logs := []string{s.cfg.path("data/slow.log"), s.cfg.path("general.log"), s.errorLog}
-	// rotate rotates the server's log files, and returns how many of them now have a predecessor
-	// with the suffix ".1". It also checks that the server still writes to the files without the
-	// suffix.
+	// rotate rotates the server's log files, and returns the number of logs for which a file NAME.1
+	// exists. It also checks that the server keeps writing to NAME.
 	rotate := func(limit int64, mark string) (rotated int) {
 		t.Helper()
 		if err := s.Logs.Rotate(sqltest.Context(t), limit); err != nil {

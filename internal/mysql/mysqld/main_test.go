@@ -63,7 +63,7 @@ func helperConfig(dir string) (Config, error) {
 	return Config{Install: in, Dir: dir, ServerID: 7, BufferPool: 32 << 20, StartTimeout: sqltest.Timeout}, err
 }
 
-// waiting counts the sessions that wait for an acknowledgement.
+// waiting counts the sessions whose commits wait for a semi-sync acknowledgement.
 func waiting(t *testing.T, s *Server) int64 {
 	t.Helper()
 	st, err := s.Binlog.SemiSync(sqltest.Context(t))

@@ -63,8 +63,8 @@ func onOff(b bool) string {
 	return "OFF"
 }
 
-// initOptionFile returns the minimal option file for mysqld --initialize, which aborts on plugin
-// options, and must not write a binary log.
+// initOptionFile returns the option file for "mysqld --initialize". The file is minimal, because
+// plugin options make the initialization fail. It also disables the binary log.
 func (c Config) initOptionFile() string {
 	var f optionFile
 	f.set("datadir", c.path(dataNewName))
@@ -90,8 +90,9 @@ func (f *optionFile) common() {
 	}
 }
 
-// runOptionFile returns the option file of a running server: the defaults, then the user's options,
-// and last the options that safety depends on, so that they take precedence.
+// runOptionFile returns the option file of a running server. The file has the defaults first, then
+// the user's options, and then the options that safety depends on. Later lines take precedence, so
+// users cannot override the last group.
 func (c Config) runOptionFile() string {
 	var f optionFile
 	c.writeDefaults(&f)
@@ -133,8 +134,9 @@ func (c Config) writeDefaults(f *optionFile) {
 	// disk. The redo log size still limits the number of dirty pages.
 	f.set("innodb_max_dirty_pages_pct_lwm", 0)
 	// A master tracks the last transaction that changed each row, so that followers know which
-	// transactions they can apply in parallel. Keep this history small: MySQL's default of millions
-	// of rows takes hundreds of MB, and each commit searches the history while other commits wait.
+	// transactions they can apply in parallel. Keep this history small, for two reasons. MySQL's
+	// default of millions of rows takes hundreds of MB. Also, each commit blocks other commits
+	// while it searches the history.
 	f.set("binlog_transaction_dependency_history_size", 25000)
 	c.smallServer(f)
 	if !c.Install.Version.AtLeast(9, 0) { // 8.4 disables the plugin by default, and 9.0 removed it
@@ -145,8 +147,8 @@ func (c Config) writeDefaults(f *optionFile) {
 	}
 }
 
-// smallBufferPool is the size in bytes below which a buffer pool counts as small. A pool below this
-// size takes less memory than MySQL's default log and doublewrite buffers.
+// smallBufferPool is the size in bytes below which a buffer pool counts as small. Such a buffer
+// pool takes less memory than MySQL's default log and doublewrite buffers.
 const smallBufferPool = 64 << 20
 
 // smallServer shrinks the log and doublewrite buffers if the buffer pool is small. This saves 110

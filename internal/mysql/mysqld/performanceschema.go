@@ -56,10 +56,10 @@ var unusedInstruments = []struct {
 
 // leanPerformanceSchema writes the options for a Performance Schema in which most instruments are
 // disabled. It also sets the sizes of those instruments' summary tables to zero, so that the tables
-// are empty. Otherwise their rows would show zeros, which tools take to mean "never used". For
-// example, sys.schema_unused_indexes would list every index. If the user's
-// performance_schema_instrument option may enable an instrument, its tables keep their default
-// sizes.
+// are empty. Otherwise the tables would have rows of zeros, which tools interpret as "never used".
+// For example, sys.schema_unused_indexes would list every index. The summary tables of an
+// instrument keep their default sizes if the user's performance_schema_instrument option might
+// enable that instrument.
 func (c Config) leanPerformanceSchema(f *optionFile) {
 	f.b.WriteString(LeanPerformanceSchemaOptions)
 	for _, kind := range unusedInstruments {

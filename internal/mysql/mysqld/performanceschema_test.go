@@ -29,7 +29,7 @@ func TestReducedPerformanceSchemaStillExposesSessionState(t *testing.T) {
 		"setup_instruments WHERE name = 'stage/innodb/alter table (merge sort)' AND enabled = 'YES'",
 		"setup_threads WHERE name = 'thread/sql/replica_worker' AND enabled = 'YES'",
 		"setup_consumers WHERE name = 'events_stages_current' AND enabled = 'YES'",
-		// The user's options override the lean ones.
+		// The user's options override LeanPerformanceSchemaOptions.
 		"setup_instruments WHERE name = 'wait/io/socket/sql/client_connection' AND enabled = 'YES'",
 		"global_variables WHERE variable_name = 'performance_schema_digests_size' AND variable_value = 123",
 	} {
@@ -37,7 +37,7 @@ func TestReducedPerformanceSchemaStillExposesSessionState(t *testing.T) {
 			t.Errorf("%s: %d rows, want 1", rows, n)
 		}
 	}
-	// Statistics that are not collected have no rows.
+	// The summary tables of disabled instruments must be empty.
 	for _, name := range []string{"table_io_waits_summary_by_index_usage", "table_lock_waits_summary_by_table", "file_summary_by_event_name"} {
 		if n := sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM performance_schema."+name); n != 0 {
 			t.Errorf("%s has %d rows", name, n)

@@ -43,8 +43,8 @@ func (o *Options) applyPersisted(ctx context.Context, from, to map[string]string
 	return nil
 }
 
-// removePersisted removes the files of SET PERSIST. The server refuses to start if a crash has left
-// one of them incomplete, even though it does not load it.
+// removePersisted removes the files that SET PERSIST writes. The server does not apply their
+// settings, but still refuses to start if a crash has left one of the files incomplete.
 func (c Config) removePersisted() error {
 	for _, name := range []string{"mysqld-auto.cnf", "mysqld-auto.cnf.backup"} {
 		if err := os.Remove(filepath.Join(c.path(dataName), name)); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -36,7 +36,7 @@ type pluginLink struct {
 }
 
 // open points plugin_dir to the MySQL installation's own plugin directory, so that the server can
-// load every plugin. It returns the command-line option for mysqld.
+// load every plugin. It returns the --plugin-dir option to pass to mysqld.
 func (p *pluginLink) open(ctx context.Context) (option string, err error) {
 	if p.engine == "" {
 		if p.engine, err = p.cfg.Install.PluginDir(ctx); err != nil {
@@ -66,8 +66,8 @@ func (p *pluginLink) restrict() error {
 }
 
 // pointTo makes the server's plugin_dir a symbolic link to the target directory. It replaces
-// whatever is at that path, even a directory, because copying the node's files can turn the link
-// into one.
+// whatever is at that path, even a directory, because a tool that copies the node's files may have
+// turned the link into a real directory.
 func (p *pluginLink) pointTo(target string) error {
 	link := p.cfg.path(pluginsName)
 	if err := errors.Join(os.RemoveAll(link), os.Symlink(target, link)); err != nil {

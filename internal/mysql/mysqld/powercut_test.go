@@ -34,8 +34,8 @@ const (
 )
 
 // TestPowerCuts cuts the power while a server continuously writes pages. The simulated disk keeps
-// an arbitrary part of the unsynced data. The server must restart each time, without torn pages,
-// and with exactly the transactions in gtid_executed.
+// an arbitrary part of the unsynced data. After each power cut, the server must start and have no
+// torn pages. Its data must contain exactly the transactions in gtid_executed.
 func TestPowerCuts(t *testing.T) {
 	testenv.NotShort(t)
 	if err := powerloss.Possible(); err != nil {
@@ -181,8 +181,8 @@ func powerVerify(t *testing.T, s *Server) {
 
 // TestPowerCutAfterKillLosesNoPages makes a server exit after it has written pages but not synced
 // them. The next server reads these pages from the kernel's page cache, and sees that they already
-// contain the changes in its redo log. It assumes that the pages are durable, and discards that
-// part of the redo log. A power cut at that point must not lose the pages.
+// contain the changes in its redo log. That server assumes that the pages are durable, and discards
+// that part of the redo log. A power cut at that point must not lose the pages.
 func TestPowerCutAfterKillLosesNoPages(t *testing.T) {
 	testenv.NotShort(t)
 	if err := powerloss.Possible(); err != nil {

@@ -29,8 +29,8 @@ type process struct {
 // until the child exits.
 //
 // The child has its own process group, so that Ctrl-C on the supervisor's terminal does not reach
-// it. SIGINT would shut the server down normally, which reports success for commits that still wait
-// for a semi-sync acknowledgement.
+// it. SIGINT would start a normal shutdown, in which mysqld reports success for commits that still
+// wait for a semi-sync acknowledgement.
 func spawn(cmd *exec.Cmd) (*process, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	p := &process{start: time.Now(), oomKills: proc.OOMKills(), exited: make(chan struct{})}
@@ -38,8 +38,9 @@ func spawn(cmd *exec.Cmd) (*process, error) {
 	go func() {
 		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
 		proc.ResetTimerSlack()
-		// Keep the server from inheriting ambient capabilities. The program already does this at
-		// startup, but in a build with cgo that call affects only one thread.
+		// Keep the server from inheriting ambient capabilities. The program already calls
+		// WithholdCapabilities at startup, but in a build with cgo that call affects only the
+		// calling thread.
 		_ = proc.WithholdCapabilities()
 		if err := cmd.Start(); err != nil {
 			started <- err

@@ -21,9 +21,9 @@ import (
 // on a failed disk can take longer. If the timeout expires, no new server is started.
 const orphanTimeout = 15 * time.Second
 
-// closingTimeout limits the wait for an exiting server to close its socket. killOrphans does not
-// wait for an exiting server: it finds servers by /proc/PID/cmdline, which is already empty at that
-// stage.
+// closingTimeout limits the wait for an exiting server to close its socket. This separate wait is
+// needed because killOrphans cannot see an exiting server: it finds servers by /proc/PID/cmdline,
+// which becomes empty before the socket is closed.
 const closingTimeout = 3 * time.Second
 
 // ErrSocketTaken is returned if an unrelated process listens on the socket.
@@ -62,8 +62,8 @@ func (c Config) isOurs(pid int) bool {
 }
 
 // sharesDirWith reports whether the given process sees the same directory at c.Dir as this process
-// does. If the process cannot be inspected, the result is true. That is the safe answer, because a
-// new server must not start while an old one still uses the data directory.
+// does. If the given process cannot be inspected, the result is true. That is the safe answer,
+// because a new server must not start while an old one still uses the data directory.
 func (c Config) sharesDirWith(pid int) bool {
 	// Resolve symbolic links first. Under /proc/PID/root, an absolute link would resolve against
 	// this process's root directory instead of the other process's.

@@ -11,8 +11,8 @@ import (
 // ErrNoProgress aborts the start of a server that neither responds nor makes progress.
 var ErrNoProgress = errors.New("it does not respond, and has made no progress")
 
-// resourceUsage is the cumulative CPU time and I/O of a process. Crash recovery may take hours; it
-// is considered to make progress as long as these counters grow.
+// resourceUsage is the cumulative CPU time and I/O of a process. Crash recovery may take hours, so
+// growth of these counters is used as evidence that the recovery is making progress.
 type resourceUsage struct {
 	busy  time.Duration // CPU time
 	bytes uint64        // read and written

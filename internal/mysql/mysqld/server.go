@@ -146,10 +146,10 @@ func (s *Server) Close() error {
 	return errors.Join(err, s.lock.Close())
 }
 
-// Initialize creates the data directory, with an empty gtid_executed. Pass true as the last
-// argument if the directory will be filled with another member's rows; the data is then marked as
-// unverified. An interrupted initialization is redone. If a data directory exists, Initialize
-// returns ErrInitialized or ErrForeignData.
+// Initialize creates the data directory, with an empty gtid_executed. Set the parameter unproved to
+// true if the directory will be filled with another member's rows; the data is then marked as
+// unverified. If an earlier initialization was interrupted, Initialize starts over. If a data
+// directory exists, Initialize returns ErrInitialized or ErrForeignData.
 func (s *Server) Initialize(ctx context.Context, unproved bool) error {
 	s.work.Lock()
 	defer s.work.Unlock()

@@ -120,7 +120,7 @@ func TestOneSupervisorPerDirectory(t *testing.T) {
 	}
 }
 
-// The rest of the system relies on these properties of a started server.
+// Other packages rely on the initial state of a started server, which this test checks.
 func TestServerStartsReadOnlyWithoutNetworking(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
@@ -198,7 +198,8 @@ func TestUnacknowledgedCommitIsRolledBack(t *testing.T) {
 			if got := sqltest.Executed(t, s); got != before {
 				t.Errorf("gtid_executed = %s, want %s", got, before)
 			}
-			// The rolled-back transaction can still enter the log, so its GTID must stay unused.
+			// The rolled-back transaction can still enter the replicated log, so the server must
+			// not assign its GTID to another transaction.
 			sqltest.Exec(t, s, "SET GLOBAL rpl_semi_sync_source_enabled = OFF")
 			sqltest.Exec(t, s, "FLUSH STATUS")
 			added := sqltest.Scan[string](t, s, "SELECT GTID_SUBTRACT(@@gtid_executed, '"+before+"')")
@@ -209,7 +210,9 @@ func TestUnacknowledgedCommitIsRolledBack(t *testing.T) {
 	}
 }
 
-// Each new UUID makes the cluster's GTID set longer, so only a restart that can free GTIDs gets one.
+// A server needs a new UUID if a restart may roll back transactions, so that it does not assign
+// their GTIDs again. After any other restart it keeps its UUID, because each new UUID makes the
+// cluster's GTID set longer.
 func TestServerKeepsUUIDOnlyIfRestartRollsNothingBack(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))

@@ -16,9 +16,9 @@ const (
 	shutdownStallTimeout = 15 * time.Second
 )
 
-// Shutdown stops the server normally. A normal shutdown reports commits that wait for a semi-sync
-// acknowledgement as successful. The caller must therefore guarantee that no commit is waiting, and
-// that no commit can begin.
+// Shutdown stops the server normally. During a normal shutdown, mysqld reports success for commits
+// that still wait for a semi-sync acknowledgement. The caller must therefore guarantee that no
+// commit is waiting, and that no commit can begin.
 //
 // If the shutdown takes too long or ctx ends, Shutdown kills the server, which loses no data. A
 // writable server is killed after unfencedGrace. A read-only server gets more time, for as long as
@@ -28,7 +28,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	defer s.work.Unlock()
 	p := s.current()
 	// Kill the server if it is executing an ALTER TABLE that must not commit yet
-	// (sqladmin.HeldAlter). A normal shutdown would end the sessions whose locks block that commit.
+	// (sqladmin.HeldAlter). Only the locks of other sessions keep that ALTER from committing, and a
+	// normal shutdown would end those sessions.
 	if p == nil || s.Alters.Holding() {
 		return s.Kill()
 	}

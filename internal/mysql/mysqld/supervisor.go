@@ -18,8 +18,8 @@ type supervisor struct {
 	errorLog string // path of the server's error log
 	plugins  pluginLink
 
-	// work is held while the server is started or its data is replaced. Other operations hold this
-	// lock to keep the server running with unchanged data. Kill does not acquire it.
+	// work is locked while the server is being started or its data is being replaced. Other
+	// operations lock it to prevent a restart or a replacement of the data. Kill does not lock it.
 	work sync.Mutex
 
 	mu      sync.Mutex // guards the fields below
@@ -105,9 +105,9 @@ func (s *supervisor) watch(p *process, offset int64) {
 	}()
 }
 
-// awaitRecord ensures that a caller who has noticed an exit gets the up-to-date reason and restart
-// delay from Crashes. If the current process has exited, it waits up to recordTimeout for the
-// goroutine that records the exit.
+// awaitRecord waits until the exit of the current process has been recorded, for at most
+// recordTimeout. It returns immediately if the process is running. The wait ensures that a caller
+// who has noticed the exit gets the up-to-date reason and restart delay from Crashes.
 func (s *supervisor) awaitRecord() {
 	s.mu.Lock()
 	p, recorded := s.proc, s.recorded

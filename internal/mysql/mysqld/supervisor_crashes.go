@@ -11,8 +11,8 @@ const (
 	// firstPause is the restart delay after the second consecutive crash. The delay doubles with
 	// each further crash. After the first crash, there is no delay.
 	firstPause = 500 * time.Millisecond
-	// maxPause limits the restart delay, so the server restarts within this time once the cause of
-	// its crashes is removed.
+	// maxPause is the longest restart delay. It bounds how long the server stays down after the
+	// cause of its crashes has been fixed.
 	maxPause = 30 * time.Second
 	// recordTimeout limits the wait for a crash to be recorded. Recording reads the error log,
 	// whose disk may be hung. After the timeout, LastExit returns although Crashes may not include

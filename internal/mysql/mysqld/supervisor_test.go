@@ -10,8 +10,8 @@ import (
 )
 
 // The agent reads the crash reason and the restart delay as soon as it learns of an exit, so both
-// must be up to date by then. If it read the shorter delay of the previous crash, the agent would
-// call Start too early, and report the resulting CrashLoopError as another crash.
+// must be up to date by then. If the agent read the previous crash's shorter delay, it would call
+// Start too early, and report the resulting CrashLoopError as another crash.
 func TestCrashIsRecordedWhenExitIsReported(t *testing.T) {
 	t.Parallel()
 	s := &supervisor{log: slog.New(slog.DiscardHandler), errorLog: filepath.Join(t.TempDir(), errorLogName)}

@@ -24,8 +24,8 @@ import (
 // replication can still write to it.
 var errNotQuiesced = errors.New("the server is writable or replicating")
 
-// AdoptPrepared is called before a promotion, so that the XA COMMIT or XA ROLLBACK of the server's
-// prepared XA transactions will be logged. It restarts the server with a binary log that lists
+// AdoptPrepared restarts the server with a binary log that lists its prepared XA transactions. Call
+// it before a promotion. Otherwise the new master would not log the XA COMMIT or XA ROLLBACK of
 // these transactions. The server must be read-only, with replication stopped. After an error, the
 // server might be stopped.
 //
@@ -87,8 +87,9 @@ func (s *Server) finalGTIDs(ctx context.Context) (*gtid.Set, error) {
 	if !quiet || st.IO || st.SQL {
 		return nil, errNotQuiesced
 	}
-	// The restarted server counts these GTIDs as executed, even if it has lost their transactions.
-	// The transactions must therefore be durable before the server is killed.
+	// The returned GTID set is written to the new binary log file. The restarted server counts
+	// those GTIDs as executed, even if InnoDB has lost their transactions. The transactions must
+	// therefore be durable before the server is killed.
 	executed, err := s.Flush(ctx)
 	if err != nil {
 		return nil, err

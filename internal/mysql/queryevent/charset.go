@@ -33,8 +33,8 @@ func (st queryStatus) utf8Of(name string) (string, bool) {
 // convertHeadToClientCharset makes the logged definition of a view, routine, trigger or scheduled
 // event use a single character set. The server logs a mixture: the definer, and usually the name
 // and the comment, are in UTF-8, while the rest is as the client sent it. The query event, however,
-// declares the client's character set for the whole text. A replica would therefore create a view
-// with a non-ASCII name under the wrong name, and replication would fail when the view is dropped.
+// declares the client's character set for the whole text. If a view has a non-ASCII name, a replica
+// would therefore create the view under a garbled name. Replication would then fail at DROP VIEW.
 //
 // This function converts the UTF-8 parts to the client's character set. It pads each part with
 // spaces, because the query event must keep its length.
@@ -84,7 +84,8 @@ func (st queryStatus) escapeLetters(part string) string {
 // after each shortened string.
 //
 // Unescaping a string twice would corrupt it. If the text might have been unescaped before, set the
-// parameter mayBeUnescaped to true. A string that is followed by a space is then left unchanged.
+// parameter mayBeUnescaped to true. A string that is followed by a space is then left unchanged,
+// because the space may be padding from an earlier call.
 func unescapeHead(text []byte, mode sqltext.Mode, mayBeUnescaped bool) {
 	head := sqltext.Head(string(text), mode, headTokens)
 	open := head.Find(0, "(")

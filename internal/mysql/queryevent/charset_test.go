@@ -19,7 +19,8 @@ func queryOf(text string, client byte) []byte {
 }
 
 // For a server-generated statement, RepairCharset changes the character set that the query event
-// declares to UTF-8. It changes nothing else in the event, and leaves other events unchanged.
+// declares to UTF-8. RepairCharset changes nothing else in the event, and leaves other events
+// unchanged.
 func TestQueryEventsOfServerGeneratedStatementsDeclareUTF8(t *testing.T) {
 	const latin1, gbk, utf8mb3 = 8, 28, 33
 	for _, c := range loggedStatements {

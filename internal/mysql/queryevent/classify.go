@@ -8,9 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// IsStatement reports whether a transaction consists of a single statement, such as DDL, given the
-// transaction's first events. The result is false for row changes between BEGIN and COMMIT, and for
-// XA transactions. A truncated query event counts as a statement.
+// IsStatement reports whether a transaction consists of a single statement, such as DDL. The
+// argument holds the transaction's first events. The result is false for row changes between BEGIN
+// and COMMIT, and for XA transactions. A truncated query event counts as a statement.
 func IsStatement(events []byte) bool {
 	body, truncated := leadingQuery(events)
 	if truncated {

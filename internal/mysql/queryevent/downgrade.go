@@ -10,8 +10,9 @@ import (
 // u16.
 const statusDatabaseCollation = 8
 
-// MapCollations replaces, in place, the collation IDs of the client, connection, server and database in
-// a query event. The event may be truncated after its status variables. Its checksum is not updated.
+// MapCollations replaces, in place, the collation IDs of the client, connection, server and
+// database in a query event. The input need only extend to the end of the status variables. The
+// event's checksum is not updated.
 func MapCollations(event []byte, with func(id uint16) uint16) {
 	le := binary.LittleEndian
 	if len(event) < binlog.HeaderSize+queryFixed {

@@ -57,8 +57,9 @@ func EmptyReplacement(events []byte, now time.Time) ([]byte, error) {
 }
 
 // These are the sizes of the events in an empty transaction. The size of a GTID event depends on
-// its variable-length transaction_length field. The event is measured here with the value 0, which
-// takes one byte, as does the length of an empty transaction.
+// its variable-length transaction_length field. emptyGTIDSize is computed with a transaction_length
+// of 0. The result is still correct, because both 0 and the real length of an empty transaction are
+// encoded in one byte.
 var (
 	emptyGTIDSize   = uint32(len(binlog.AppendGTID(nil, binlog.Transaction{}, 0, time.Unix(1, 0), 0)))
 	beginCommitSize = uint32(len(appendBeginCommit(nil, 0, time.Unix(1, 0), 0)))

@@ -29,9 +29,9 @@ type Execution struct {
 	// Collations are the IDs for character_set_client, collation_connection, collation_server and
 	// default_collation_for_utf8mb4.
 	Collations [4]uint16 `json:"collations"`
-	// ClientCollations lists all collations of character_set_client. The server can log any one of
-	// these collations. The Difference method accepts all of them, because only the character set
-	// affects the statement.
+	// ClientCollations lists all collations of character_set_client. A query event identifies the
+	// client's character set by a collation ID, which can be any of these. The Difference method
+	// accepts all of them, because only the character set affects the statement.
 	ClientCollations []uint16 `json:"client_collations,omitempty"`
 	// AutoIncrement is auto_increment_increment and auto_increment_offset.
 	AutoIncrement [2]uint16 `json:"auto_increment"`
@@ -210,8 +210,8 @@ func (l Logged) Difference(e *Execution) string {
 	if v := logged[statusCharset]; v != nil && slices.Contains(e.ClientCollations, binary.LittleEndian.Uint16(v)) {
 		logged[statusCharset] = append(binary.LittleEndian.AppendUint16(nil, e.Collations[0]), v[2:]...)
 	}
-	// Tolerate NO_AUTO_VALUE_ON_ZERO if the running statement's session had it, but the logged
-	// statement does not. The server temporarily adds that mode while ALTER TABLE copies an
+	// Ignore NO_AUTO_VALUE_ON_ZERO if it was observed in the running session but is absent from the
+	// logged sql_mode. The server temporarily adds that mode while ALTER TABLE copies an
 	// AUTO_INCREMENT column, and removes it before it logs the statement. The mode affects only how
 	// the rows are copied.
 	if bytes.Equal(logged[statusSQLMode], binary.LittleEndian.AppendUint64(nil, e.SQLMode&^(1<<sqlModeBits["NO_AUTO_VALUE_ON_ZERO"]))) {

@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// loggedBody is the body of the query event that MySQL 9.7.4 logged for the test's Execution,
-// without the SQL text.
+// loggedBody is the body of the query event that MySQL 9.7.4 logged for the statement that
+// loggedExecution describes. The SQL text is omitted.
 const loggedBody = "0b000000030000000100003800" + "0000000000" + "012000a04500000000" + "0603737464" + "04ff00ff00ff00" + "050653595354454d" +
 	"0c016100" + "0d931209" + "111700000000000000" + "12ff00" + "1300" + "6100"
 

@@ -10,9 +10,10 @@ import (
 // The server logs some statements not as the client sent them, but in a form that it generates
 // itself in UTF-8: account statements with the password hash, grants with the effective roles, and
 // CREATE TABLE with a generated key. The query event still declares the client's character set. If
-// that is not UTF-8, replicas misread the names: they create the wrong account, or fail to find a
-// schema and stop (observed on 9.7.4). RepairCharset therefore changes the declared character set
-// to utf8mb4 in the replicated log. Statements that were logged verbatim are unchanged.
+// that character set is not UTF-8, replicas misread the names: they create the wrong account, or
+// fail to find a schema and stop (observed on 9.7.4). RepairCharset therefore changes the declared
+// character set to utf8mb4 in the replicated log. Statements that were logged verbatim are
+// unchanged.
 //
 // For views and routines, the server generates only the text before the body, such as the definer
 // and the name. That text is converted to the client's character set instead; see

@@ -12,8 +12,9 @@ type Routine struct {
 	Type, Schema, Name string
 }
 
-// RoutineOf returns the routine that a transaction creates or drops, and the kind of change, given
-// the transaction's first events. A DROP ... IF EXISTS of a missing routine counts as no change.
+// RoutineOf returns the routine that a transaction creates or drops, and the kind of change. The
+// argument holds the transaction's first events. A DROP ... IF EXISTS of a missing routine counts
+// as no change.
 func RoutineOf(events []byte) (Routine, RoutineChange) {
 	body, cut := leadingQuery(events)
 	schema, text := SplitBody(body)

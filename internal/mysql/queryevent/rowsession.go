@@ -8,7 +8,7 @@ import (
 
 // RowSession is the session state in which a replica applies the row events that follow a BEGIN.
 type RowSession struct {
-	// Settings encodes the session's settings other than the time zone, for comparison with other
+	// Settings is an encoding of all session settings except the time zone. It serves to compare
 	// sessions.
 	Settings string
 	// TimeZone is the name of the time zone, and shares memory with the event. It is nil if the

@@ -12,8 +12,8 @@ import (
 // MySQL does not log every session variable that a statement depends on. WithVariables adds the
 // missing values to a query event, as an extra status variable after all others. Servers ignore the
 // extra variable, because they stop reading status variables at an unknown type. This package finds
-// it by reading backward from the end of the status variables, which works even if an earlier
-// variable has an unknown type.
+// the extra variable by reading backward from the end of the status variables, which works even if
+// an earlier variable has an unknown type.
 //
 //	+-----------+-------------+------------------------+----------+
 //	| type 0xf0 | JSON object | size of the object u16 | "phxsql" |

@@ -51,7 +51,8 @@ func TestCreatedAndDroppedRoutinesAreRecognized(t *testing.T) {
 	}
 }
 
-// Wherever a statement is truncated, the parser never returns the name of a different routine.
+// A statement may be truncated at any byte. The parser must never return a wrong routine name for
+// the truncated text.
 func TestTruncatedStatementIsNotMisread(t *testing.T) {
 	for _, text := range []string{
 		"/* x */ DROP PROCEDURE IF EXISTS `d`.`proc``e`;", "drop function dd.ff ", "CREATE DEFINER=`u`@`h` PROCEDURE dd.pp ()",

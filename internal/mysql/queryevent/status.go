@@ -11,8 +11,8 @@ import (
 )
 
 // Each status variable of a query event starts with its type, which determines the length of its
-// value. With a few exceptions, they appear in ascending order of type. Source: Query_event in
-// MySQL's libs/mysql/binlog/event/statement_events.h.
+// value. With a few exceptions, the variables appear in ascending order of type. Source:
+// Query_event in MySQL's libs/mysql/binlog/event/statement_events.h.
 const (
 	statusSQLMode   = 1  // u64
 	statusCharset   = 4  // u16 collations of the client, connection and server
@@ -116,8 +116,8 @@ const (
 
 // mode returns the lexer settings for the logged statement. With these settings, the lexer reads
 // the content of every executable comment (/*!80000 ... */), regardless of the version number. That
-// is correct, because the server logs each executable comment that it has skipped as an ordinary
-// comment.
+// is correct, because the logged text contains only executable comments that the server has
+// executed. The server turns the ones that it has skipped into ordinary comments.
 func (st queryStatus) mode() sqltext.Mode {
 	m := sqltext.Mode{ANSIQuotes: st.sqlMode&modeANSIQuotes != 0, NoBackslashEscapes: st.sqlMode&modeNoBackslashEscapes != 0, Version: math.MaxInt32}
 	if st.client != nil {

@@ -62,7 +62,8 @@ func (x *XAReader) Read(r io.Reader) (id string, kind XAKind, err error) {
 	return x.id, x.kind, nil
 }
 
-// HasRows reports whether the XA transaction of the last Read changes rows.
+// HasRows reports whether the XA transaction that the latest call of Read examined changes any
+// rows.
 func (x *XAReader) HasRows() bool { return x.rows }
 
 // events reads events until the input ends, or until the transaction is known not to be an XA

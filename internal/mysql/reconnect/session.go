@@ -1,6 +1,6 @@
 // Package reconnect maintains a client session on a cluster's read-write port across failovers. It
-// retries interrupted work on a new connection for several minutes. It serves long-running commands
-// such as import. The node's own code uses only the function Discard.
+// retries interrupted work on a new connection for several minutes. It is meant for long-running
+// commands such as "phxsql import". The agent uses only the function Discard.
 //
 // Each session holds a named lock (GET_LOCK). Acquiring the lock guarantees that no statement from
 // an earlier connection of the same job is still running.
@@ -35,8 +35,8 @@ type Options struct {
 	Busy error
 	// Prepare is a statement that each new connection executes after it acquires the lock.
 	Prepare string
-	// IsPermanent, if set, identifies further errors that must not be retried, in addition to permanent
-	// server errors.
+	// IsPermanent, if set, reports whether an error must not be retried. Server errors for which
+	// IsTransient is false are never retried in any case.
 	IsPermanent func(error) bool
 }
 
@@ -51,7 +51,8 @@ type Session struct {
 // New returns a session that is not open yet.
 func New(o Options) *Session { return &Session{o: o, Pause: retryPause} }
 
-// Open connects and waits for the lock, unless the session is already open.
+// Open connects and waits for the named lock (Options.Lock). It does nothing if the session is
+// already open.
 func (s *Session) Open(ctx context.Context, wait time.Duration) error {
 	if s.Conn != nil {
 		return nil

@@ -8,7 +8,7 @@ import (
 
 // DropUserProcedure names the stored procedure that drops an account. Its arguments are the
 // account's user name and host. The procedure ignores a missing account. It never drops the
-// caller's own account, which the session needs to load the rest of a dump.
+// caller's own account, because the session still needs that account to load the rest of a dump.
 const DropUserProcedure = "phxsql_drop_user"
 
 // reservedUsers are the accounts at localhost that belong to the server or to the agent.

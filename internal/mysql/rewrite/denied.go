@@ -2,11 +2,10 @@ package rewrite
 
 import "strings"
 
-// MissingPrivilege helps to correct the access-denied error for a statement that was rewritten to a
-// procedure call, such as LOCK INSTANCE FOR BACKUP. The server's message names a procedure that the
-// client never called. Given that message, MissingPrivilege returns the privilege to report to the
-// client instead. It returns "" if the message is not about one of the procedures that replace
-// statements.
+// MissingPrivilege returns the privilege to name in an access-denied error for a rewritten
+// statement. Some statements, such as LOCK INSTANCE FOR BACKUP, are rewritten to procedure calls.
+// The server's error message, which is the argument, then names a procedure that the client never
+// called. It returns "" if the message is not about one of the procedures that replace statements.
 func MissingPrivilege(message string) string {
 	switch lock := systemSchema + "." + InstanceLocks["lock"]; {
 	case strings.Contains(message, systemSchema+"."+SetProcedure("")):

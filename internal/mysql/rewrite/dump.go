@@ -4,8 +4,8 @@ import "slices"
 
 // dumpMarkers lists the assignments by which the output of mysqldump is recognized. A dump's header
 // saves some system variables in user variables, as in SET @OLD_TIME_ZONE=@@TIME_ZONE, and its
-// footer restores them. Several markers are needed, because each of them can be suppressed by an
-// option of mysqldump.
+// footer restores them. Several assignments are listed, because each of them can be suppressed by
+// an option of mysqldump.
 //
 // Ordinary scripts save the same variables. A SET that saves a variable therefore counts as the
 // start of a dump in only two cases: the SET is in an executable comment (/*!40101 ... */), or the

@@ -44,7 +44,7 @@ func (r *rewriter) grant(s stmt) {
 	}
 }
 
-// globalGrant rewrites a GRANT or REVOKE if its level is *.*.
+// globalGrant rewrites a GRANT or REVOKE of global privileges (ON *.*).
 func (r *rewriter) globalGrant(s sqltext.Tokens, dumped bool) {
 	first, on := s.SkipIfExists(1), s.Find(1, "on")
 	level := s.Skip(on+1, "table")
@@ -53,8 +53,9 @@ func (r *rewriter) globalGrant(s sqltext.Tokens, dumped bool) {
 	}
 	if list := s[first:on]; s.Is(0, "revoke") && list.Is(0, "all") && list.Skip(1, "privileges") == len(list) {
 		// REVOKE ALL ON *.* has the same effect as the statement "REVOKE ALL, GRANT OPTION": it
-		// revokes every privilege at every level. Use the second form, because REVOKE ALL ON *.*
-		// requires the revoking account to hold all privileges itself.
+		// revokes every privilege at every level. Rewrite the statement to "REVOKE ALL, GRANT
+		// OPTION", because REVOKE ALL ON *.* requires the revoking account to hold all privileges
+		// itself.
 		r.replace(s[first:level+3], "ALL, GRANT OPTION", rulePrivileges)
 	} else {
 		r.globalPrivileges(list, dumped)

@@ -7,8 +7,8 @@ import (
 )
 
 // modeTracker tracks changes to sql_mode and character_set_client within a multi-statement text.
-// These changes affect how the next statement is parsed, but the text must be rewritten before the
-// server executes any of its statements.
+// Such a change affects how the following statements are parsed. The server cannot report the new
+// values, because the whole text is rewritten before the server executes any of it.
 type modeTracker struct {
 	sqlModeUnknown, charsetUnknown bool
 	// saved holds the lexer modes that a dump may restore later. For example, SET @old_sql_mode =

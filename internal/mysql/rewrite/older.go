@@ -36,8 +36,8 @@ func FromOlderVersion(text string, mode sqltext.Mode, version int) string {
 }
 
 // nextIgnored returns the token range of the next clause to remove from DDL of an older MySQL
-// version: a clause that this version ignores, or an ALGORITHM or LOCK option. The range is empty
-// if there is no such clause.
+// version: a clause that the older version ignores, or an ALGORITHM or LOCK option. The range is
+// empty if there is no such clause.
 func nextIgnored(s sqltext.Tokens, version int) (from, to int) {
 	d := ddl.Parse(s)
 	if !d.Is(ddl.Create, ddl.Table, ddl.Index) && !d.Is(ddl.Alter, ddl.Table) && !d.Is(ddl.Drop, ddl.Index) {

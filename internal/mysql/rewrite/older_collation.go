@@ -34,8 +34,8 @@ func inCast(s sqltext.Tokens, i int) bool {
 
 // ConvertsToUTF8MB4 reports whether the text has an expression that gets the default collation of
 // utf8mb4 from CAST, CONVERT or the introducer _utf8mb4. That default changed in MySQL 8.0. Such an
-// expression cannot be rewritten to keep the collation of MySQL 5.7, because adding COLLATE would
-// also change its coercibility.
+// expression cannot be rewritten to keep the collation of MySQL 5.7. Adding COLLATE would also
+// change the expression's coercibility, which decides which collation a comparison uses.
 func ConvertsToUTF8MB4(text string, mode sqltext.Mode) bool {
 	s := sqltext.Tokenize(text, mode)
 	for i := range s {

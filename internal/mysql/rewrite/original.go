@@ -3,8 +3,8 @@ package rewrite
 import "slices"
 
 // OriginalPrivileges undoes the rewriting of global privileges in GRANT, for use on a server
-// outside the cluster. For example, it replaces the four FLUSH_* privileges that a cluster grants
-// in place of RELOAD with RELOAD. Names are in uppercase.
+// outside the cluster. For example, a cluster grants four FLUSH_* privileges in place of RELOAD,
+// and OriginalPrivileges turns these four back into RELOAD. Names are in uppercase.
 func OriginalPrivileges(names []string) []string {
 	has := func(list []string) bool {
 		return !slices.ContainsFunc(list, func(p string) bool { return !slices.Contains(names, p) })

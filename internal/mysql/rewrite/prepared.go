@@ -32,8 +32,9 @@ func (r *rewriter) prepare(s stmt) {
 	}
 }
 
-// skipPrepared replaces a prepared statement with DO 0, ?, ..., which has no effect and the same
-// number of parameters. SIGNAL, the usual replacement for a skipped statement, cannot be prepared.
+// skipPrepared replaces a prepared statement with "DO 0, ?, ...". The replacement has no effect,
+// and has as many parameters as the original. SIGNAL, the usual replacement for a skipped
+// statement, cannot be prepared.
 func (r *rewriter) skipPrepared(s stmt, why rule) {
 	parameters := 0
 	for _, t := range s.Tokens {

@@ -40,8 +40,9 @@ var AdminDynamic = []string{
 // allClientPrivileges is what ALL PRIVILEGES ON *.* grants to a client.
 var allClientPrivileges = append(slices.Clone(AdminPrivileges), AdminDynamic...)
 
-// SystemRevoked lists the privileges that earlier releases revoke on the mysql schema, by means of
-// partial_revokes. These revokes stay in effect while a cluster runs with that setting.
+// SystemRevoked lists the privileges that earlier PhxSQL releases revoke on the mysql schema, by
+// means of partial_revokes. These privileges stay revoked as long as a cluster runs with
+// partial_revokes=ON.
 const SystemRevoked = "INSERT, UPDATE, DELETE, CREATE, DROP, REFERENCES, INDEX, ALTER, CREATE TEMPORARY TABLES, " +
 	"CREATE VIEW, CREATE ROUTINE, ALTER ROUTINE"
 

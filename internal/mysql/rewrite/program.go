@@ -5,10 +5,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// program rewrites the definition of a stored program, given its text up to the first semicolon. It
-// returns the offset at which the definition ends. The statements in the body are stored rather
-// than executed, so only two kinds of rewrite rule apply to them: those for DDL such as CREATE
-// TABLE, and those for global privileges.
+// program rewrites the definition of a stored program. The parameter head is the part of the
+// definition before the first semicolon. It returns the offset at which the definition ends. The
+// statements in the body are stored rather than executed, so only two kinds of rewrite rule apply
+// to them: those for DDL such as CREATE TABLE, and those for global privileges.
 func (r *rewriter) program(head stmt) (end int) {
 	skipped := r.session.inDump() && definesSystemObject(head.Tokens, r.Schema)
 	text := r.editor.Text

@@ -171,7 +171,7 @@ func TestDumpRulesDoNotApplyOutsideDumps(t *testing.T) {
 	})
 }
 
-func TestSettingRestrictedVariableToItsDefaultIsIgnored(t *testing.T) {
+func TestSetStatementIsSkippedIfItAssignsDefaultToRestrictedVariable(t *testing.T) {
 	play(t, []step{
 		{"SET SESSION sql_require_primary_key = 0", fixed},
 		{"set session binlog_format = 'ROW'", fixed},
@@ -308,8 +308,8 @@ func BenchmarkRewrite(b *testing.B) {
 	}
 }
 
-// The manual has one row per rule, and each row's example triggers that rule in the documented
-// context.
+// docs/reference/statement-rewrites.md must have one table row for each rule. The example in each
+// row must trigger that rule in the documented context.
 func TestEveryRuleIsDocumented(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/reference/statement-rewrites.md")
 	if err != nil {

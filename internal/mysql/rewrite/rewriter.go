@@ -7,9 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// maxTokens limits the number of tokens that are kept for one statement, to bound memory. In a
-// longer statement, only the table options and collations among the first maxTokens tokens are
-// rewritten.
+// maxTokens limits the number of tokens that are kept for one statement, to bound memory. If a
+// statement is longer, only its first maxTokens tokens are examined, and only table options and
+// collations are rewritten.
 const maxTokens = 1 << 17
 
 // rewriter applies the rules to one text, which can hold several statements.
@@ -38,7 +38,7 @@ func newRewriter(text string, c Context, s Session) rewriter {
 
 // run rewrites the statements of the text. It stops at the first statement whose end cannot be
 // found with certainty. In that case, it also assumes that the session is no longer loading a dump,
-// because the statements that end the dump might be in the unread text.
+// because the dump's closing statements might be in the text that run has not read.
 func (r *rewriter) run() {
 	text := r.editor.Text
 	for from := 0; from < len(text); {

@@ -147,7 +147,7 @@ func TestRewrittenStatementsHaveSameEffectAsOriginals(t *testing.T) {
 
 // Rewriting must never turn a table that is declared encrypted into an unencrypted table. The test
 // server has no keyring, so each statement that requests encryption must fail.
-func TestMariaDBEncryptionIsNotDropped(t *testing.T) {
+func TestRewritingKeepsEncryptionOfMariaDBTables(t *testing.T) {
 	const noMasterKey = 3185 // ER_CANNOT_FIND_KEY_IN_KEYRING
 	server := stockServer(t)
 	for text, encrypted := range map[string]bool{

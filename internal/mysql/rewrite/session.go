@@ -10,8 +10,8 @@ import (
 // Session records whether a client connection is loading a dump, in which case additional rules
 // apply. A Session can be copied. The zero value is a new or reset session.
 type Session struct {
-	// saved has one bit for each system variable in dumpMarkers. A bit is set while a dump that is
-	// being loaded has saved that variable in a user variable, and has not yet restored it.
+	// saved has one bit for each system variable in dumpMarkers. A bit is set when a dump saves
+	// that variable in a user variable, and is cleared when the dump restores the variable.
 	saved uint8
 	// pump counts how many consecutive statements have matched the header that mysqlpump writes at
 	// the start of a dump; see pumpHeader.
@@ -27,8 +27,8 @@ type Context struct {
 
 // Rewrite returns the text that the server should execute, and one warning for each rule that
 // applied. If a statement is replaced with SIGNAL, no warning is returned for it, because the
-// server raises the warning. Rewrite does not allocate memory for queries and data changes outside
-// the mysql schema.
+// server raises the warning. For queries and DML statements that do not involve the mysql schema,
+// Rewrite allocates no memory.
 func (s *Session) Rewrite(text string, c Context) (rewritten string, warnings []string) {
 	if !s.inDump() && !mayRewrite(text, c) {
 		s.pump = 0

@@ -2,8 +2,9 @@ package rewrite
 
 import "strings"
 
-// ReadPrivilege marks an account that may read the cluster's binary log. It is granted in place of
-// REPLICATION SLAVE, which would also let the account read mysqld's own binary log.
+// ReadPrivilege is the privilege that lets an account read the cluster's binary log from a node. It
+// is granted in place of REPLICATION SLAVE, because REPLICATION SLAVE would also let the account
+// read mysqld's local binary log.
 const ReadPrivilege = "GROUP_REPLICATION_STREAM"
 
 // ShownGrantWarning is the warning that SHOW GRANTS returns if DisplayGrant has changed its result.

@@ -2,7 +2,8 @@ package rewrite
 
 import "github.com/phxsql/phxsql/internal/mysql/sqltext"
 
-// Split divides tokens into statements. The definition of a stored program includes its body.
+// Split divides tokens into statements. The definition of a stored program counts as one statement,
+// even if its body contains semicolons.
 func Split(tokens sqltext.Tokens) (statements []sqltext.Tokens) {
 	from, to, depth := 0, 0, 0
 	for _, s := range tokens.Split(";") {

@@ -14,8 +14,8 @@ const systemSchema = "mysql"
 
 // systemTables lists the standard tables in the mysql schema, for MariaDB and for MySQL 5.5 and
 // later. When a dump is loaded, its statements on these tables are skipped. Statements on any other
-// table in that schema are not skipped, because such a table may hold user data. They are passed to
-// the server, which refuses them.
+// table in that schema are not skipped, because such a table may hold user data. Those statements
+// are passed on, and fail with an error.
 var systemTables = strings.Fields(`
 	column_masking_policy column_stats columns_priv component db default_roles engine_cost event func
 	general_log global_grants global_priv host index_stats innodb_index_stats innodb_table_stats

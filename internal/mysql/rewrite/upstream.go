@@ -30,9 +30,8 @@ func FromExternalSource(schema, text string, mode sqltext.Mode) (instead, why st
 
 // StandbySkipReason returns the reason why a standby cluster must skip a statement from its primary
 // cluster, or "" if it must apply the statement. A standby skips only statements on accounts that
-// belong to the server or the agent (see Reserved). The exception is the ALTER USER which records
-// that the grants no longer need partial_revokes (see RecordsConversion); that statement is
-// applied.
+// belong to the server or the agent (see Reserved). One such statement is applied nevertheless: the
+// ALTER USER that records that the grants no longer need partial_revokes (see RecordsConversion).
 func StandbySkipReason(text string, mode sqltext.Mode) (why string) {
 	if isReserved(soleAccount(sqltext.Head(text, mode, maxTokens))) && !RecordsConversion(text) {
 		return ReasonNoEffect

@@ -20,10 +20,10 @@ var Settable = map[string]string{
 // procedure with NULL restores the default.
 func SetProcedure(variable string) string { return "phxsql_set_" + variable }
 
-// fixedVariables lists the session variables that clients may not change, each with the spellings
-// of its default value. A SET that assigns the default is skipped with a warning, instead of
-// failing. A nil list means that a SET of any value is skipped, because the variable has no effect
-// on InnoDB.
+// fixedVariables lists the session variables that clients may not change, each with the ways to
+// write its default value, such as 1, on and true. A SET that assigns the default is skipped with a
+// warning, instead of failing. A nil list means that a SET of any value is skipped, because the
+// variable has no effect on InnoDB.
 var fixedVariables = map[string][]string{
 	"binlog_format":                      {"row"},
 	"bulk_insert_buffer_size":            nil,

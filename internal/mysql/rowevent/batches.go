@@ -23,9 +23,9 @@ type columnValue struct {
 // batch sizes in bytes. It returns nil if the event cannot be read.
 //
 // The second result is true if a replica could update the wrong row. A replica looks up rows by
-// checksum, so this can happen if a before image has the same checksum as a different, earlier row
-// image in the event. For example, a DECIMAL 1.5 and a DOUBLE 1.5 in a JSON column give the same
-// checksum.
+// checksum, so it can pick the wrong row if a before image has the same checksum as a different,
+// earlier row image in the event. For example, a DECIMAL 1.5 and a DOUBLE 1.5 in a JSON column give
+// the same checksum.
 func (n *netChange) batches(kind binlog.Type, body []byte) (sizes []int, ambiguous bool) {
 	b := batch{map[uint32]bool{}, map[uint32]bool{}, map[columnValue]bool{}}
 	images, results := map[uint32]string{}, map[uint32]string{}

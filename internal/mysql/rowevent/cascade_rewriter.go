@@ -12,8 +12,9 @@ import (
 const (
 	// maxTracked limits the memory of a rowHistory, which remembers the rows that a statement has
 	// changed. A history has a newer and an older map, each of up to maxTracked bytes. When the
-	// newer map reaches the limit, the older map is dropped. A row that was in the dropped map can
-	// no longer be corrected; if it needs a correction, the replica stops with an error.
+	// newer map reaches the limit, the older map is dropped. Later changes to a row from the
+	// dropped map cannot be corrected. If such a change needs a correction, the replica stops with
+	// an error.
 	maxTracked = 16 << 20
 	// trackedOverhead is the memory that a rowHistory needs for a row in addition to its key.
 	trackedOverhead = 64
@@ -36,8 +37,8 @@ const (
 //     image. With binlog_row_image=MINIMAL, these columns are unknown. The rewriter then leaves
 //     foreign key checks enabled, so that the replica stops with an error.
 //
-// The last two corrections need a primary key. Without one, two equal row images could belong to
-// two identical rows instead of the same row.
+// The corrections for the second and third cases work only for tables with a primary key. Without a
+// primary key, two equal row images could belong to two identical rows instead of the same row.
 type cascadeRewriter struct {
 	out      func([]byte) error
 	sameSize bool // each event must keep its size, because the output is for external readers; see Corrector
@@ -54,8 +55,9 @@ type cascadeRewriter struct {
 	tables  []mappedTable
 	history rowHistory
 	held    binlog.Event // the latest row event; held back because it may need the end-of-statement flag
-	// fillers holds the headers of the ignorable events that must follow the held-back row event.
-	// If event sizes must be kept (sameSize), these events take up the space of omitted rows.
+	// fillers holds the headers of ignorable events to write after the row event that is currently
+	// held back. These events fill the space of omitted rows if the output must have the same size
+	// as the input (sameSize).
 	fillers []binlog.Header
 }
 
@@ -122,10 +124,11 @@ func (m *cascadeRewriter) rows(r rowsHead, body []byte) error {
 		return m.out(m.event)
 	}
 	m.events++
-	// If some of the statement's earlier row changes are not remembered, this UPDATE may have
-	// undetected stale images, which were read before a cascade changed the row. For an external
-	// replica (sameSize), leave foreign key checks enabled, so that the replica stops instead of
-	// restoring an old key. The cluster's consistency check does not repair external replicas.
+	// If the history has dropped some of the statement's row changes, stale images in this UPDATE
+	// may go undetected. A stale image is one that was read before a cascade changed the row. For
+	// an external replica (sameSize), leave foreign key checks enabled in that case, so that the
+	// replica stops instead of restoring an old key. Unlike a follower, an external replica would
+	// not be repaired by the cluster's consistency check.
 	m.mayBeStale = m.sameSize && m.history.incomplete && isUpdate(m.header.Type)
 	bodies, corrected := m.correct(r, body)
 	flags := r.flags
@@ -205,10 +208,10 @@ func (m *cascadeRewriter) keyedTable(id uint64) *Table {
 }
 
 // correct compares the rows of the current event with the statement's earlier row changes in
-// m.history, and then records them there. If any row needs a correction, it returns the bodies of
-// the events that replace the current event. There are no bodies if the correction removes all
-// rows. If event sizes must be kept (sameSize), there is at most one body, which is not larger than
-// the original.
+// m.history, and then adds the rows to m.history. If any row needs a correction, it returns the
+// bodies of the events that replace the current event. There are no bodies if the correction
+// removes all rows. If event sizes must be kept (sameSize), there is at most one body, which is not
+// larger than the original.
 func (m *cascadeRewriter) correct(r rowsHead, body []byte) (bodies [][]byte, corrected bool) {
 	kind := m.header.Type
 	if m.history.size == 0 && (kind == binlog.WriteRows || isUpdate(kind) && r.flags&rowsEnd != 0) {
@@ -291,8 +294,8 @@ type rowState struct {
 
 var rowSeed = maphash.MakeSeed()
 
-// record remembers the state in which a change leaves its row. It returns the state that an earlier
-// change had left the row in, or the zero value if no earlier change is remembered.
+// record stores the state of a row after the given change. It returns the row's previously stored
+// state, or the zero value if there is none.
 func (h *rowHistory) record(c *RawChange, event int, keepCells bool) rowState {
 	t := c.Table
 	if c.Before == nil {
@@ -344,9 +347,9 @@ func (h *rowHistory) put(key string, s rowState, cellsSize int) {
 	h.size += len(key) + trackedOverhead + cellsSize
 }
 
-// rowKey returns a string that identifies a row by table ID and primary key. If the first image
-// omits a key column, the value is taken from the second image. rowKey reports false if a key
-// column is missing from both images.
+// rowKey returns a string that identifies a row by table ID and primary key. Key values are taken
+// from the image m or, if m omits a key column, from the image "unchanged". rowKey reports false if
+// a key column is missing from both images.
 func (t *Table) rowKey(m, unchanged Image) (string, bool) {
 	key := binary.AppendUvarint(make([]byte, 0, 64), t.id)
 	for _, i := range t.key {

@@ -32,7 +32,7 @@ func rewriteStatements(events []byte) ([]byte, bool) {
 // mayNeedRewrite quickly rules out the transactions that a cascadeRewriter would not change. It
 // must be cheap, because it runs for every transaction. It reports true if any statement changes
 // several tables, or deletes rows that a foreign key cascade could delete a second time. It reports
-// false if the master, like MySQL before 9.6, does not log the rows that cascades change.
+// false if the master does not log the rows that cascades change, as is the case before MySQL 9.6.
 func mayNeedRewrite(events []byte) bool {
 	first := uint64(0)         // table ID of the current statement's first row event
 	maps, isolated := 0, false // isolated: the statement maps only one table, and no foreign key references that table

@@ -138,8 +138,8 @@ func eventSizes(events []byte) (sizes []int) {
 	return sizes
 }
 
-// External readers must get the same corrections as followers. Unlike the events for followers,
-// their events must keep the original sizes and have complete row images.
+// External readers of the binary log must get the same corrections as followers. For external
+// readers, the corrected events must also keep their original sizes and complete row images.
 func TestCascadeCorrectionForExternalReadersKeepsEventSizes(t *testing.T) {
 	for i, logged := range cascades(t) {
 		logged = binlog.Uncompressed(logged)
@@ -187,7 +187,7 @@ func TestFaultyCascadeEventsAreDetectedInCompressedTransaction(t *testing.T) {
 
 // Servers before MySQL 9.6 do not log cascades, so replicas must execute the cascades themselves.
 // The rewriter must therefore leave foreign key checks enabled.
-func TestUnloggedCascadesAreNotRewritten(t *testing.T) {
+func TestForeignKeyChecksStayEnabledIfSourceDoesNotLogCascades(t *testing.T) {
 	var old []byte
 	for event, err := range binlog.Events(cascades(t)[3]) {
 		if err != nil {

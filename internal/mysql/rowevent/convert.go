@@ -24,8 +24,8 @@ type Charsets map[uint16]string
 
 // Convert re-encodes a cell that was logged for an old definition of the column, so that it fits
 // the current definition. The receiver is the current definition, and must come from NewColumn.
-// Convert never rounds or truncates. Its error messages, such as "no longer permits NULL", are
-// meant to be printed after the column's name.
+// Convert never rounds or truncates. Its error messages, such as "no longer permits NULL", have no
+// subject. The caller puts the column's name in front of them.
 func (col *Column) Convert(old *Column, cell Cell, sets Charsets) (Cell, error) {
 	var err error
 	same := col.kind == old.kind && col.meta == old.meta

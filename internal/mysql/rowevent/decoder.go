@@ -37,8 +37,8 @@ type Handler interface {
 	Row(c *RawChange) error
 }
 
-// Decoder decodes consecutive transactions, written in chunks of any size. It buffers only one
-// event at a time, even within a compressed transaction.
+// Decoder decodes consecutive transactions, which the caller passes to Write in chunks of any size.
+// It buffers only one event at a time, even within a compressed transaction.
 type Decoder struct {
 	h        Handler
 	split    binlog.Splitter

@@ -25,10 +25,11 @@ const rowsFlagsAt = rowsHeadEnd - 2
 type DeleteMarker struct {
 	header [binlog.HeaderSize]byte
 	at     int // offset in the current event
-	// The fields logged and marked are running checksums of the event, from its flags onward. The
-	// first covers the original bytes, and the second the marked bytes. Because a CRC is linear,
-	// XORing the event's checksum with both values updates that checksum. A corrupt event thus
-	// stays invalid, whereas recomputing the checksum would hide the corruption.
+	// The fields logged and marked are running CRC32 values of the event, from its flags onward.
+	// The field logged covers the original bytes, and the field marked covers the bytes with the
+	// flag set. Because a CRC is linear, the new checksum is the original checksum XOR logged XOR
+	// marked. A corrupt event thus stays invalid, whereas recomputing the checksum would hide the
+	// corruption.
 	logged, marked uint32
 	deleted        bool // the current statement has deleted rows
 }

@@ -14,10 +14,12 @@ const crcResidue = 0x2144df1c
 
 // expander replaces each transaction payload (a compressed transaction) in a stream of events with
 // the events that the payload contains, in constant memory. It also disables foreign key checks in
-// the inner DELETE events (see DeleteMarker), which is possible only after decompression.
+// the payload's DELETE events (see DeleteMarker), because these events can be changed only after
+// decompression.
 //
-// The checksum of the last inner event is withheld until the payload's checksum is verified, so a
-// replica never commits a corrupt transaction.
+// The expander does not output the checksum of the payload's last event until it has verified the
+// checksum of the payload itself. The last event of a corrupt transaction thus stays incomplete,
+// and a replica never commits the transaction.
 type expander struct {
 	out       func([]byte) error
 	split     binlog.Splitter

@@ -251,6 +251,6 @@ func (j *jsonText) opaque(kind byte, b []byte) {
 	}
 }
 
-// zeroDate is a sample date. All formatted dates have the same length as this sample, and only that
-// length is used.
+// zeroDate gives the length of a formatted date. It is used to cut the time off a formatted date
+// and time.
 const zeroDate = "0000-00-00"

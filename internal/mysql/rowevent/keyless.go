@@ -20,8 +20,8 @@ const (
 	// is assumed to have many more events. The value is half the default of
 	// binlog_row_event_max_size.
 	largeEvent = 4 << 10
-	// maxScans is how many small row events pass through unchanged, per table and statement. Each
-	// costs the replica a table scan, so the rewriter buffers any further events and merges them. A
+	// maxScans is the number of small row events on one table that a statement may have before the
+	// rewriter starts to merge them. Each unmerged event costs the replica a table scan. A
 	// statement can have many small events, because triggers and multiple-table statements log each
 	// row in a separate event.
 	maxScans = 3
@@ -55,12 +55,13 @@ const (
 // updates rows in the order of its scan, which can violate a unique key on nullable columns. It
 // also updates a row twice if the row's new values equal another before image in the event.
 //
-// Small statements keep their UPDATE events, because a reinserted row would move to the end of the
-// table. Their updates become deletions and insertions only if the replica could update the wrong
-// row (see exactUpdates) or would need many scans. Partial JSON updates always keep their UPDATE
-// events, as do changes whose foreign key cascades the replica must execute itself. An UPDATE event
-// that is kept is split wherever a row depends on an earlier row. A table's events pass through
-// unchanged if its table map lacks full metadata or has an FTS_DOC_ID column.
+// Small statements keep their UPDATE events, so that the replica keeps the master's row order: a
+// reinserted row would move to the end of the table. The updates of a small statement become
+// deletions and insertions only if the replica could update the wrong row (see exactUpdates) or
+// would need many scans. Partial JSON updates always keep their UPDATE events, as do changes whose
+// foreign key cascades the replica must execute itself. An UPDATE event that is kept is split
+// wherever a row depends on an earlier row. A table's events pass through unchanged if its table
+// map lacks full metadata or has an FTS_DOC_ID column.
 //
 // KeylessRewriter also corrects the row events of foreign key cascades, as RewriteCascades does,
 // but for transactions of any size.
@@ -170,7 +171,7 @@ func (k *KeylessRewriter) body(b []byte) error {
 // readMap parses a table map, and returns its table ID and flags. It also returns the table if the
 // table's changes may be rewritten: the table has no primary key and no FTS_DOC_ID column, and the
 // map has full metadata. A unique key counts as a primary key if the server reports it as one,
-// which requires NOT NULL columns and no prefix.
+// which the server does only if the key's columns are NOT NULL and are indexed in full.
 func (k *KeylessRewriter) readMap(event binlog.Event) (id uint64, flags uint16, keyless *Table) {
 	if len(event) < rowsHeadEnd+binlog.ChecksumSize {
 		return 0, 0, nil
@@ -191,10 +192,11 @@ func isDocumentID(c Column) bool { return c.Name == "FTS_DOC_ID" }
 func (k *KeylessRewriter) rows() error {
 	r, ok := readRowsHead(k.event)
 	n, end := k.tables[r.table], r.flags&rowsEnd != 0
-	// Disable foreign key checks, because the rewriter deletes and reinserts rows, and a reinserted
-	// row may have no parent row. InnoDB takes the setting from a statement's first event, so the
-	// checks must be disabled in all of its events. That also disables cascades, which is safe here
-	// because the statement changes no parent table.
+	// Disable foreign key checks. The rewriter deletes and reinserts rows, and the checks would
+	// reject a reinserted row that has no parent row. InnoDB takes the setting from a statement's
+	// first event, so the checks must be disabled in all events of the statement. Disabling the
+	// checks also disables cascades. That is safe here, because the statement changes no parent
+	// table.
 	if ok && k.maps > 1 && !k.referenced && r.flags&rowsNoForeignKeys == 0 && binlog.Verify(k.event) {
 		r.flags |= rowsNoForeignKeys
 		setFlags(k.event, r.flags)
@@ -255,9 +257,9 @@ func (k *KeylessRewriter) collect(n *netChange, r rowsHead) bool {
 		}
 		n.scans++
 		// Merge even a small UPDATE event if the table has JSON columns and the statement has more
-		// events. A replica treats rows that differ only in a JSON type as equal. If the events
-		// stayed separate, a later event could therefore match a row that this event has already
-		// updated.
+		// events. A replica treats two rows as equal if they differ only in the type of a JSON
+		// value, such as DECIMAL 1.5 and DOUBLE 1.5. If the events stayed separate, a later event
+		// could therefore match a row that this event has already updated.
 		many := r.flags&rowsEnd == 0 && (len(k.event) >= largeEvent || n.scans > maxScans || isUpdate(kind) && n.table.hasJSON())
 		if !many && (kind == binlog.DeleteRows || k.updatesInPlace(n, body)) {
 			return false

@@ -170,7 +170,7 @@ func TestRewritingKeylessTableEventsPreservesResultingRows(t *testing.T) {
 	}
 }
 
-func TestDeletionOfManyIdenticalRowsIsSplit(t *testing.T) {
+func TestDeletionOfManyIdenticalRowsIsSplitIntoSeveralEvents(t *testing.T) {
 	const copies = 10000
 	events := slices.Concat(pairMap(0, pairNames), pairEvent(binlog.DeleteRows, 0, make([]pair, copies-1)...), pairEvent(binlog.DeleteRows, rowsEnd, pair{}))
 	out, err := rewrite(events, len(events), maxPending)
@@ -180,7 +180,7 @@ func TestDeletionOfManyIdenticalRowsIsSplit(t *testing.T) {
 	}
 }
 
-func TestIneligibleRowEventsAreNotRewritten(t *testing.T) {
+func TestKeylessRewriterChangesEventsOnlyIfNecessaryAndSafe(t *testing.T) {
 	shift := func(flags byte) []byte {
 		return pairEvent(binlog.UpdateRows, flags|rowsEnd, pair{2, 0}, pair{3, 0}, pair{1, 0}, pair{2, 0})
 	}
@@ -217,8 +217,9 @@ func eventKinds(events []byte) (s string) {
 	return s
 }
 
-// Otherwise, the update is rewritten as a deletion and an insertion.
-func TestSmallUpdatesOfKeylessTablesStayUpdatesWhenSafe(t *testing.T) {
+// A small UPDATE event stays an UPDATE event if a replica can apply it correctly with few table
+// scans. Otherwise, the event is rewritten as deletions and insertions.
+func TestSmallKeylessUpdateBecomesDeleteAndInsertOnlyIfNecessary(t *testing.T) {
 	var shift []pair // each row takes over the previous row's unique value
 	for u := uint32(maxBatches + 1); u > 0; u-- {
 		shift = append(shift, pair{u, 0}, pair{u + 1, 0})

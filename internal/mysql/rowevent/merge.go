@@ -117,7 +117,7 @@ func (m *Merger) examine(events []byte) (size int, fits bool) {
 
 // mapOf searches the merged statement for a table map with the same table ID or the same table name
 // as head. Table IDs alone are unreliable: a master assigns a new ID when it reopens a table, and
-// another master uses the same IDs for other tables.
+// after a failover the new master uses the same IDs for other tables.
 func (m *Merger) mapOf(head MapHead) binlog.Event {
 	for _, event := range m.maps {
 		if known, _ := ReadMapHead(event); known.ID == head.ID || bytes.Equal(known.Name, head.Name) && bytes.Equal(known.Schema, head.Schema) {
@@ -159,8 +159,9 @@ func (m *Merger) End(b []byte) []byte {
 
 // mergedFlags returns the flags that a row event gets when its statement is merged with others.
 // Statements can be merged only if their flags agree. If the master logs the rows that foreign key
-// cascades change, foreign key checks are already disabled in the DELETE events (see DeleteMarker).
-// mergedFlags then disables them in INSERT and UPDATE events too, so that all flags agree.
+// cascades change, DeleteMarker has already disabled foreign key checks in the DELETE events.
+// mergedFlags then disables the checks in INSERT and UPDATE events too, so that all events have the
+// same flags.
 func mergedFlags(flags uint16) uint16 {
 	if flags&rowsCascades != 0 {
 		flags |= rowsNoForeignKeys

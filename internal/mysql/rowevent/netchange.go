@@ -78,8 +78,9 @@ func (n *netChange) add(kind binlog.Type, body []byte) bool {
 	return len(n.rows) > old
 }
 
-// combine merges equal row images. It adds up their deltas (the number of rows inserted minus the
-// number deleted) in the first of the equal images, and sets the other deltas to zero.
+// combine merges equal row images. Each image has a delta: the number of rows inserted minus the
+// number deleted. The first of the equal images gets the sum of their deltas, and the others get
+// zero.
 func (n *netChange) combine() {
 	seed := maphash.MakeSeed()
 	slots := make([]int32, 2*len(n.rows)) // hash table; a slot holds an index into rows plus one, or 0 if empty

@@ -9,9 +9,10 @@ import (
 )
 
 // ColumnOmitter removes columns from the before images of tables without a key, so that a replica
-// does not compare them. This is needed for generated columns: a replica recomputes them for the
-// before image, and then fails to find a row that was written with a different time zone or
-// different session variables.
+// does not compare these columns when it searches for a row. This is needed for generated columns,
+// which a replica recomputes for the before image. If the row was written with a different time
+// zone or different session variables, the recomputed value differs from the stored one, and the
+// replica fails to find the row.
 type ColumnOmitter struct {
 	out     func([]byte) error
 	columns func(t *Table) ([]string, error)
