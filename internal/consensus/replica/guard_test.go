@@ -8,8 +8,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// sumAfter returns the history of a log, skipping the given number of initial entries. In the log
-// string, a dot is a no-op, and any other character is a value.
+// sumAfter returns the running checksum (a history) of a log, without the log's first skip entries.
+// Each character of the log string is one entry: a dot is a no-op, and any other character is a
+// value.
 func sumAfter(skip int, log string) *history {
 	h := historyAfter(paxos.Instance(skip))
 	for i := skip; i < len(log); i++ {
@@ -50,7 +51,7 @@ func TestDivergedHistoriesConflict(t *testing.T) {
 	}
 }
 
-func TestEarlierLogChecksumsAreCopiedFromPeerWithSameLog(t *testing.T) {
+func TestMemberStartedFromSnapshotAdoptsChecksumsOfMatchingPeer(t *testing.T) {
 	const log, mixed = "a.bcdefghi", "a.bcdefXhi"
 	if i := sumAfter(4, mixed).conflict(sumAfter(0, log)); i != 0 {
 		t.Fatalf("a history without a checkpoint conflicts at %d", i)

@@ -8,8 +8,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// Reports and records of the guard are sequences of unsigned varints. A list begins with its length.
-// A later release may append fields, which this release ignores.
+// The guard detects lost state and diverged logs. The reports that it sends and the records that it
+// stores are sequences of unsigned varints. A list begins with its length. A later release may
+// append fields, which this release ignores.
 //
 //	mark:    recovered, start, start ID, promised round, promised node, last
 //	history: from, through, sum, tail, after no-op, list of (instance, sum)

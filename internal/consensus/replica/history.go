@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// maxCheckpoints limits the number of checkpoints in a history. Each election adds two checkpoints;
-// at the limit, the oldest are dropped.
+// maxCheckpoints limits the number of checkpoints (saved intermediate sums) in a history. Each
+// election adds two checkpoints. At the limit, the oldest are dropped.
 const maxCheckpoints = 64
 
 // history is a running checksum of the chosen entries. It survives log trimming.
@@ -97,8 +97,9 @@ func (h *history) conflict(o *history) paxos.Instance {
 // checksums can be compared only from a common checkpoint (a saved intermediate sum), and a member
 // has no checkpoints from before its snapshot.
 //
-// extendBack therefore replaces h with a peer's history o, if o begins earlier and ends with the
-// same entry. The caller must have checked that h and o do not conflict.
+// extendBack therefore replaces this member's history (h) with a peer's history (o), if o begins
+// earlier than h and both end with the same entry. The caller must have checked that h and o do not
+// conflict.
 func (h *history) extendBack(o *history) {
 	if o.from < h.from && o.through == h.through && o.tail == h.tail && h.tail != 0 {
 		*h = *o

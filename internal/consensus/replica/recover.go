@@ -23,8 +23,8 @@ func Recover(log Reader, group wal.Group) (paxos.State, error) {
 	return st, err
 }
 
-// recoverVotes reads this member's votes: the entries in its log that follow the last instance
-// known to be chosen.
+// recoverVotes reads this member's votes. A vote is a log entry that the member has accepted but
+// does not know to be chosen.
 func recoverVotes(log Reader, group wal.Group, chosen paxos.Instance) ([]paxos.Entry, error) {
 	var votes []paxos.Entry
 	_, last := log.Bounds(group)
@@ -177,17 +177,17 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 	}
 }
 
-// snapshotPending reports whether the log already has a stateSnapshot record for the given
-// instance. This happens if an earlier Install appended the record, but could not sync it because
-// the disk was full.
+// snapshotPending reports whether the log already has a stateSnapshot record for a snapshot that
+// ends at the given instance. Such a record exists if an earlier Install appended it, but could not
+// sync the log because the disk was full.
 func snapshotPending(log Reader, group wal.Group, through paxos.Instance) bool {
 	b, ok := log.State(group, stateSnapshot)
 	return ok && paxos.Instance(binary.LittleEndian.Uint64(b)) == through
 }
 
 // Install records that the application has restored a snapshot, while the member is running. It
-// shuts down this replica, and returns a new replica that continues after the snapshot, and the
-// results of all pending proposals.
+// shuts down this replica and returns a new one, which continues after the snapshot. It also
+// returns the results of the old replica's pending proposals.
 //
 // If the member is the leader or already has everything that the snapshot covers, Install returns
 // ErrOldSnapshot and the member keeps running. After wal.ErrNoSpace, the call may be repeated.

@@ -10,8 +10,9 @@ import (
 
 // ForceMembership forces a new membership on a stopped group, without the consent of a majority of
 // the old members. Use it when that majority is permanently lost. Every entry that this member has
-// accepted stays in the log and is decided by the new members. Chosen values in this member's log
-// therefore stay chosen. Values that only the lost members had are lost.
+// accepted stays in the log, and the new members complete the consensus on those entries. Chosen
+// values in this member's log therefore stay chosen. Values that only the lost members had are
+// lost.
 //
 // The new membership takes effect immediately, and replaces memberships that were proposed but not
 // chosen. It is also appended to the log as an entry, so that readers of the log see the change.

@@ -106,9 +106,9 @@ func TestLogFromFirstReleaseIsReadable(t *testing.T) {
 }
 
 // TestTornWriteIsDetectedInFirstReleaseFormat simulates a torn write by zeroing one sector of the
-// last write batch. Recovery normally detects this by comparing the number of all-zero sectors with
-// a count in the batch header. The first release wrote no such count, but recovery must still
-// truncate the batch.
+// last write batch. Normally, the batch header records how many sectors of the batch are all zeros,
+// and recovery detects a torn write by counting them again. The project's first release did not
+// record that number, but recovery must still discard the torn batch.
 func TestTornWriteIsDetectedInFirstReleaseFormat(t *testing.T) {
 	mem := firstRelease(t)
 	const last = "/log/000000000003.wal"

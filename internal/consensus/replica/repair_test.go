@@ -41,7 +41,8 @@ func ballotBytes(round uint64) []byte {
 	return binary.LittleEndian.AppendUint64(b, 7)
 }
 
-// value returns a string that occurs in only one record.
+// value returns the test value for instance i. Each value occurs in only one log record, so a test
+// can locate the record by searching for the value.
 func value(i uint64) []byte { return fmt.Appendf(nil, "this is value %04d", i) }
 
 func entryRecord(g wal.Group, i uint64, data []byte) wal.Record {
@@ -153,8 +154,9 @@ func TestDamagedVoteAffectsOnlyOnePaxosGroup(t *testing.T) {
 	}
 }
 
-// TestRecoveryDetectsLostEntriesAtStartOfLog checks that entries missing at the start of a log
-// count as chosen only if they were trimmed.
+// TestRecoveryDetectsLostEntriesAtStartOfLog checks how recovery treats entries that are missing at
+// the start of a log. Trimmed entries count as chosen. Entries that are missing for any other
+// reason do not.
 func TestRecoveryDetectsLostEntriesAtStartOfLog(t *testing.T) {
 	l := openLog(t, vfs.NewMem())
 	for i := uint64(6); i <= 9; i++ {
@@ -233,8 +235,8 @@ func TestUnrepairableEntryDoesNotBlockOtherRepairs(t *testing.T) {
 }
 
 // TestRequestForDamagedEntryReturnsNextAvailablePosition requests an entry from a member whose copy
-// of the entry is damaged. The response must name the next available instance, so that the
-// requester asks other members or requests a snapshot.
+// of the entry is damaged. The response must name the next instance that the member can supply. The
+// requester then knows that it must get the entry from another member or from a snapshot.
 func TestRequestForDamagedEntryReturnsNextAvailablePosition(t *testing.T) {
 	r, l := corruptedReplica(t, 3)
 	cfg := paxos.Defaults(1, func(int64) int64 { return 0 })
@@ -330,9 +332,9 @@ func TestSnapshotInstallToleratesDamagedVotes(t *testing.T) {
 	}
 }
 
-// TestDamagedVotePreventsInstallingSnapshotOffline checks that Install fails at startup if a vote
+// TestSnapshotInstallAtStartupFailsIfVoteIsDamaged checks that Install fails at startup if a vote
 // is damaged, because there is no copy in memory to repair it from.
-func TestDamagedVotePreventsInstallingSnapshotOffline(t *testing.T) {
+func TestSnapshotInstallAtStartupFailsIfVoteIsDamaged(t *testing.T) {
 	mem := damagedLog(t)
 	mem.Rot(firstSegment, 8*find(t, mem, value(5)))
 	l := salvage(t, mem)

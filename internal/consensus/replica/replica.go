@@ -64,7 +64,7 @@ type waiter struct {
 	done     Done
 }
 
-// unsynced holds messages that may be sent once the log is durable through lsn.
+// unsynced holds messages that must wait until the log is synced up to the position lsn.
 type unsynced struct {
 	lsn  wal.LSN
 	acks []paxos.Vow
@@ -94,8 +94,8 @@ type Replica struct {
 	recs     []wal.Record
 }
 
-// Answer is the result of one proposal. The caller first publishes the new state (see Output), then
-// calls Deliver.
+// Answer is the result of one proposal. The caller of Flush must publish the replica's new state
+// before it calls Deliver; see Output.
 type Answer struct {
 	done     Done
 	instance paxos.Instance
@@ -226,11 +226,12 @@ func (r *Replica) Flush(now paxos.Time) (Output, error) {
 // lazySync is how long records may stay unsynced if no message depends on them.
 const lazySync = time.Second
 
-// lazyDue reports whether a sync is due because records have been unsynced for longer than
-// lazySync. This matters for the record of the newest chosen instance, which no message waits for.
-// Under load, the sync for the next vote makes that record durable, but an idle member needs an
-// extra sync. The record is worth it: a damaged entry can be fetched again from another member only
-// if the local log proves that the entry was chosen.
+// lazyDue reports whether records have been unsynced for longer than lazySync, so that a sync is
+// due. This matters for the record that stores the newest chosen instance, because no message
+// triggers a sync of that record. Under load, the sync for the next vote also covers the record,
+// but an idle member needs an extra sync. The record must become durable because repair depends on
+// it: a damaged entry can be fetched from another member only if the local log proves that the
+// entry was chosen.
 func (r *Replica) lazyDue(now paxos.Time) bool {
 	switch {
 	case r.appended <= r.durable:

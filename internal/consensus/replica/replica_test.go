@@ -109,9 +109,9 @@ func TestPendingProposalsFailWhenReplicaStops(t *testing.T) {
 	}
 }
 
-// TestRecoveryTreatsTrimmedEntriesAsChosen trims the log before the log has recorded the newest
-// chosen instance. Recovery must count the trimmed entries as chosen, because only chosen entries
-// are trimmed.
+// TestRecoveryTreatsTrimmedEntriesAsChosen trims entries that the log has not yet recorded as
+// chosen. Recovery must still count those entries as chosen, because only chosen entries are
+// trimmed.
 func TestRecoveryTreatsTrimmedEntriesAsChosen(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
@@ -195,8 +195,9 @@ func three() paxos.Members {
 	return ms
 }
 
-// TestInstallRejectsOldSnapshot checks that Install compares the snapshot with the newest chosen
-// instance in memory, not with the instance recorded on disk.
+// TestInstallRejectsOldSnapshot checks that Install rejects a snapshot if the member already has
+// all entries that the snapshot covers. Install must use the newest chosen instance in memory for
+// this check, not the instance recorded on disk.
 func TestInstallRejectsOldSnapshot(t *testing.T) {
 	l := openLog(t, vfs.NewMem())
 	r := open(t, l)

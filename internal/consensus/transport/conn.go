@@ -52,8 +52,8 @@ type idleConn struct {
 }
 
 // beginWrite moves the write deadline to one idle timeout from now. Setting a deadline is costly,
-// so beginWrite skips it if the last update was within an eighth of the timeout. The deadline can
-// therefore expire that much early.
+// so beginWrite skips it if the last update was within an eighth of the timeout. A write can
+// therefore time out after only seven eighths of the idle timeout.
 func (c *idleConn) beginWrite() error {
 	now := time.Now()
 	if now.Sub(c.writeSet) <= c.idle/8 {

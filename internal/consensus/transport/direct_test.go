@@ -60,9 +60,9 @@ func TestDirectWritesNeverBlock(t *testing.T) {
 }
 
 // TestDirectWriteRequiresIdleConnection checks when a caller of Send may write to the socket
-// itself, bypassing the writer goroutine. The caller must not get the write lock if the connection
-// is busy, the write is large, or the lock is already held. Releasing the lock must wake the writer
-// goroutine if data was queued meanwhile.
+// itself, bypassing the writer goroutine. Such a direct write needs the outbox's write lock. The
+// caller must not get the lock if the connection is busy, the write is large, or the lock is
+// already held. Releasing the lock must wake the writer goroutine if data was queued meanwhile.
 func TestDirectWriteRequiresIdleConnection(t *testing.T) {
 	o := newOutbox(1<<20, false)
 	woken := func() bool {

@@ -27,8 +27,9 @@ var (
 	// ErrWrongLog means that a member now has a different log than when it joined the cluster. The
 	// member has therefore lost its Paxos promises.
 	ErrWrongLog = errors.New("log differs from the one that the member joined with")
-	// ErrWrongKey means that a node authenticated only with the cluster secret, and not with its
-	// registered key. The secret is not enough, because former members also know the secret.
+	// ErrWrongKey means that a node proved that it knows the cluster secret, but did not use the
+	// key that is registered for that member. The secret alone is not enough, because former
+	// members also know it.
 	ErrWrongKey = errors.New("key differs from the member's registered key")
 	// ErrHistoryConflict means that the two nodes have chosen different values at one instance.
 	ErrHistoryConflict = errors.New("the logs have different histories")

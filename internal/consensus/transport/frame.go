@@ -37,10 +37,11 @@ const (
 
 // Limits of payloads in bytes. A frame above its limit ends the connection.
 const (
-	// MaxMessage is the size of the largest encoded consensus message. That is a paxos.MsgPromise,
-	// which lists all entries that are accepted but not known to be chosen. Those entries total at
-	// most paxos.Config.MaxInflight plus one value, because the leader checks the limit before it
-	// adds a value. MaxInflight and a value are each at most 64 MiB.
+	// MaxMessage is the size of the largest encoded consensus message, a paxos.MsgPromise. A
+	// promise lists all entries that are accepted but not known to be chosen. The leader limits
+	// those entries to paxos.Config.MaxInflight bytes, but can exceed the limit by one value,
+	// because it checks the limit before it adds a value. MaxInflight and a value are each at most
+	// 64 MiB.
 	MaxMessage = 2*paxos.MaxEntryData + 4<<20
 	// MaxApp is the size of the largest announcement; see Transport.SendApp.
 	MaxApp = 1 << 20

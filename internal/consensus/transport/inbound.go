@@ -25,8 +25,9 @@ const (
 	responseLimit = 16 << 20
 )
 
-// emptyMessage is the encoded size of a message without entries. Only entries point into the read
-// buffer after decoding, so a message of this size need not be copied out of the buffer first.
+// emptyMessage is the encoded size of a message without entries. Such a message can be decoded
+// directly from the reusable read buffer, because entries are the only part of a decoded message
+// that points into that buffer.
 var emptyMessage = (&paxos.Message{}).EncodedSize()
 
 // CallHandler handles a remote call. The handler may retain the payload, but gives up ownership of
@@ -129,9 +130,10 @@ func (t *Transport) acceptHandshake(raw net.Conn) (*inbound, paxos.NodeID, error
 	return in, h.Node, nil
 }
 
-// admit registers a new connection as the only inbound connection from its node. An existing
-// connection from that node is replaced if it belongs to the same process or to a dead process. If
-// it belongs to another live process with the same node ID, admit refuses the new connection.
+// admit registers a new connection as the only inbound connection from its node. If that node is
+// already connected, the new connection normally replaces the old one. But if the old connection
+// belongs to a different process that is still alive, two processes share a node ID, and admit
+// refuses the new connection.
 func (t *Transport) admit(c *conn, h Hello) (*inbound, error) {
 	in := &inbound{
 		t: t, c: c, hello: h, remote: c.raw.RemoteAddr(), since: time.Now(),

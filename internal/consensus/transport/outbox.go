@@ -12,15 +12,17 @@ const (
 	// urgentLimit limits the bytes queued in the outbox's urgent (high-priority) lane. Further
 	// frames are dropped.
 	urgentLimit = 4 << 20
-	// smallReserve is extra room, in bytes, in the queue for ordered messages. It lets heartbeats
-	// and other messages without log entries be queued even when log entries have filled the queue.
+	// smallReserve is the number of bytes by which messages without log entries, such as
+	// heartbeats, may exceed the limit of the queue for ordered messages. They can therefore be
+	// queued even when log entries have filled the queue.
 	smallReserve = 1 << 20
 	// chunkSize is roughly how many bytes of ordered messages, such as log entries, are written at
 	// a time. Urgent messages, such as votes, are written between two chunks. A larger message
 	// forms its own chunk.
 	chunkSize = 256 << 10
-	// refData is the average entry size, in bytes, from which a message's entry data is no longer
-	// copied into the queue. The data is written straight from the sender's own buffers instead.
+	// refData is a size threshold, in bytes. If the entries of a message are at least this large on
+	// average, their data is not copied into the queue, but written straight from the sender's
+	// buffers.
 	refData = 8 << 10
 	// keepChunks is how many chunk buffers a busy outbox retains for reuse. keepBuffer is the size
 	// of the largest buffer that an idle outbox retains.
@@ -79,9 +81,9 @@ func newOutbox(limit int, contiguous bool) *outbox {
 }
 
 // urgentMessage reports whether a message may overtake queued messages. A MsgAccept must stay in
-// order even if it is a heartbeat without entries. Its field First names the next instance, so if
-// it overtook entries, the receiver would think that they were lost. A MsgHandover stays in order
-// because it should be the leader's last message.
+// order even if it is a heartbeat without entries. A heartbeat announces the next instance to be
+// sent, in its field First. If it overtook earlier entries, the receiver would conclude that those
+// entries were lost. A MsgHandover stays in order because it should be the leader's last message.
 func urgentMessage(m *paxos.Message) bool {
 	return m.Kind == paxos.MsgHistory || len(m.Entries) == 0 && m.Kind != paxos.MsgAccept && m.Kind != paxos.MsgHandover
 }

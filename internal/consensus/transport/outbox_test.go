@@ -22,7 +22,7 @@ func vote() []paxos.Message {
 	return []paxos.Message{{Kind: paxos.MsgAccepted, From: 1, To: 2}}
 }
 
-// Heartbeats, in contrast, keep their place in the send queue.
+// Votes are sent before queued log entries, but heartbeats keep their place in the send queue.
 func TestVotesOvertakeQueuedEntries(t *testing.T) {
 	o := newOutbox(1<<20, false)
 	o.putMessages(0, accepts(1, 2, 2, 100))
@@ -80,7 +80,7 @@ func TestFullSendQueueStillAcceptsVotesAndHeartbeats(t *testing.T) {
 	}
 }
 
-func TestQueuedVotesAndHeartbeatsAreLimited(t *testing.T) {
+func TestSendQueueLimitsMemoryForVotesAndHeartbeats(t *testing.T) {
 	o := newOutbox(1<<20, false)
 	votes := make([]paxos.Message, 2*urgentLimit/emptyMessage)
 	for i := range votes {
@@ -110,8 +110,9 @@ func TestLargeQueueIsWrittenInChunks(t *testing.T) {
 	}
 }
 
-// TestLargeDataIsNotCopied checks that large entry data is written in place and in order with small
-// data, and that an encrypting writer gets a single buffer.
+// TestLargeDataIsNotCopied checks that the outbox passes large entry data to the writer without
+// copying it, and keeps large and small data in order. With TLS, the outbox must instead copy the
+// data, so that each write consists of a single buffer.
 func TestLargeDataIsNotCopied(t *testing.T) {
 	for _, contiguous := range []bool{false, true} {
 		o := newOutbox(64<<20, contiguous)

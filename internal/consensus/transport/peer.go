@@ -65,9 +65,9 @@ func (p *peer) run() {
 }
 
 // fallbackAddr returns an address to try when a peer cannot be reached by its host name. After a
-// machine has moved, DNS caches keep its old IP address for a while. The result combines the
-// configured port with the source IP address of the peer's own connection, or else with the IP
-// address from Options.Locate. It is "" if no IP address is known. The fallback is safe because TLS
+// machine has moved, DNS caches keep its old IP address for a while. The result has the configured
+// port. Its IP address is the one from which the peer has connected to this node, or else the one
+// from Options.Locate. The result is "" if no IP address is known. The fallback is safe because TLS
 // verifies the node's identity.
 func (p *peer) fallbackAddr() string {
 	host, port, err := net.SplitHostPort(p.addr)
@@ -98,9 +98,9 @@ func backoff(attempt int, least, most time.Duration, r float64) time.Duration {
 	return d - time.Duration(r*float64(d)/4)
 }
 
-// wait pauses for d before the next connection attempt. The pause ends early if the peer connects
-// to this node. It always lasts a minimum time, so that two nodes cannot drive each other into a
-// busy loop of reconnects.
+// wait pauses for d before the next connection attempt. If the peer connects to this node, the
+// pause is shortened, but not below a minimum. Without that minimum, each node's attempt could
+// immediately trigger an attempt by the other node, in a busy loop.
 func (p *peer) wait(d time.Duration) {
 	least := min(d, p.t.opt.RetryMin/2)
 	_ = retry.Sleep(p.ctx, least)
@@ -142,9 +142,9 @@ func (p *peer) connect(addr string) (time.Duration, error) {
 	}
 	ip := hostOf(raw.RemoteAddr())
 	p.mu.Lock()
-	// Set PeerStatus.Indirect if the peer was reached by IP address because its host name failed.
-	// Keep the flag set while the IP address is unchanged, so that callers of Status can continue
-	// to use this IP address in place of the host name.
+	// Set PeerStatus.Indirect if this connection uses a fallback IP address because the peer's host
+	// name failed. The flag stays set for later connections to the same IP address, so that callers
+	// of Status can continue to use that address in place of the host name.
 	p.ip, p.indirect = ip, addr != p.addr || p.indirect && ip == p.ip
 	p.mu.Unlock()
 	start := time.Now()

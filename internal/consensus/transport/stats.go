@@ -26,16 +26,16 @@ type PeerStatus struct {
 	Connected bool      `json:"connected"`
 	Since     time.Time `json:"since,omitzero"`
 	// IP is the IP address of the last connection. Indirect is true if the peer was unreachable by
-	// the host name in Addr. In that case, the IP address came from the peer's own connection or
-	// from Options.Locate.
+	// the host name in Addr. In that case, the IP address came from the peer's connection to this
+	// node, or from Options.Locate.
 	IP       string `json:"ip,omitempty"`
 	Indirect bool   `json:"indirect,omitempty"`
 	// Accepted is true if the peer can send to this node. AcceptedSince is when the peer's
 	// connection was admitted.
 	Accepted      bool      `json:"accepted"`
 	AcceptedSince time.Time `json:"accepted_since,omitzero"`
-	// Reason is the stable name of LastError; see the function Reason. Both are kept after the peer
-	// reconnects. LastErrorAt is when the error occurred.
+	// Reason is a short, stable name for LastError; see the function Reason. Reason and LastError
+	// are kept after the peer reconnects. LastErrorAt is when the error occurred.
 	Reason      string    `json:"reason,omitempty"`
 	LastError   string    `json:"last_error,omitempty"`
 	LastErrorAt time.Time `json:"last_error_at,omitzero"`

@@ -47,9 +47,9 @@ type Options struct {
 	// such as ErrWrongCluster. Admit is called for connections in both directions, at any time and
 	// concurrently.
 	//
-	// After SetPeers and Recheck, Admit is called again for each accepted connection, with the
-	// original Hello. If the peer has joined a cluster since it connected, Hello.Cluster is
-	// therefore still empty.
+	// After SetPeers and Recheck, Admit is called again for each accepted connection. It receives
+	// the Hello that the peer sent when it connected, which may be outdated. For example,
+	// Hello.Cluster is still empty if the peer joined a cluster after connecting.
 	Admit       func(Hello) error
 	Credentials Credentials
 	// Insecure disables TLS, for benchmarks that measure its cost. Node IDs are then not
@@ -275,7 +275,8 @@ func (t *Transport) Send(to paxos.NodeID, group paxos.Group, msgs []paxos.Messag
 }
 
 // SendLater is like Send, but leaves the messages in the queue for up to sendDelay, so that they
-// share a write with later messages. Anything else that is sent to the peer ends the delay.
+// share a write with later messages. If other data is written to the peer in the meantime, the
+// delayed messages are written with it.
 func (t *Transport) SendLater(to paxos.NodeID, group paxos.Group, msgs []paxos.Message) {
 	if p := (*t.peers.Load())[to]; p != nil && len(msgs) > 0 {
 		p.send(group, msgs, (*session).flushLater)

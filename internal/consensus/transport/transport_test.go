@@ -108,8 +108,8 @@ func TestCallsReturnResultsAndErrors(t *testing.T) {
 	})
 	two.Handle("fail", func(context.Context, paxos.NodeID, []byte) ([]byte, error) { return nil, errTest })
 	two.Handle("size", func(_ context.Context, _ paxos.NodeID, p []byte) ([]byte, error) { return p, nil })
-	// Node 2 is a peer of node 1, but not vice versa, as when a cluster is created from blank
-	// nodes. The remote call starts before the connection is established.
+	// Node 1 lists node 2 as a peer, but node 2 does not list node 1. This happens while a cluster
+	// is being created from new nodes. The remote call starts before the connection is established.
 	if err := one.SetPeers([]Peer{two.peer()}); err != nil {
 		t.Fatal(err)
 	}
@@ -190,7 +190,7 @@ func TestNodeOfAnotherClusterIsRefused(t *testing.T) {
 	opt.Self = func() Hello { return Hello{Cluster: "other", Log: "x"} }
 	opt.Admit = func(h Hello) error { return nil }
 	two := start(t, opt)
-	// Node 1 refuses first as the acceptor, then as the dialer.
+	// The connection must be refused in both directions: first node 2 dials, then node 1.
 	two.SetPeers([]Peer{one.peer()})
 	waitReason(t, two, 1, "wrong_cluster")
 	waitRefusal(t, one, "wrong_cluster")

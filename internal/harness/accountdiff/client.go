@@ -128,7 +128,7 @@ func (c *client) query(ctx context.Context, text string) outcome {
 	return o
 }
 
-// value returns the only row of a query.
+// value runs a query and returns its single value.
 func (c *client) value(ctx context.Context, text string) (value string, err error) {
 	err = c.conn.QueryRowContext(ctx, text).Scan(&value)
 	return value, err

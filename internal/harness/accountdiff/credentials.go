@@ -20,7 +20,8 @@ func (c credentials) change(a account, password string) {
 	}
 }
 
-// match returns the account that a login from a loopback address uses.
+// match returns the account that MySQL selects when the user logs in from a loopback address:
+// user@'127.%' if that account exists, and otherwise user@'%'.
 func (c credentials) match(user string) account {
 	specific := account{user, "127.%"}
 	if _, exists := c[specific]; exists {

@@ -22,15 +22,15 @@ const (
 	// of master. The KILL may fail with error 1094, or with 1095 if one of the node's own threads
 	// now has that ID. A KILL that fails must not end any session.
 	outdatedID exception = "KILL of an ID from an earlier master in a routine"
-	// ambiguousID is a KILL of a connection ID that two different sessions have had. The cluster
-	// may refuse the KILL as ambiguous, and must then not end any session. As long as any
-	// connection ID is ambiguous, the same applies to every KILL inside a stored routine.
+	// ambiguousID is a KILL whose connection ID has been assigned to two different sessions. The
+	// cluster may refuse the KILL as ambiguous. While any such ID exists, the cluster may also
+	// refuse every KILL inside a stored routine. A refused KILL must not end any session.
 	ambiguousID exception = "KILL of an ID that can mean several sessions"
-	// changedAccount is a session whose account or roles have changed so that it could not log in
-	// again. A change of master may close it.
+	// changedAccount is a session that could not log in again, because its account or roles have
+	// changed. The cluster may close such a session at a change of master.
 	changedAccount exception = "session of a changed account closed"
-	// lostState is a session on the node that failed, or one that has called a routine.
-	// A failover may close it.
+	// lostState is a session that is connected through the failed node, or that has called a stored
+	// routine. The cluster may close such a session at a failover.
 	lostState exception = "session closed by a failover"
 	// lostValue is a call of a routine with dynamic SQL, in a session that has survived a failover.
 	// The failover has lost the session's LAST_INSERT_ID(), which the routine could read. The proxy
@@ -90,8 +90,9 @@ var equivalents = map[string]string{
 }
 
 // withEquivalents makes the cluster's SHOW GRANTS output comparable with a stock server's. The
-// cluster grants dynamic privileges in place of RELOAD and REPLICATION SLAVE, but displays the
-// original names. withEquivalents replaces those names with the dynamic privileges.
+// cluster grants dynamic privileges in place of RELOAD and REPLICATION SLAVE, but its SHOW GRANTS
+// still displays RELOAD and REPLICATION SLAVE. withEquivalents replaces these two names with the
+// names of the dynamic privileges.
 func withEquivalents(rows []string) (replaced []string) {
 	for _, row := range rows {
 		list, rest, global := strings.Cut(strings.TrimPrefix(row, "GRANT "), " ON *.* ")

@@ -90,8 +90,9 @@ func (r *runner) resume(user string) error {
 
 // renewStockSession replaces the connection to the stock server with a new connection that has the
 // same account and roles. This imitates the cluster, where a session that has moved to a new master
-// has the privileges of a new login. A switchover preserves the active roles; a failover repeats
-// the session's last SET ROLE. The result reports whether the renewal is possible.
+// has the privileges of a new login. After a switchover, the new connection gets the roles that
+// were active. After a failover, it gets the roles of the session's last SET ROLE. The result is
+// false if the account or the roles cannot be restored.
 func (r *runner) renewStockSession(s *session) bool {
 	if s.user == administrator {
 		return true // its privileges never change

@@ -106,8 +106,9 @@ func (k kill) untranslated(got outcome) bool {
 	return k.form >= inDynamicRoutine && (got.code() == errUnknownThread || got.code() == errKillDenied)
 }
 
-// killLostSessions sends KILL for the ID of each session that the fault has closed. Each KILL must
-// fail, because the ID must not have been assigned to another session.
+// killLostSessions sends KILL for the connection ID of each session that was closed by the change
+// of master. Each KILL must fail. A successful KILL would mean that the cluster has reused the ID
+// for another session.
 func (k kill) killLostSessions(r *runner, killer *session) error {
 	for _, id := range r.lostIDs {
 		if got := killer.cluster.send(r.ctx, k.form, k.withID(id), r.seed); got.code() != errUnknownThread && !k.untranslated(got) {
@@ -117,7 +118,8 @@ func (k kill) killLostSessions(r *runner, killer *session) error {
 	return nil
 }
 
-// execute performs the step on one of the two systems.
+// execute sends the KILL to either the cluster or the stock server, and then checks whether the
+// target session (the victim) is still connected.
 func (k kill) execute(r *runner, admin, killer, victim *client) (o killOutcome, err error) {
 	id := victim.greeting.connectionID()
 	switch k.source {
@@ -146,8 +148,8 @@ func (k kill) execute(r *runner, admin, killer, victim *client) (o killOutcome, 
 	return o, err
 }
 
-// interrupt sends the KILL while the victim executes a long statement. If the KILL fails, the
-// administrator ends that statement.
+// interrupt sends the KILL while the target session (the victim) executes a long statement. If the
+// KILL fails, interrupt ends the long statement through the administrator's connection.
 func (k kill) interrupt(r *runner, admin, killer, victim *client, id string) (outcome, error) {
 	sleep := fmt.Sprintf("SELECT SLEEP(30) AS victim_%d", r.seed)
 	ended := make(chan outcome, 1)

@@ -62,10 +62,10 @@ type batch struct {
 	spread          time.Duration
 }
 
-// Run runs the sequences concurrently. When all of them have finished their first half, it changes
-// the master by injecting the fault, and then runs their second half. At the end, it compares each
-// member's grants with the stock server's, and drops the accounts and databases that the sequences
-// have created. The seeds of the sequences must differ.
+// Run runs the sequences concurrently. When all of them have finished their first half, Run injects
+// the fault, which changes the master. The sequences then run their second half. At the end, Run
+// compares each member's grants with the stock server's, and drops the accounts and databases that
+// the sequences have created. The seeds of the sequences must differ.
 func (t *Tester) Run(ctx context.Context, sequences []Sequence, fault sessiondiff.Fault) ([]Result, error) {
 	endpoints, err := t.Target.Endpoints(ctx)
 	if err != nil {
@@ -102,7 +102,8 @@ func (t *Tester) Run(ctx context.Context, sequences []Sequence, fault sessiondif
 	return results, errors.Join(err, t.dropAll(ctx))
 }
 
-// forEach concurrently runs one phase of each sequence that has not yet found a difference.
+// forEach calls phase concurrently for each runner, and waits. It skips runners that have already
+// found a difference.
 func forEach(runners []*runner, phase func(*runner) error) {
 	var all sync.WaitGroup
 	for _, r := range runners {

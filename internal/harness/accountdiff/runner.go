@@ -111,9 +111,10 @@ func (r *runner) query(s *session, text string) error {
 	return r.compareAccess(s, s.user+": "+text, s.cluster.query(r.ctx, text), s.stock.query(r.ctx, text))
 }
 
-// compareAccess compares the cluster's and the stock server's outcome of a statement that depends
-// on the session's privileges. It returns errUndefinedOrder instead of a difference if the cause
-// may be that the user has two schema patterns whose order MySQL leaves undefined.
+// compareAccess compares the outcomes of a statement on the cluster and on the stock server, for a
+// statement that depends on the session's privileges. The outcomes may legitimately differ if the
+// user has grants on two schema patterns whose order MySQL leaves undefined. In that case,
+// compareAccess returns errUndefinedOrder instead of a difference.
 func (r *runner) compareAccess(s *session, action string, cluster, stock outcome) error {
 	err := r.compare(action, cluster, stock)
 	denied := slices.Contains(accessDenied, cluster.code()) || slices.Contains(accessDenied, stock.code())

@@ -14,8 +14,9 @@ const (
 	adminPassword = "Account-diff-1"
 )
 
-// schemas are shared by all sequences, which never change them. The names reveal whether an
-// underscore in a grant acts as a wildcard: ad_a matches both ad_a and adxa, but ad\_a does not.
+// schemas are shared by all sequences, which never change them. The names are chosen to test the
+// underscore as a wildcard: a grant on ad_a covers both ad_a and adxa, but a grant on ad\_a covers
+// only ad_a.
 var schemas = []string{"ad_a", "adxa", "ad_b"}
 
 func setupStatements() []string {
@@ -52,7 +53,8 @@ func (f form) String() string {
 	return [...]string{"text", "COM_STMT_PREPARE", "PREPARE", "PREPARE in a routine", "body of a routine"}[f]
 }
 
-// step is one action of a sequence. An error from run is a difference.
+// step is one action of a sequence. Its run method returns an error if the cluster and the stock
+// server behave differently.
 type step interface {
 	run(*runner) error
 }

@@ -59,8 +59,8 @@ func (st statement) run(r *runner) error {
 
 // outdatesCache reports whether the statement may leave MySQL's in-memory privilege cache
 // inconsistent with the grant tables. The caller then runs FLUSH PRIVILEGES, so that later results
-// do not depend on when the cache is reloaded. That moment is otherwise unpredictable, because
-// MySQL reloads the cache after any failed account statement, even one from a concurrent sequence.
+// do not depend on when the cache is reloaded. Without the flush, a concurrent sequence could cause
+// the reload at any time, because MySQL reloads the cache after every failed account statement.
 func (st statement) outdatesCache(r *runner) bool {
 	switch {
 	case strings.HasSuffix(st.text, " WITH ADMIN OPTION"):

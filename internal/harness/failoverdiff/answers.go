@@ -137,8 +137,8 @@ func (r *reader) index(table, name string, predicates []string) {
 	for i, p := range predicates {
 		selects = append(selects, fmt.Sprintf("SELECT %d, k, v FROM %s FORCE INDEX (`%s`) WHERE %s", i, table, name, p))
 	}
-	// unused reports whether the query plan ignores the index. A plan without a table does not
-	// count, because EXPLAIN shows no table when a lookup in a unique index finds no row.
+	// unused reports whether the query plan ignores the index. It returns false if the plan names
+	// no table, because EXPLAIN omits the table when a lookup in a unique index finds no row.
 	//
 	// The optimizer uses an index on a string function only if collation_connection is the same as
 	// when the index was created. The loop below therefore tries collations until the index is

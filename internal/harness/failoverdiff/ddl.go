@@ -73,8 +73,9 @@ func (g *generator) rebuild(table string) transaction {
 // so ddl picks a form at random: sent directly, prepared, after another statement, or in a
 // procedure.
 //
-// The argument adds lets the test tell whether the statement has committed. It is text that only
-// this statement adds to SHOW CREATE TABLE, such as the name of a new column. It may be empty.
+// The argument named adds is text that appears in SHOW CREATE TABLE only after this statement, such
+// as the name of a new column. The test looks for that text to tell whether the statement has
+// committed. The argument may be empty.
 func (g *generator) ddl(table, statement, adds string) transaction {
 	last := step{sql: statement}
 	var before []step

@@ -11,7 +11,8 @@ import (
 // Difference is a query result that differs from the expected one.
 type Difference struct {
 	Table string
-	// Through is the index through which the table was read, or the name of another read method.
+	// Through names the index that was used to read the table, or the read method if no index was
+	// used.
 	Through string
 	// Missing holds the expected lines that were not returned. Extra holds the returned lines that
 	// were not expected.
@@ -38,7 +39,8 @@ func Compare(want, got Answers) []Difference {
 	for _, q := range slices.SortedFunc(maps.Keys(all), func(a, b readKey) int {
 		return cmp.Or(strings.Compare(a.table, b.table), strings.Compare(a.through, b.through))
 	}) {
-		// Skip the result for the columns k and v, because the table scan includes those columns.
+		// Skip the query that reads only the columns k and v. The result of the full table scan,
+		// which is also compared, includes those columns.
 		if q.through != modelColumns {
 			found = append(found, compare(q, want[q], got[q])...)
 		}

@@ -88,11 +88,11 @@ type Scene struct {
 	// programs are the statements that create the scene's triggers. They run after the tables are
 	// created.
 	programs []string
-	// app holds the application's values for the session variables that affect expressions, such as
-	// time_zone and lc_time_names. Readers set only the time zone. If the field pinned is true, all
-	// writers set all of these values; otherwise each writer picks its own. Scenes with a
-	// functional index set pinned, because MySQL corrupts the index if writers evaluate its
-	// expression differently.
+	// app holds one set of values for the session variables that affect expressions, such as
+	// time_zone and lc_time_names. Reading sessions use only the time zone from app. Writing
+	// sessions use all values from app if the field pinned is true, and otherwise pick their own.
+	// pinned is true if the scene has a functional index, because MySQL corrupts such an index if
+	// sessions evaluate its expression differently.
 	app    []string
 	pinned bool
 	// If the field overlap is true, all transactions begin explicitly and stay open for a moment,
@@ -122,8 +122,9 @@ func NewPlan(seed uint64) *Plan {
 		p.Moment, p.Backlog = DuringRepair, NoBacklog
 		p.Scenes = append(p.Scenes, g.damagedScene())
 	}
-	// The first scene runs DDL. If the fault is injected under load, this scene's clients are
-	// always active at that time. The clients of the other scenes may be idle.
+	// The first scene (a group of tables and their clients) is the one that runs DDL. If the fault
+	// is injected under load, this scene's clients are always active at that time. The clients of
+	// the other scenes may be idle.
 	kinds := []sceneKind{pick(g, ddlScenes...)}
 	for _, i := range g.Perm(len(otherScenes))[:3] {
 		kinds = append(kinds, otherScenes[i])

@@ -17,7 +17,7 @@ const (
 type client struct {
 	settings []string
 	script   []transaction
-	// The field after is a number of transactions. This client starts only when that many of the
+	// The field after delays the start of this client. The client waits until that many of the
 	// scene's transactions have ended in the current phase.
 	after int
 }
@@ -177,8 +177,9 @@ func (t *table) delete(k int) step {
 
 // retag generates the statements of a transaction that deletes all rows with one value of column k.
 // Half of the time, the transaction first inserts 40 rows. The mix of small and large transactions
-// provokes a known problem on replicas: if parallel applier threads deadlock, InnoDB rolls back the
-// smaller transaction, even if replica_preserve_commit_order requires it to commit first.
+// provokes a known problem on replicas. If two parallel applier threads deadlock, InnoDB rolls back
+// the smaller transaction. It does so even if replica_preserve_commit_order makes the larger
+// transaction wait for the smaller one to commit.
 func (g *generator) retag(t *table, writer int) []step {
 	deletion := t.delete(g.key(t, writer))
 	if g.oneIn(2) {

@@ -26,7 +26,7 @@ type column struct {
 	value            func(*generator) string // returns a random SQL expression
 }
 
-// add completes a table and adds it to the scene.
+// add names a table, fills in its default settings, and adds it to the scene.
 func (s *Scene) add(name string, t table) *table {
 	t.name = s.Name + "_" + name
 	if t.keys == 0 {

@@ -11,10 +11,10 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// Accounts lists accounts with their options, roles and privileges. A grant on a schema pattern is
-// listed as one grant per matching schema, which is how a cluster stores it. The list omits stale
-// rows of the grant tables that no statement can recreate: roles of a dropped account, and grants
-// on a dropped column.
+// Accounts lists accounts with their options, roles and privileges. A grant on a schema pattern,
+// such as shop%, is listed as one grant per matching schema, because a cluster stores such a grant
+// in that form. The list omits stale rows of the grant tables that no statement can recreate: roles
+// of a dropped account, and grants on a dropped column.
 func Accounts(r *reader) {
 	selected := func(table, column string) []record {
 		return r.query(fmt.Sprintf("SELECT * FROM mysql.%s WHERE %s LIKE '%s%%'", table, column, r.AccountPrefix))

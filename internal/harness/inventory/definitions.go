@@ -68,7 +68,8 @@ func Definitions(r *reader) {
 }
 
 // Events lists the state of the event scheduler, and the scheduled events. It omits one-time events
-// that are due before 2030, because the server might drop those events when they expire.
+// that are due before 2030. Such an event might expire during the test, and the server may then
+// drop it.
 func Events(r *reader) {
 	for _, row := range r.query("SELECT @@GLOBAL.event_scheduler AS state") {
 		r.facts["event scheduler"] = row["state"]

@@ -59,16 +59,16 @@ func (r *reader) normalizeRow(row record) record {
 		row["index_type"], row["collation"] = "BTREE", "A"
 	}
 	// Ignore the default of a TIMESTAMP column, because information_schema shows it in the time
-	// zone of the session that defined the column. The function Rows reads it with DEFAULT(column)
-	// instead.
+	// zone of the session that defined the column. The function Rows reads the default with
+	// DEFAULT(column) instead.
 	if hasTimestampDefault(row) {
 		row["column_default"] = "timestamp"
 	}
 	if !r.Legacy {
 		return row
 	}
-	// Ignore two attributes that MySQL 8.0 added: the visibility of a visible index, and the
-	// DEFAULT_GENERATED flag. An invisible index is still reported.
+	// Ignore two attributes that MySQL 8.0 added: IS_VISIBLE = 'YES' for an index, and the
+	// DEFAULT_GENERATED flag of a column. IS_VISIBLE = 'NO' is still reported.
 	if row["is_visible"] == "YES" {
 		delete(row, "is_visible")
 	}
@@ -86,9 +86,9 @@ func (r *reader) normalizeRow(row record) record {
 	if row["collation_name"] == "binary" {
 		row["column_type"] = row["data_type"]
 	}
-	// Ignore the default of a binary column. In information_schema, MySQL 5.7 truncates it at the
-	// first byte that is not UTF-8, and 8.0 prints it in hexadecimal. The function Rows reads it
-	// with DEFAULT(column) instead.
+	// Ignore the default value that information_schema shows for a binary column. MySQL 5.7
+	// truncates the value at the first byte that is not UTF-8, and 8.0 prints it in hexadecimal.
+	// The function Rows reads the default with DEFAULT(column) instead.
 	if strings.HasSuffix(row["data_type"], "binary") && row["column_default"] != null {
 		row["column_default"] = "binary"
 	}

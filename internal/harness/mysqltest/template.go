@@ -67,9 +67,9 @@ func (tp Template) Seed(ctx context.Context, dir string) error {
 	return os.WriteFile(filepath.Join(data, "phxsql.json"), []byte(marker), 0o640)
 }
 
-// SeedNode creates the data directory of a cluster member from the template, without the template's
-// certificates and RSA keys. Members of a real cluster do not share keys, and shared keys would
-// hide a bug that uses the wrong member's key.
+// SeedNode creates the data directory of a cluster member from the template. It omits the
+// template's certificates and RSA keys, so that members share no keys, as in a real cluster. Shared
+// keys would hide a bug that uses the wrong member's key.
 func (tp Template) SeedNode(ctx context.Context, dir string) error {
 	if err := tp.Seed(ctx, dir); err != nil {
 		return err

@@ -62,10 +62,11 @@ func (r response) reason() string {
 
 func (r *Result) last() exchange { return r.exchanges[len(r.exchanges)-1] }
 
-// delivered returns the exchanges whose commands are known to have reached the cluster. If the
-// proxy reported that the last command was not executed, delivered omits that command. It then also
-// omits directly preceding commands that never get a response, such as COM_STMT_CLOSE, because the
-// session may have ended before they arrived.
+// delivered returns the exchanges (commands with their responses) that are known to have reached
+// the cluster. If the proxy reported that the last command was not executed, delivered omits that
+// command. Some commands, such as COM_STMT_CLOSE, never get a response. If they directly precede
+// the omitted command, they are omitted too, because the session may have ended before they
+// arrived.
 func (r *Result) delivered() []exchange {
 	if r.last().claim() != notExecuted {
 		return r.exchanges
@@ -110,10 +111,10 @@ func (r *Result) checkClaims() *difference {
 	return nil
 }
 
-// mustBePinned reports whether the proxy ended the session at a planned switchover, and no other
-// documented limitation explains that. The test then requires that the session was pinned to its
-// server by state that cannot migrate: an open transaction, a lock, a temporary table, an open
-// HANDLER or a cursor.
+// mustBePinned reports whether the session must have been pinned to its server by state that cannot
+// migrate: an open transaction, a lock, a temporary table, an open HANDLER or a cursor. The result
+// is true if the proxy ended the session at a planned switchover, and no other documented
+// limitation explains why.
 func (r *Result) mustBePinned() bool {
 	e := r.last()
 	return e.claim().endsSession() && !r.killed(0, e.answered) && e.reason() != "[lost_value]" && !r.changedTrackers()
@@ -128,10 +129,10 @@ func (r *Result) changedTrackers() bool {
 		})
 }
 
-// endings lists what the cluster may have executed of the commands that were unanswered when the
-// session ended. Each possibility is a list of commands: none, the first few, or the first few and
-// part of the next. If the outcome of the last command is known, endings returns only the empty
-// list.
+// endings lists the possible outcomes of the commands that were still unanswered when the session
+// ended. Each outcome is the list of commands that the cluster may have executed: none, the first
+// few, or the first few and part of the next. If the outcome of the last command is known, the only
+// element of the result is an empty list.
 func (r *Result) endings() [][]command {
 	endings := [][]command{nil}
 	if r.last().claim() != unknown {

@@ -56,9 +56,9 @@ type tolerance struct {
 	// The next two fields cover the cases in which the proxy and a stock server legitimately report
 	// different transaction states (session_track_transaction_info).
 	//
-	// The field unrequested is true if the session has not enabled tracking, or has enabled it only
-	// inside a transaction. A stock server then still reports explicit transactions, but the proxy
-	// omits those reports.
+	// The field unrequested is true if the session has not enabled tracking, or enabled it while a
+	// transaction was open. In these cases, a stock server reports the state of explicit
+	// transactions, but the proxy omits those reports.
 	//
 	// The field assigned is true if the session may have enabled tracking inside a transaction. The
 	// proxy's report then includes the start of that transaction, but a stock server's does not.
@@ -68,14 +68,15 @@ type tolerance struct {
 	// characteristics only at the end of a later transaction, and then adds an extra, empty item to
 	// the session state information of the OK packet.
 	leftover bool
-	// The field inherits is true if the command calls a procedure that leaves the affected-rows
-	// count unchanged. Its response then repeats the count of the previous statement. After a
-	// session migration, that count may be 0.
+	// The field inherits is true if the command calls a procedure that does not set the
+	// affected-rows count. The response to the CALL then repeats the count of the previous
+	// statement. If the session has migrated, the response may report 0 instead.
 	inherits bool
-	// The field selects is true if the command is USE or COM_INIT_DB. After a session has migrated,
-	// the test compares the schema in the session state information only for these commands. MySQL
-	// also reports the schema when a statement loads a stored routine, and a migrated session must
-	// load its routines again, so it can get extra reports.
+	// The field selects is true if the command selects a default schema (USE or COM_INIT_DB). An OK
+	// packet can report the default schema. After a session migration, the test compares that
+	// report only for these two commands. Other commands can get extra reports: MySQL also reports
+	// the schema when it loads a stored routine, and a migrated session must load its routines
+	// again.
 	selects  bool
 	fromLog  bool // an earlier response may have been rebuilt from the log
 	migrated bool // a fault has begun, so the session may have migrated

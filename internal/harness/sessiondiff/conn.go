@@ -63,8 +63,8 @@ func (c *conn) close() {
 	c.socket.Close()
 }
 
-// write sends a packet. It ignores write errors, because the next read from the connection returns
-// either the peer's last message or an error.
+// write sends a packet. It ignores write errors, because the next read reveals the failure. That
+// read returns an error, or the message that the server sent before it closed the connection.
 func (c *conn) write(payload []byte) {
 	_ = c.socket.SetDeadline(time.Now().Add(responseTimeout))
 	header := le.AppendUint32(nil, uint32(len(payload))|uint32(c.sequence)<<24)

@@ -176,10 +176,11 @@ func (g *generator) multiStatement() command {
 	return c
 }
 
-// mayHideWhere reports whether an UPDATE could lose its WHERE clause if another statement is
-// appended. With NO_BACKSLASH_ESCAPES, for example, the server ends the literal 'it\'s' early, and
-// the last quote opens a new literal. That literal extends over the WHERE clause, up to a quote in
-// the next statement. The UPDATE would then change the rows of all sessions.
+// mayHideWhere reports whether appending another statement to an UPDATE could turn the UPDATE's
+// WHERE clause into part of a string literal. For example, with NO_BACKSLASH_ESCAPES, the literal
+// 'it\'s' ends at its second quote, and the third quote opens a new literal. The new literal
+// extends over the WHERE clause, up to a quote in the appended statement. The UPDATE would then
+// change the rows of all sessions.
 func mayHideWhere(text string) bool {
 	_, update, _ := strings.Cut(strings.ToUpper(text), "UPDATE")
 	return strings.Contains(update, `\'`) && strings.Contains(update, "WHERE")

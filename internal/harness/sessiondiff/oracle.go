@@ -118,10 +118,10 @@ var enablesTracker = regexp.MustCompile(`(?i)^SET session_track_transaction_info
 func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 	t := tolerance{unrequested: true}
 	texts := map[int]string{}
-	// These two variables describe the response to the preceding command. The variable previous is
-	// the phase in which it arrived: 2i+1 during fault i, and 2i+2 after it. The variable deferred
-	// is true if the response did not end with an OK packet. The server then defers its session
-	// state information to a later response.
+	// The variables previous and deferred describe the response to the preceding command. previous
+	// is the phase of the test in which that response arrived: 2i+1 during fault i, and 2i+2 after
+	// it. deferred is true if that response did not end with an OK packet. Only OK packets carry
+	// session state information, so the server then sends the information with a later response.
 	previous, deferred := 0, false
 	for i, e := range r.delivered() {
 		switch cmd := r.session.commands[i]; e.claim() {
@@ -165,9 +165,9 @@ func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 
 // disturbsTransactionTracker reports whether a command can make session_track_transaction_info
 // report differently through the proxy than on a stock server. This is the case if the command sets
-// that variable, or sets another session_track_ variable inside a transaction. The proxy then
-// issues a query of its own to read the new value, and the server's transaction state records that
-// a result set was sent.
+// that variable, or sets another session_track_ variable inside a transaction. The proxy then reads
+// the new value with a query of its own. That query changes the tracked transaction state, which
+// records whether a result set was sent.
 func disturbsTransactionTracker(cmd command, r response) bool {
 	inTransaction := slices.ContainsFunc(r.packets, func(p packet) bool { return p.status&statusInTransaction != 0 })
 	return strings.Contains(cmd.text, "session_track_transaction_info") || inTransaction && strings.Contains(cmd.text, "session_track_")

@@ -16,9 +16,10 @@ import (
 type Fault struct {
 	Name    string
 	Planned bool
-	// Inject causes the fault, and returns when the cluster is healthy again. Some sessions wait to
-	// send a command that the fault should interrupt. Inject calls release to let them proceed, and
-	// they then send their commands at different times within the duration spread.
+	// Inject causes the fault, and returns when the cluster is healthy again. Some sessions hold
+	// back a command so that the fault can interrupt it. Inject calls release to let those sessions
+	// send their commands. The argument of release is the period over which the commands are
+	// spread.
 	Inject func(ctx context.Context, release func(spread time.Duration)) error
 }
 

@@ -10,8 +10,9 @@ import "regexp"
 // of the statements are queries on tables.
 func GenerateReader(seed uint64, skip *regexp.Regexp) Session { return generate(seed, skip, true) }
 
-// readerStep adds a query to the session. It often adds related statements too, such as a preceding
-// write, that would reveal a difference between running the query on a follower and on the master.
+// readerStep adds a query to the session. It often adds related statements too, such as a write
+// before the query. Those statements reveal whether a follower returns a different result than the
+// master would.
 func (g *generator) readerStep() {
 	var templates []string
 	switch n := g.IntN(100); {

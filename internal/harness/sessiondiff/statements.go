@@ -130,7 +130,8 @@ var macros = []string{
 		"_latin1 x'e9'|_utf16'ab'|_utf8mb4'x' COLLATE utf8mb4_bin|DATE '2020-02-29'|JSON_ARRAY(1)|@@time_zone}",
 }
 
-// literals are SQL strings. For some, the closing quote depends on sql_mode or on the character set.
+// literals are SQL string literals. Some contain a quote that may or may not end the literal,
+// depending on sql_mode or on the character set.
 var literals = []string{
 	`'plain'`, `'text'`, `'other'`, `'it''s'`, `'it\'s'`, `"double"`, `'C:\'`, `'C:\\'`, `'a' 'b'`, `N'n'`, `0x6869`, `'é€'`, "'\x95\x5c'",
 	`'; COMMIT; -- '`, `'/* @a := 1'`, `'a@example.com'`, `'GET_LOCK(1) #'`, `'ROW_COUNT()'`, `'ENGINE=MyISAM'`,

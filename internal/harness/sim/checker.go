@@ -31,10 +31,10 @@ type checker struct {
 	wanted        map[uint64]bool
 	visible       paxos.Instance // newest instance that any client has observed
 	replacedDisks []logTracker   // trackers for the faulty node's former disks, which were replaced by copies
-	// The field suspended is true after a node's disk has been reverted to an older copy, if the
-	// other members may be unable to detect the reversion. Paxos then no longer guarantees
-	// agreement, so the checks that rely on agreement are disabled. The only requirement is then
-	// that nodes which have chosen different values report a conflict; see compareBranches.
+	// The field suspended is true after a node's disk has been reverted to an older copy in a way
+	// that the other members may not detect. Paxos then no longer guarantees agreement, so the
+	// checks that rely on agreement are disabled. One requirement remains: nodes that have chosen
+	// different values must report a conflict; see compareBranches.
 	suspended bool
 }
 
@@ -80,8 +80,8 @@ func (j *checker) declared(n *node, e *paxos.Entry) {
 	}
 }
 
-// decide validates a log entry that a node is the first to report as chosen. It records the entry's
-// value, which all other nodes must then report for the same instance.
+// decide is called the first time that any node reports an instance as chosen. It validates the
+// entry and records its value. All other nodes must then report the same value for that instance.
 func (j *checker) decide(n *node, e *paxos.Entry, sum uint64) {
 	switch e.Kind {
 	case paxos.Normal:
@@ -186,7 +186,8 @@ func (j *checker) restarted(n *node, r *replica.Replica) {
 	}
 }
 
-// membersAfter returns the index of the membership in effect after an instance.
+// membersAfter returns which membership is in effect after instance i, as an index into the
+// sequence of chosen memberships.
 func (j *checker) membersAfter(i paxos.Instance) int {
 	k := j.decisions[i].members
 	if j.decisions[i].kind == paxos.Membership {

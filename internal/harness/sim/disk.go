@@ -117,9 +117,9 @@ func (t *faultInjector) flipBits() {
 		n.mem.Rot(name, 8*at+w.rng.Int64N(64))
 		w.stats.Flips++
 	}
-	// Sometimes overwrite the whole sector. Use zeros only if at least two newer log segments
-	// exist. At the end of the log, recovery could not distinguish a zeroed sector from a torn
-	// write.
+	// Sometimes overwrite the whole sector. Overwrite it with zeros only if at least two newer log
+	// segments exist, because at the end of the log, recovery would mistake a zeroed sector for a
+	// torn write.
 	switch old := slices.Index(names, filepath.Base(name)) < len(names)-2; {
 	case at%8 == 3:
 		n.mem.Spoil(name, at, false)
@@ -189,7 +189,7 @@ func (j *checker) repaired(n *node, i paxos.Instance) {
 
 // allRepaired reports whether the node whose disk was corrupted can read its whole log again. Like
 // a real application, it requests a repair for each entry that it cannot read. It ignores entries
-// that no member has any longer.
+// that cannot be repaired because no other member still has a copy.
 func (w *world) allRepaired() bool {
 	n := w.faults.victim
 	if !n.corrupted || n.gone {

@@ -160,10 +160,10 @@ func (t *faultInjector) startDuel() {
 	w.net.separate(l)
 }
 
-// resumeDuel makes an isolated old leader (see startDuel) and a new candidate compete for one
-// member's vote. It is called when that member, the promiser, sends a promise to the candidate. It
-// reconnects the old leader to the promiser, and pauses the candidate so that the candidate
-// processes the promise late.
+// resumeDuel continues the fault that startDuel began by isolating the old leader. It is called
+// when a member (the promiser) sends a promise to a new candidate. It reconnects the old leader to
+// the promiser, and pauses the candidate, which therefore processes the promise late. The old
+// leader and the candidate then compete for the promiser's vote.
 func (t *faultInjector) resumeDuel(promiser, candidate *node) {
 	w := t.w
 	old := t.duel

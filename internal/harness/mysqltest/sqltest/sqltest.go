@@ -103,8 +103,8 @@ func Executed(t *testing.T, s Server) string {
 	return set
 }
 
-// SetWritable makes the server accept writes. If ack is true, it also disables semi-sync
-// replication, so that commits do not wait for an acknowledgment.
+// SetWritable makes the server accept writes. If ack is true, commits count as acknowledged at
+// once: SetWritable disables semi-sync replication, so that they do not wait for a replica.
 func SetWritable(t *testing.T, s Server, ack bool) {
 	t.Helper()
 	if ack {
