@@ -100,8 +100,8 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 // settleGTIDs ensures that a command on the read-only port sees no gaps in gtid_executed. A
 // follower that applies transactions in batches adds their GTIDs to gtid_executed later, so
 // settleGTIDs waits until they have been added. No GTIDs can be added under a global read lock.
-// settleGTIDs therefore also waits before FLUSH TABLES WITH READ LOCK, and again before the next
-// command.
+// settleGTIDs therefore also waits before FLUSH TABLES WITH READ LOCK, and again before the command
+// that follows the FLUSH.
 //
 // WAIT_FOR_EXECUTED_GTID_SET() needs no such wait, because it does not reveal the gaps. While that
 // function runs, the follower continues to apply batches, but adds the GTIDs of each batch to

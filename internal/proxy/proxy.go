@@ -141,8 +141,8 @@ func (p *Proxy) SetRoute(r Route) {
 
 // Cut disconnects all sessions of the read-write port from their servers. A session that can
 // migrate waits for the next master. The others end, and Cut returns their number. If the client of
-// an ended session is waiting for a response, it gets an error packet, unless part of the response
-// has already been sent or the session is opaque (TLS passthrough). Connections that are waiting
+// an ended session is waiting for a response, it gets an error packet. No error packet is sent in
+// the middle of a response, or in an opaque session (TLS passthrough). Connections that are waiting
 // for a route keep waiting.
 //
 // No data that is read from the server after Cut is called ever reaches a client.

@@ -35,7 +35,8 @@ var readOnlyScripts = []string{
 	"START TRANSACTION READ ONLY|CALL dynamic('SELECT 1')|COMMIT|XA START 'x'|SELECT * FROM w|XA END 'x'|XA ROLLBACK 'x'",
 }
 
-// The read-only port of a writable server returns the errors of a server with super_read_only.
+// The master's server is writable, but its read-only port must refuse writes with the same errors
+// as a server with super_read_only.
 func TestReadOnlyPortOfMasterRefusesWhatFollowerRefuses(t *testing.T) {
 	s := realMysqld(t)
 	s.exec(t, "CREATE DATABASE ro")
@@ -77,7 +78,9 @@ func TestReadOnlyPortOfMasterRefusesWhatFollowerRefuses(t *testing.T) {
 			}
 		}
 	}
-	// A follower that writes locally is protected in the same way, and also refuses what it would log.
+	// A follower is also writable while its node makes changes of its own (Options.WritesLocally).
+	// The port then refuses writes too, and also statements that the server would write to its
+	// binary log, such as FLUSH STATUS.
 	changing, _ := masterNode(t, func(opt *Options) {
 		s.withTracking(t, opt)
 		opt.WritesLocally = func() bool { return true }

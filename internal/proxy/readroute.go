@@ -12,9 +12,10 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/header"
 )
 
-// The read-only port can forward new sessions to the read-only port of another member. That member does
-// everything that it does for its own clients: it checks freshness, refuses writes, and assigns the
-// handshake ID. This node only relays. An open session stays on its server when the route changes.
+// The read-only port can forward new sessions to the read-only port of another member. That member
+// treats a forwarded session like one of its own: it checks freshness, refuses writes, and assigns
+// the handshake ID. This node only relays. An open session stays on its server when the route
+// changes.
 
 // readRoute holds the two inputs that determine the route of the read-only port: whether the local
 // server is available, and the forwarding target.
@@ -148,9 +149,9 @@ func (s *session) relaysReads() bool { return !s.port.rw && s.target.Kind == Rou
 func (s *session) servesForwardedReads() bool { return !s.port.rw && s.hop.Version == header.Markers }
 
 // ProbeReads checks that the member at addr accepts a forwarded session on its read-only port. That
-// member refuses the session if its server is unavailable or its data is stale. The probe thus
-// works even if the two members' agents cannot reach each other. The member's server counts the
-// probe as an aborted connection.
+// member refuses the session if its server is unavailable or its data is stale. The probe uses only
+// the read-only port, so it works even if the two members cannot communicate otherwise. The
+// member's server counts the probe as an aborted connection.
 func (p *Proxy) ProbeReads(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, p.opt.DialLimit)
 	defer cancel()

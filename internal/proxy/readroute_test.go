@@ -87,7 +87,8 @@ func TestReadOnlyPortForwardsNewSessions(t *testing.T) {
 	a.CutForwardedReads(b.ro, "it is unreachable")
 	testenv.Eventually(t, "the forwarded session ends", func() bool { return forwarded[0].PingContext(t.Context()) != nil })
 
-	// A session is never forwarded twice, and uses the local server if its target refuses it.
+	// A session is never forwarded twice. If the target member refuses a session, the session uses
+	// the local server.
 	a.ForwardReads(b.ro)
 	b.ForwardReads(c.ro)
 	conn, err := openDB(t, a.ro, "sha2", nil).Conn(t.Context())
@@ -177,8 +178,9 @@ func TestReadsAreRefusedBeyondStalenessLimit(t *testing.T) {
 		_, _ = conn.ExecContext(t.Context(), "ROLLBACK")
 	}
 
-	// The data is too stale, and a new connection would reach another member. The session must
-	// therefore end, whether or not it was forwarded.
+	// If a session's server is too stale and a new connection would reach another member, the proxy
+	// must end the session so that the client reconnects. This applies to both local and forwarded
+	// sessions.
 	r.staleness[0].Store(0)
 	local, pinned := r.open(t, 0, 0, nil), r.open(t, 0, 0, nil)
 	if _, err := pinned.ExecContext(t.Context(), "CREATE TEMPORARY TABLE scratch (a INT)"); err != nil {

@@ -71,9 +71,10 @@ func (r Reloader) Answer(ctx context.Context, x *Exchange) error {
 		_, err = x.Write(wire.AppendError(nil, 1, failure(codeUnknown, stateGeneral, "the grant tables were not reloaded: "+err.Error())))
 		return err
 	}
-	// FLUSH PRIVILEGES causes an implicit commit, but it has run on another connection. To commit
-	// the client's transaction too, run FLUSH USER_RESOURCES in the client's session. That has no
-	// additional effect, because FLUSH PRIVILEGES also resets the resource counters.
+	// FLUSH PRIVILEGES causes an implicit commit, but the node has run the statement on its own
+	// connection. To commit the client's transaction, run FLUSH USER_RESOURCES in the client's
+	// session. This second FLUSH has no other effect, because FLUSH PRIVILEGES has just reset the
+	// same resource counters.
 	x.Forward("FLUSH LOCAL USER_RESOURCES")
 	return nil
 }

@@ -55,7 +55,7 @@ func (m *migration) timeLeft() time.Duration {
 
 // checkEpoch decides whether a session may reconnect to the same master that has closed its
 // connection. Normally the master has done so deliberately (KILL, wait_timeout), and the session
-// must end. However, the node may also have failed and then become the master again. In that case,
+// must end. However, the master may instead have failed and then been elected again. In that case,
 // the replicated log shows a new epoch, and checkEpoch allows the session to reconnect.
 func (m *migration) checkEpoch(w resolvedRoute) {
 	s := m.s
@@ -157,7 +157,8 @@ func (s *session) logInAt(r Route, server net.Conn, greeting []byte, login wire.
 	if err != nil {
 		return wire.Greeting{}, nil, nil, err
 	}
-	// Reads are not buffered, because the caller takes over the socket afterward.
+	// Reads must not be buffered. The caller reads from the socket directly after the login, and
+	// would miss any bytes left in a buffer.
 	conn := client.New(&readAhead{server, greeting}, client.Options{
 		MaxPacket: protocol.MaxLoginPacket, Secure: r.Kind == RouteLocal && !h.OverTCP, NativeDigest: digest,
 	})

@@ -23,8 +23,8 @@ const killRetryInterval = 500 * time.Millisecond
 
 // maxAttempts is how many times the proxy sends KILL QUERY for one command before it closes the
 // session instead. KILL QUERY can fail repeatedly, because it has no effect while the server is
-// waiting for the client. The session is closed only if the command cannot have committed: it is a
-// read-only query, or a LOAD DATA LOCAL that is still waiting for its file.
+// waiting for the client. The session is closed only if the command cannot have committed. Such a
+// command is either a read-only query, or a LOAD DATA LOCAL that is still waiting for its file.
 const maxAttempts = 6
 
 // idleWatch measures how long a session has been idle in a transaction.
@@ -134,8 +134,8 @@ func (w *sweep) adopt(s *session) {
 	}
 }
 
-// maxSurvivors returns how many already running statements that match rule r may continue on this node
-// when r is added.
+// maxSurvivors returns how many running statements may continue on this node when rule r is added.
+// Only statements that match r count.
 func maxSurvivors(r *limit.Active) int {
 	n := math.MaxInt
 	if r.Refuse {

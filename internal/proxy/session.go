@@ -48,7 +48,8 @@ type session struct {
 	attempt        context.CancelFunc // interrupts the attempt to connect
 	serverSeenAddr netip.AddrPort     // the client address that the local server sees
 	greeted        bool               // the greeting is being sent to the client
-	// position is the newest chosen log position at the time of the local server's last response.
+	// position is the log position that was the newest chosen one when the local server last
+	// responded.
 	position    uint64
 	activity    uint64 // number of reads in both directions
 	ending      *ending

@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
 
-// The proxy grants a substitute for REPLICATION SLAVE, but SHOW GRANTS must list the original.
+// When an account is granted REPLICATION SLAVE, the proxy grants a substitute privilege instead.
+// SHOW GRANTS must still list REPLICATION SLAVE, even as a prepared statement.
 func TestPreparedShowGrantsListsReplicationSlavePrivilege(t *testing.T) {
 	n := startNodes(t)
 	n.exec(t, "GRANT "+rewrite.ReadPrivilege+" ON *.* TO blank@localhost")
@@ -38,7 +39,8 @@ func TestPreparedShowGrantsListsReplicationSlavePrivilege(t *testing.T) {
 	}
 }
 
-// This holds for multi-statement queries and prepared statements too.
+// The read-only port edits the output of SHOW CREATE TABLE (see Options.ShownTables), also in
+// multi-statement queries and prepared statements.
 func TestShowCreateTableOutputIsEditedOnReadOnlyPort(t *testing.T) {
 	editor := RowEditor{Warning: "edited", Edit: strings.NewReplacer("CREATE TABLE", "EDITED TABLE").Replace}
 	guard := new(countingGuard)

@@ -16,8 +16,8 @@ type buffered struct {
 func (b buffered) Read(p []byte) (int, error)    { return b.rest.Read(p) }
 func (buffered) SetReadDeadline(time.Time) error { return nil }
 
-// The proxy checks for EOF after it has read bytes and before it writes them. That check must not
-// lose any buffered data.
+// After the proxy has read bytes from a connection, it checks for EOF before it forwards them. That
+// check must not lose any data that the connection has buffered.
 func TestEOFCheckPreservesBufferedData(t *testing.T) {
 	var text strings.Builder
 	for i := range 2*chunkSize + 100 {

@@ -16,8 +16,8 @@ import (
 // Options.MayUseSpare.
 const spareLookupTimeout = 2 * time.Second
 
-// spareSessions returns the number of sessions that may exceed a limit. There are none if TLS passes
-// through to the server, because it hides the user name.
+// spareSessions returns the number of sessions that may exceed a limit. There are none if TLS
+// passes through to the server, because the proxy then cannot see the user name.
 func (p *Proxy) spareSessions() int {
 	if p.opt.TLS == nil || p.opt.MayUseSpare == nil {
 		return 0

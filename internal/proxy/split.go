@@ -185,7 +185,8 @@ func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered 
 	case failure == nil:
 		return true, d.respond(o.Finish(r.Response, r.foundRows))
 	case refused && (refusal.Code == errKilled.Code || refusal.Code == state.RolledBack.Code && r.Response != nil && r.Err == nil):
-		// The query must not run again after an interruption, or after a deadlock on the master.
+		// Do not retry the query on the master if it was killed, or if acquiring its locks on the
+		// master caused a deadlock.
 	case refused && refusal.Code == codeTimeout && hungUp(s.socket):
 		// The client has stopped waiting.
 	case killed:
@@ -344,9 +345,9 @@ func (p *Proxy) killQueryNotOnMaster(id uint32) {
 	}
 }
 
-// recallQueries moves all queries that are running on followers to the master, so that a KILL can
-// reach them even if the proxy does not know its target, as for a KILL in a stored program. It
-// waits briefly until the queries have been sent to the master.
+// recallQueries moves all queries that are running on followers to the master, and waits briefly
+// until they have been sent there. It is needed for a KILL whose target the proxy does not know,
+// such as a KILL in a stored program. Such a KILL can reach only queries on the master.
 func (p *Proxy) recallQueries() {
 	var recalled []*session
 	for _, s := range p.rw.all() {

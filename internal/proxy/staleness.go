@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// DefaultMaxStaleness is the default of the setting that SetMaxStaleness applies.
+// DefaultMaxStaleness is the default limit on the staleness of reads; see SetMaxStaleness.
 const DefaultMaxStaleness = 30 * time.Second
 
 const (

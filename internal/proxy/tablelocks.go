@@ -11,9 +11,10 @@ import (
 )
 
 // tableLocks tracks which sessions of the master may hold write locks from LOCK TABLES, so that the
-// splitting port does not use a follower's result meanwhile. For example, a session locks a table
-// and commits two updates. On the master, other sessions see neither update until UNLOCK TABLES. A
-// follower does not have the lock, so a query there could see only the first update.
+// splitting port does not use results from followers while such locks are held. For example, a
+// session locks a table and commits two updates. On the master, other sessions see neither update
+// until UNLOCK TABLES. A follower does not have the lock, so a query there could see only the first
+// update.
 type tableLocks struct {
 	mu       sync.Mutex
 	holders  map[*session]bool

@@ -73,7 +73,8 @@ func TestFailoverNeverRestoresWrongSchema(t *testing.T) {
 	})
 }
 
-// The master must know a session's variables, whichever member tracks the session's state.
+// The master records the session variables in Options.RecordedVariables, even if another member
+// forwards the session and tracks its state.
 func TestMasterRecordsSessionVariables(t *testing.T) {
 	n := startNodes(t, func(o *Options) { o.RecordedVariables = []string{"default_week_format", "innodb_ft_enable_stopword"} })
 	c := n.logIn(t, n.all[1].rw, wire.CapMultiStatements)

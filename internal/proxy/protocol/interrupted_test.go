@@ -6,7 +6,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// Drivers classify errors by SQLSTATE, so an error that replaces the server's must have one.
+// Drivers classify errors by SQLSTATE. When the proxy replaces the server's error with its own, the
+// new error must therefore include a SQLSTATE.
 func TestReplacementErrorIncludesSQLState(t *testing.T) {
 	want := wire.Error{Code: 1213, State: "40001", Message: "replaced"}
 	c := NewConversation(0, 0, false)

@@ -39,7 +39,7 @@ const (
 )
 
 // Password returns the password with which the session can log in at another server. A
-// mysql_native_password session needs none; see NativeScramble.
+// mysql_native_password session can log in without its password; see NativeScramble.
 func (h *Handshake) Password(cache *authcache.Cache) (string, bool) {
 	a := &h.auth
 	if a.plugin == wire.NativePassword {
@@ -50,7 +50,8 @@ func (h *Handshake) Password(cache *authcache.Cache) (string, bool) {
 }
 
 // NativeScramble returns the nonce and the client's response, if the session has logged in with
-// mysql_native_password. Together with the account's hash, they suffice for another login.
+// mysql_native_password. With these two values and the account's password hash, the proxy can log
+// in again.
 func (h *Handshake) NativeScramble() (nonce, scramble []byte, ok bool) {
 	return h.auth.nonce, h.auth.response, h.auth.plugin == wire.NativePassword
 }

@@ -33,7 +33,8 @@ const (
 	stageFile              // the client sends the file of LOAD DATA LOCAL
 )
 
-// These are the errors of a killed statement. The second occurs if the KILL is first noticed at the commit.
+// These are the error codes of a killed statement. The server returns codeHookFailed if it first
+// notices the KILL at the commit.
 const (
 	codeInterrupted = 1317 // ER_QUERY_INTERRUPTED
 	codeHookFailed  = 3100 // ER_RUN_HOOK_ERROR
@@ -96,8 +97,7 @@ func (p *parser) expectColumns(n int) {
 }
 
 // packet consumes a complete, nonempty payload. It returns the payload for the client, or nil if
-// the packet is malformed. The result overwrites the argument, unless the result is too large for
-// that memory.
+// the packet is malformed. The returned payload reuses the argument's memory if it fits there.
 func (p *parser) packet(payload []byte) []byte {
 	switch {
 	case payload[0] == wire.MarkERR:

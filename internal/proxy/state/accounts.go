@@ -33,7 +33,8 @@ func (r *review) schemaPattern(t sqltext.Tokens) error {
 
 const hostNameWarning = "phxsql: an account at localhost or another host name matches no client; use an IP address, such as 127.0.0.1, or %"
 
-// hostName matches the host part of an account if it cannot be a pattern of IP addresses.
+// hostName matches the host part of an account if that part is a host name, rather than an IP
+// address or a pattern of IP addresses.
 var hostName = regexp.MustCompile(`^[^:]*[a-z][^:]*$`)
 
 // warnOfHostName adds a warning to a CREATE USER or RENAME USER whose new account has a host name. It

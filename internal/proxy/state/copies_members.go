@@ -100,7 +100,8 @@ func nameText(t sqltext.Tokens) string {
 func mayCopy(query sqltext.Tokens, column sqltext.Token) bool {
 	for i, t := range query {
 		all := t.Is("table") || t.Is("*") && query.Is(i+1, "from", ",") || t.Is("like") && i <= 1
-		// The spellings of a non-ASCII name can differ in case and character set.
+		// Compare the names with statement.NameOf, which treats all non-ASCII names as equal. Two
+		// spellings of the same non-ASCII name can differ in case and character set.
 		if all || t.IsName() && statement.NameOf(t.Value()) == statement.NameOf(column.Value()) {
 			return true
 		}

@@ -16,9 +16,10 @@ import (
 type lastResult struct {
 	insertID, foundRows uint64
 	rowCount            int64
-	// unknown and lost are sets of values such as FOUND_ROWS(), with one Reads* flag for each
-	// value. An unknown value exists on the server, but the proxy has not read it. A lost value was
-	// not carried over to the current server in a migration.
+	// unknown and lost are sets of flags. Each flag stands for one value, for example
+	// statement.ReadsFoundRows for FOUND_ROWS(). An unknown value exists on the server, but the
+	// proxy has not read it. A lost value was not carried over to the current server in a
+	// migration.
 	unknown, lost statement.Effects
 	// pendingFoundRows is set after a failed query. The server remembers how many rows that query had
 	// found. FOUND_ROWS() does not return this count yet, but may return it after a later

@@ -19,7 +19,7 @@ func (c *Command) Executed() string {
 	return c.Text
 }
 
-// maxLikelyText limits prepared.likelyText.
+// maxLikelyText is the maximum length of prepared.likelyText in bytes.
 const maxLikelyText = 64 << 10
 
 // likelySource returns the SQL text that a PREPARE statement has probably prepared, without

@@ -216,9 +216,9 @@ func (s *Session) restoreVariables(server server) error {
 }
 
 // restoreRestricted restores a system variable, even if the account lacks the privilege to set it.
-// A session can have a value for such a variable for two reasons. Either the proxy rewrote the
-// client's SET to a call of a privileged procedure, or a SET_VAR hint made the server report the
-// variable's unchanged value.
+// The proxy can have recorded a value for such a variable in two cases. Either the proxy rewrote
+// the client's SET to a call of a privileged procedure, or a SET_VAR hint made the server report
+// the variable's unchanged value.
 func (s *Session) restoreRestricted(server server, v variable) error {
 	err := server.exec("SET " + v.assignment())
 	if !refused(err) {

@@ -10,21 +10,22 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// profile is the part of a session's state that its connection to a follower reproduces. It is
-// immutable.
+// profile holds the settings and roles that the proxy copies from a client's session to that
+// session's connection to a follower. It is immutable.
 type profile struct {
 	settings  *settings
 	role      string
 	wasReset  bool
 	portable  bool     // false if the settings keep all queries on the master
 	variables []string // the names of the variables that are reproduced
-	// assignments sets those variables, and key identifies the whole profile.
+	// assignments holds the SET assignments for the variables in the field above. The field key
+	// identifies the whole profile.
 	assignments, key string
 }
 
 // followerSettings are the assignments that make a follower run each query as a transaction of its
-// own. The lock_wait_timeout is short, because a query that waits for a metadata lock on the
-// follower might run on the master without waiting.
+// own. The lock_wait_timeout is short, so that a query that is blocked by a metadata lock on the
+// follower soon falls back to the master, where the lock may be free.
 const followerSettings = "autocommit = ON, transaction_read_only = ON, transaction_isolation = 'REPEATABLE-READ', lock_wait_timeout = 1, " +
 	trackVariables + " = '', " + trackTransaction + " = OFF"
 

@@ -243,9 +243,8 @@ func (c *Command) recordNext(result outcome) {
 const hidden = statement.SetsUserVariables | statement.SetsSystemVariables | statement.TakesLocks |
 	statement.CreatesTemporaryTables | statement.PreparesStatements
 
-// record updates the session state for one executed statement. The parameter named in holds the
-// default schema and system variables under which the statement ran, and is nil if they are
-// unknown.
+// record updates the session state for one executed statement. The parameter "in" holds the default
+// schema and system variables under which the statement ran, and is nil if they are unknown.
 func (c *Command) record(st *statement.Statement, result outcome, in *settings) {
 	s := c.session
 	s.unknown |= st.Effects&hidden | s.held.apply(st, result, in)

@@ -43,9 +43,9 @@ type splitting struct {
 	generation uint64 // increases with each DDL or account statement; see Command.Offload
 	snapshot   snapshot
 	// called caches the effects of the stored programs that the session may have run. The cache is
-	// valid until DDL is executed or the session uses a new identifier. To detect either change,
-	// calledGeneration and calledNames hold the value of the generation field and the size of
-	// Session.used from when the cache was filled.
+	// valid until DDL is executed or the session uses a new identifier. To detect these changes,
+	// two values are saved when the cache is filled: the generation field in calledGeneration, and
+	// the size of Session.used in calledNames.
 	called           statement.Effects
 	calledGeneration uint64
 	calledNames      int
@@ -56,8 +56,8 @@ type splitting struct {
 
 // snapshot describes the consistent read view of the current transaction on the master.
 type snapshot struct {
-	// floor is a log position through which the snapshot contains all transactions. It is 0 unless
-	// Offload.Join has established the snapshot.
+	// floor is a log position. The snapshot contains every transaction up to that position. It is 0
+	// unless Offload.Join has established the snapshot.
 	floor uint64
 	// uncertain is set if a client's statement, rather than Offload.Join, may have established the
 	// snapshot.
@@ -181,7 +181,8 @@ func (s *Session) mayOffload(catalog Catalog) bool {
 	return s.checkUnobserved((s.unknown|p.called)&^(statement.SetsUserVariables|statement.PreparesStatements), "") == nil
 }
 
-// analyze reports whether the command is a portable query, and sets o.Read.
+// analyze reports whether the command is a query that any server with the same data can run (see
+// statement.Read), and sets o.Read.
 func (o *Offload) analyze() bool {
 	const cursorFlags = 0x07
 	c, s := o.command, o.command.session
@@ -220,8 +221,8 @@ func (o *Offload) InTransaction() bool {
 	return t.active() || !t.autocommit()
 }
 
-// Floor returns a log position through which the transaction's snapshot contains all transactions.
-// It returns 0 unless Join has established the snapshot.
+// Floor returns a log position such that the session's snapshot contains every commit up to that
+// position. It returns 0 unless Join has established the snapshot.
 func (o *Offload) Floor() uint64 {
 	if s := o.command.session; s.tx.active() {
 		return s.split.snapshot.floor
@@ -237,10 +238,10 @@ func (o *Offload) Floor() uint64 {
 // Join returns false if the query must run on the master after all. A *wire.Error means that the
 // master has refused to open the tables.
 func (o *Offload) Join(conn Conn, floor uint64) (bool, error) {
-	// This query makes the transaction take its snapshot, by reading a view of an InnoDB table that
-	// every account can read. The client's query is appended as a subquery. The server opens the
-	// subquery's tables, which acquires their metadata locks, and the optimizer then removes the
-	// subquery.
+	// Reading an InnoDB table makes the transaction take its snapshot. This query reads such a
+	// table through a view that every account may use. The client's query is appended as a
+	// subquery. The server opens the subquery's tables, which acquires their metadata locks, and
+	// the optimizer then removes the subquery.
 	const consistentRead = "SELECT 1 FROM information_schema.character_sets WHERE TRUE OR EXISTS "
 	c, s := o.command, o.command.session
 	server, text := server{conn, s.caps}, c.Text

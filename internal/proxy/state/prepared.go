@@ -31,7 +31,8 @@ type prepared struct {
 	show string
 	// missing is set if the current server does not have the statement, because preparing it failed.
 	missing bool
-	// existenceUnknown is set if it is unknown whether the server has a prepared statement with this name.
+	// existenceUnknown is set if the proxy cannot tell whether the server has a prepared statement
+	// with this name.
 	existenceUnknown bool
 
 	id         uint32 // the statement's ID on the current server

@@ -32,8 +32,9 @@ var errWrite = errReadOnly("this is the read-only port")
 // a *wire.Error if the command must be refused. For EXECUTE, it calls the function inventory to get
 // the texts of the session's prepared statements from the server. That function may return nil.
 //
-// If unacknowledged is set, the server's commits wait for an acknowledgement that never arrives.
-// Statements such as FLUSH STATUS are then refused too, because they would block replication.
+// The parameter unacknowledged means that any commit in the server's binary log would wait forever
+// for a semisynchronous acknowledgement. Logged statements such as FLUSH STATUS are then refused
+// too, because their wait would block replication.
 func (c *Command) RefuseWrites(conn Conn, programs Programs, unacknowledged bool, inventory func() *Inventory) error {
 	if code := c.Code(); code != wire.ComQuery && (code != wire.ComStmtExecute || c.prepared == nil) {
 		return c.EndForcedReadOnly(conn)

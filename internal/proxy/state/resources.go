@@ -17,9 +17,9 @@ type resources struct {
 	handlers     int
 	lockedTables bool // tables are locked by LOCK TABLES, according to the transaction tracker
 	flushed      bool // tables are locked by FLUSH TABLES, or by a LOCK TABLES that the tracker may have missed
-	// unconfirmed is set if the transaction tracker (session_track_transaction_info) no longer
-	// reports locked tables, although no statement has unlocked them. For example, the tracker
-	// stops reporting them after DROP TEMPORARY TABLE, while the locks remain.
+	// unconfirmed is set if tables may still be locked, although the transaction tracker
+	// (session_track_transaction_info) has stopped reporting the locks. For example, the tracker
+	// stops reporting them after DROP TEMPORARY TABLE, which does not unlock tables.
 	unconfirmed bool
 	// untouched is set if the transaction tracker has reported that no table has been used.
 	untouched bool
@@ -33,7 +33,7 @@ type resources struct {
 const maxResources = 256
 
 // apply records the resources that a statement acquires or releases. It returns the statement's
-// effects that could not be recorded exactly. The parameter named in holds the default schema and
+// effects that could not be recorded exactly. The parameter "in" holds the default schema and
 // system variables under which the statement ran, or nil if those settings are unknown.
 func (r *resources) apply(s *statement.Statement, result outcome, in *settings) (unknown statement.Effects) {
 	if s.Lock != "" && len(r.locks) == maxResources {

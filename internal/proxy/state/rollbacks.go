@@ -52,7 +52,8 @@ func (c *Command) endsTransaction(r *protocol.Result) bool {
 	case r.Status&wire.StatusInTransaction != 0, s.version < firstSQLCascades:
 		return false
 	case kind != statement.Select && kind != statement.Update && (kind != statement.Insert || r.ResultSet):
-		// LOAD INDEX counts as an insert, but returns a result set and commits.
+		// LOAD INDEX is classified as statement.Insert, but commits implicitly. Unlike a real
+		// INSERT, it returns a result set.
 		return false
 	case s.tx.active() && !s.tx.mayHaveEnded && !s.tx.mayBeRolledBack:
 		return true

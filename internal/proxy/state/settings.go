@@ -88,8 +88,9 @@ func (s *settings) withSchema(schema string) *settings {
 	return &c
 }
 
-// preparing lists the system variables, besides the character sets, whose values a prepared
-// statement keeps from the time of its preparation.
+// preparing lists the system variables that affect how a statement is prepared, apart from the
+// character sets. A prepared statement keeps the values that these variables had at its
+// preparation.
 var preparing = []string{
 	"sql_mode", "default_week_format", "div_precision_increment", "group_concat_max_len", "lc_time_names", "time_zone", "sql_buffer_result",
 	"sql_auto_is_null",

@@ -19,8 +19,8 @@ import (
 var systemSchema = statement.NameOf(systemschema.Name)
 
 // protectSystemSchema returns a *wire.Error if the command's text shows that it changes the mysql
-// schema. The master would also refuse such a change at commit, but could roll it back only by
-// restarting.
+// schema. Without this check, the master would refuse the change only at commit, and would have to
+// restart its server to roll the change back.
 func (c *Command) protectSystemSchema(server server, programs Programs) error {
 	calls := c.Analysis.Has(statement.Call) && (mentionsSystemChange(c.Text) || c.Indirect(programs)&statement.RunsDynamicSQL != 0)
 	if !calls && !c.mayChangeSystemSchema() {

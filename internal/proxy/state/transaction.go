@@ -24,7 +24,7 @@ type transaction struct {
 	// status flags that it expects.
 	aborted bool
 	// inexact is set if the proxy has opened an empty transaction in place of a lost transaction,
-	// and only one of the two is READ ONLY.
+	// and the two transactions differ in access mode (READ ONLY or READ WRITE).
 	inexact bool
 	// redefined is set if the session variable transaction_isolation or transaction_read_only has
 	// changed during the open transaction. The open transaction keeps the former values.

@@ -56,7 +56,7 @@ func (u *userVariables) put(name string, v value) {
 	u.values[name], u.size = v, u.size+size
 }
 
-// assign records an assignment to a user variable. The parameter named in holds the settings under
+// assign records an assignment to a user variable. The parameter "in" holds the settings under
 // which the assigning statement ran, and is nil if they are unknown. For a prepared statement,
 // those settings can differ from the session's current settings.
 func (u *userVariables) assign(a statement.Assignment, in, current *settings) {
@@ -167,9 +167,9 @@ func (u *userVariables) read(server server, names []string) error {
 	return nil
 }
 
-// inherit completes variables that were just read from the server. It copies from the proxy's
-// earlier record the collation_connection under which each variable was assigned. The server does
-// not reveal that collation for a numeric value.
+// inherit adds a collation to each variable that was just read from the server: the
+// collation_connection under which the variable was assigned. The server does not reveal that
+// collation for a numeric value, so inherit takes it from the variables that the proxy had tracked.
 func (u *userVariables) inherit(from userVariables, current *settings) {
 	for name, v := range u.values {
 		v.collation = cmp.Or(from.values[name].collation, current.connectionCollation())

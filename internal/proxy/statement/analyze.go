@@ -233,7 +233,7 @@ func kindOf(first sqltext.Token) Kind {
 	return Other
 }
 
-// variableTables are the tables of the Performance Schema that show the GTID set.
+// variableTables are the Performance Schema tables through which a query can read gtid_executed.
 var variableTables = [...]Name{NameOf("global_variables"), NameOf("session_variables"), NameOf("log_status")}
 
 var wordIs, wordIsNull = NameOf("is"), NameOf("isnull")

@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-func TestParseGlobal(t *testing.T) {
+func TestChangesOfGlobalVariablesAreParsed(t *testing.T) {
 	const other, unsupported = "(other)", "(unsupported)"
 	for text, want := range map[string]string{
 		"SET GLOBAL long_query_time = 0.5;":                                 "long_query_time=0.5",

@@ -8,8 +8,9 @@ import (
 )
 
 // Read describes a portable query: one that changes nothing, and whose result depends only on
-// replicated data and on the session's settings. Any server with the same data can run it, unless
-// it uses a stored function or a view that is not portable itself; see NeedsMaster.
+// replicated data and on the session's settings. Any server with the same data can run such a
+// query. The exception is a query that uses a stored function, or a view whose own query is not
+// portable; see NeedsMaster.
 type Read struct {
 	// Names are the query's words, identifiers and function calls.
 	Names []Name
@@ -50,8 +51,8 @@ func AsSubquery(text string, mode sqltext.Mode) string {
 	return "(" + string(out) + text[from:] + "\n)" // the text can end with a comment
 }
 
-// hasServerHint reports whether a text may have an optimizer hint that concerns the session or the
-// server, and not only the plan.
+// hasServerHint reports whether a text may have an optimizer hint that affects more than the query
+// plan: SET_VAR or RESOURCE_GROUP.
 func hasServerHint(text string) bool {
 	_, hints, _ := strings.Cut(text, "/*+")
 	hints = strings.ToLower(hints)
@@ -114,8 +115,8 @@ func wordsByName(name func(string) Name, list string) map[Name]word {
 	return words
 }
 
-// masterWords are the reserved words that make a query write or lock, or that read the server's clock
-// or the session's identity.
+// masterWords are the reserved words that force a query to run on the master. They make the query
+// write, take locks, or read the server's clock or the session's identity.
 var masterWords = wordsByName(NameOf, `update delete into lock sql_calc_found_rows current_user
 	current_date current_time current_timestamp localtime localtimestamp utc_date utc_time utc_timestamp`)
 

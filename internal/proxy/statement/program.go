@@ -16,8 +16,8 @@ type Program struct {
 }
 
 // Programs returns the stored programs that a DDL statement defines. RENAME TABLE a TO b is modeled
-// as a new program b that uses a, so that b inherits the effects of the view or the triggers of a.
-// The second result is true if the statement can define or remove a program.
+// as a new program b that uses a, so that b inherits the effects of a, which is a view or a table
+// with triggers. The second result is true if the statement can define or remove a program.
 func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool) {
 	d := ddl.ParseText(text, mode)
 	name := d.Object()

@@ -42,7 +42,7 @@ var examples = []struct {
 	{"CREATE PROCEDURE p() SET @a = GET_LOCK('a', 0)", Other, 0, 0},
 }
 
-func TestAnalyze(t *testing.T) {
+func TestStatementKindAndEffectsAreDetected(t *testing.T) {
 	var a Analysis
 	for _, e := range examples {
 		a.Analyze(e.text, sqltext.Mode{}, true)

@@ -36,9 +36,9 @@ func WritesOf(text string, mode sqltext.Mode) Writes {
 	return w.Writes
 }
 
-// CallName returns the name hash under which calls of a routine, and that routine's writes, are
-// recorded. It differs from the hash of the plain name, so that a table or a column with the same
-// name is not mistaken for a call.
+// CallName returns the Name that represents a call of the given routine. The routine's writes are
+// recorded under the same Name. It differs from NameOf(routine), so that a table or a column with
+// the same name is not mistaken for a call.
 func CallName(procedure bool, routine string) Name {
 	if procedure {
 		return NameOf(routine) ^ 0x5a5a5a00
@@ -165,8 +165,8 @@ func (w *writeScanner) expressions(s sqltext.Tokens) {
 	}
 }
 
-// enablesWrites reports whether a lowercase string could make transactions writable, if it were
-// executed as dynamic SQL.
+// enablesWrites reports whether a string could turn off read-only mode for transactions, if it were
+// executed as dynamic SQL. The string must be in lowercase.
 func enablesWrites(text string) bool {
 	return strings.Contains(text, "transaction_read_only") || strings.Contains(text, "transaction read write")
 }

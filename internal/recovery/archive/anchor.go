@@ -22,8 +22,9 @@ const (
 	digestSize    = 16
 )
 
-// Anchor is a fingerprint of a log's history up to and including the instance Last. Two logs with
-// the same anchor are equal up to Last. The zero Anchor means that the history is unknown.
+// Anchor is a fingerprint of a log's history up to and including the log position (instance) Last.
+// Two logs with the same anchor are equal up to Last. The zero Anchor means that the history is
+// unknown.
 //
 // The fingerprint is a digest of the entries from First to Last. One entry is not always enough,
 // because some entries, such as no-ops, are identical in every history. The range therefore extends

@@ -59,9 +59,9 @@ func Register(ctx context.Context, store Store, cluster string) error {
 
 // Progress records how far the log has been archived.
 type Progress struct {
-	// Through and At are a sample of the master's progress: at the time At, the last chosen
-	// instance was Through. An archive that reaches Through therefore contains every commit up to
-	// At, even if the cluster was idle then.
+	// Through and At record that the master's last chosen log position was Through at the time At.
+	// An archive that reaches Through therefore contains every commit up to At, even if the cluster
+	// was idle then.
 	Through paxos.Instance `json:"through"`
 	At      time.Time      `json:"at"`
 	// End is the last instance written to the archive. It lets readers detect that the newest log
@@ -111,8 +111,9 @@ func (a *Archive) Spans(ctx context.Context, from paxos.Instance) ([]Span, error
 	return spans, nil
 }
 
-// PutLog writes consecutive log entries as one object. It stores no fingerprint of the preceding
-// entries, so a restore cannot verify that the object continues them; PutLogAfter stores one.
+// PutLog writes consecutive log entries as one object. Unlike PutLogAfter, it stores no fingerprint
+// of the preceding entries. A restore therefore cannot verify that the object belongs to the same
+// history as those entries.
 func (a *Archive) PutLog(ctx context.Context, entries []paxos.Entry, newest time.Time, to Recipients) (Span, error) {
 	return a.PutLogAfter(ctx, Anchor{}, entries, newest, to)
 }

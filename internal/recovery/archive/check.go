@@ -85,9 +85,9 @@ func (a *Archive) checkCopy(ctx context.Context, c FullBackup, keys Keys) error 
 	return errors.Join(err, r.Close())
 }
 
-// SaveDamage records the result of Check in the archive, so that later listings know it. It stores
-// an empty marker object for each damaged object, and deletes obsolete markers. It writes nothing
-// to an intact archive.
+// SaveDamage records the result of Check in the archive, so that later listings show the damage. It
+// stores an empty marker object for each damaged object, and deletes obsolete markers. It writes
+// nothing to an intact archive.
 func (v *Inventory) SaveDamage(ctx context.Context) error {
 	for _, defect := range v.Defects() {
 		if err := v.archive.MarkDamaged(ctx, defect); err != nil {

@@ -107,8 +107,8 @@ func compareAnchor(log journal.Log, a Anchor) (Comparison, error) {
 // member's log. It checks the objects that end after the given instance, newest first, until a
 // comparison is conclusive.
 //
-// A comparison can be inconclusive, because a name holds the latest commit time so far, and that
-// commit may be in an earlier object.
+// A comparison can be inconclusive. An object's name holds the latest commit time in the whole log
+// up to the object's end, and that commit may be in an earlier object.
 func compareTimes(log journal.Log, spans []Span, after paxos.Instance) (Comparison, error) {
 	first, chosen := log.First(), log.Chosen()
 	for n, s := range slices.Backward(spans) {
@@ -134,10 +134,10 @@ func compareTimes(log journal.Log, spans []Span, after paxos.Instance) (Comparis
 // maxCompared limits the spans that compareTimes reads.
 const maxCompared = 1024
 
-// timeIsOwnCommit reports whether the time in the name of log object s is certain to be the time of a
-// commit in that object. The name holds the latest commit time so far, so an object without a later
-// commit repeats the time of its predecessor. The result is true if the list includes the direct
-// predecessor of s, and all listed objects have an earlier time than s.
+// timeIsOwnCommit reports whether the time in the name of log object s is certain to be the time of
+// a commit in that object. A name holds the latest commit time in the whole log up to the object's
+// end, so it may only repeat the time of the preceding object. The result is true if the given list
+// includes the object directly before s, and every listed object has an earlier time than s.
 func timeIsOwnCommit(s Span, earlier []Span) bool {
 	return slices.ContainsFunc(earlier, func(p Span) bool { return p.Last+1 == s.First }) &&
 		!slices.ContainsFunc(earlier, func(p Span) bool { return !p.Newest.Before(s.Newest) })
