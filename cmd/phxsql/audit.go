@@ -81,9 +81,9 @@ func renderAudit(w io.Writer, res api.AuditResult) {
 
 const (
 	auditProgressEvery = 5 * time.Second
-	// auditResumable is the usual time that a consistency check needs to store its first
-	// checkpoint. If a check runs longer than this and then fails, 'phxsql audit now' tells the
-	// user that the master will resume the check.
+	// auditResumable is how long a consistency check must have run before it is assumed to have
+	// stored a checkpoint. If a check fails after that time, 'phxsql audit now' tells the user that
+	// the master will resume the check.
 	auditResumable = 15 * time.Second
 )
 
@@ -106,8 +106,8 @@ func auditProgressText(p api.AuditProgress) string {
 	return fmt.Sprintf("comparing %s: %s", singleLine(p.Table), comparedText(p))
 }
 
-// comparedText describes how many rows have been compared. It includes the estimated total, unless
-// that estimate is missing or has been exceeded.
+// comparedText describes how many rows a consistency check has compared, such as "10 of about 50
+// rows". It omits the estimated total if the estimate is missing or has already been reached.
 func comparedText(p api.AuditProgress) string {
 	text := fmt.Sprintf("%d rows", p.Rows)
 	if p.RowsTotal > p.Rows {

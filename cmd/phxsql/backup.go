@@ -25,7 +25,8 @@ func backupCommand(io stdio) *cobra.Command {
 		backupCheckCommand(io), backupNowCommand(io), backupVerifyCommand(io), backupKeyCommand(io))
 }
 
-// backupTarget holds the flags that specify a backup target directly, without querying a cluster.
+// backupTarget holds the flags that specify where backups are stored. With these flags, a command
+// reads the backups directly, without querying a cluster.
 type backupTarget struct {
 	from, credentials string
 }
@@ -126,7 +127,8 @@ func renderBackups(w io.Writer, list api.BackupList, zone *time.Location) {
 			fmt.Fprintf(w, "  full backup of %s: restore --backup %s\n", kept.At.In(zone).Format(timestampLayout), kept.ID)
 		}
 		for _, r := range c.Ranges {
-			// Round up to a whole second, so that the printed time is within the restorable range.
+			// Round the start of the range up to a whole second. The output omits fractions of a
+			// second, so it could otherwise show a time that is too early to restore.
 			from := r.From.Add(time.Second - time.Nanosecond).Truncate(time.Second)
 			fmt.Fprintf(w, "  restorable to any moment from %s to %s\n", from.In(zone).Format(timestampLayout), r.To.In(zone).Format(timestampLayout))
 		}

@@ -32,9 +32,9 @@ type origin struct {
 	log *slog.Logger
 }
 
-// Check returns an error if the nodes must not create a new cluster. In particular, it refuses if
-// backup.target holds backups of an earlier cluster: after the loss of all disks, nothing else
-// shows that the hosts have formed a cluster before.
+// Check returns an error if the nodes must not create a new cluster. One such case is that
+// backup.target holds backups of an earlier cluster. Hosts that have lost all their disks look like
+// new hosts, so those backups are the only sign that a cluster existed.
 func (o origin) Check(ctx context.Context) error {
 	if !o.cfg.Bootstrap.Create {
 		return hint.Add(errors.New("all hosts are empty, and bootstrap.create is false"), "attach the members' disks, or set it to true to start over")

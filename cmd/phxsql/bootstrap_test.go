@@ -37,8 +37,8 @@ func TestBootstrapChecksPreconditionsOfNewCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	check("holds backups of cluster EARLIER")
-	// Creating a cluster must be refused even if bootstrap.restore_from is set, because
-	// backup.target may hold newer backups than the one to restore.
+	// While backup.target holds backups, Check must refuse to create a cluster even from
+	// bootstrap.restore_from. The backups in backup.target may be newer than the one to restore.
 	cfg.Bootstrap.RestoreFrom = t.TempDir()
 	check("holds backups of cluster EARLIER")
 	cfg.Bootstrap.Create = false

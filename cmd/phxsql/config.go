@@ -107,8 +107,8 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 }
 
 // checkBinding detects a data directory that was copied or moved from another host. It returns a
-// fault if the directory belongs to a member thatse peer address differs from this node's, because
-// the node would then refuse to start.
+// fault if the directory belongs to a member with a different peer address than this node's. The
+// node would refuse to start with such a directory.
 func checkBinding(c config.Config) config.Faults {
 	// Ignore an unreadable directory or a missing address here, because other checks report those
 	// errors.

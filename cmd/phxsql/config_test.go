@@ -21,9 +21,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// 'config check' must reject a misspelled key in engine.options, because a rolling restart would
-// otherwise take the node down. While the node is running, the command must not complain that the
-// node's ports are in use.
+// 'config check' must reject a misspelled key in engine.options. Otherwise a rolling restart would
+// stop the node, and mysqld would then fail to start. The test also checks that the command does
+// not report the ports of a running node as being in use.
 func TestConfigCheckValidatesOptionsWithMysqld(t *testing.T) {
 	mysqltest.Engine(t)
 	dir := t.TempDir()
@@ -70,7 +70,7 @@ func TestConfigCheckValidatesOptionsWithMysqld(t *testing.T) {
 	}
 }
 
-func TestConfigCheckRejectsInvalidEnvironment(t *testing.T) {
+func TestConfigCheckRejectsInvalidEnvironmentVariables(t *testing.T) {
 	mysqltest.Engine(t)
 	t.Chdir(t.TempDir())
 	if code, _, errOut := phxsql(t, "", "secret", "create", "secret"); code != 0 {
@@ -133,7 +133,7 @@ func TestConfigCheckRejectsInvalidEnvironment(t *testing.T) {
 
 // A node refuses to start if its peer address does not match the one recorded in its data directory
 // (see membership.Bind). 'config check' must refuse exactly the same addresses.
-func TestConfigCheckRejectsSamePeerAddressesAsStartup(t *testing.T) {
+func TestConfigCheckAndNodeStartupAgreeOnValidPeerAddresses(t *testing.T) {
 	var c config.Config
 	c.Node.ID, c.Node.DataDir = 1, t.TempDir()
 	l, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: datadir.LogDir(c.Node.DataDir)})

@@ -67,8 +67,8 @@ func apiCommand[T any](cmd *cobra.Command, out io.Writer, request func(ctx conte
 	return apiCommandOn(new(target), cmd, out, request, text)
 }
 
-// apiCommandOn makes cmd send one request to the admin API and print the response. It stores the
-// connection flags, such as --config and --addr, in t, where the caller can read them.
+// apiCommandOn is like apiCommand, but stores the connection flags, such as --config and --addr, in
+// t, so that the caller can read them.
 func apiCommandOn[T any](t *target, cmd *cobra.Command, out io.Writer,
 	request func(ctx context.Context, c *api.Client, args []string) (T, error), text func(io.Writer, T) error) *cobra.Command {
 	var output format
@@ -103,8 +103,8 @@ func operatorName() string {
 	return display.Prefix(name, 200)
 }
 
-// ownerOf returns the owner of the file in a permission error, as text to append to a hint:
-// " (/etc/phxsql belongs to phxsql)". It returns "" if the owner is unknown.
+// ownerOf names the owner of the file that caused the permission error err. The result is text to
+// append to a hint, such as " (/etc/phxsql belongs to phxsql)", or "" if the owner is unknown.
 func ownerOf(err error) string {
 	var pe *fs.PathError
 	if !errors.As(err, &pe) {
@@ -147,7 +147,8 @@ func (t *target) open() (*api.Client, error) {
 	}
 	own := map[string]*tls.Config{}
 	for i := 1; i < len(cs); i++ {
-		// Use each node's own credentials, because the first configuration may belong to a former member.
+		// Connect to each node with the credentials from its own configuration. The credentials of
+		// cs[0] may not be accepted, because that node may have left the cluster.
 		if cred, err := cs[i].CommandCredentials(); err == nil {
 			own[dialable(cs[i].Listen.Admin)] = api.ClientTLS(cred)
 		}
@@ -157,8 +158,8 @@ func (t *target) open() (*api.Client, error) {
 	return c, nil
 }
 
-// configs loads one or more node configurations. Environment variables describe a single node, so
-// they are applied only if there is exactly one configuration.
+// configs loads one or more node configurations. PHXSQL_* environment variables override the keys
+// of a configuration only if there is exactly one, because the variables describe a single node.
 func (t *target) configs() ([]config.Config, error) {
 	files, err := t.files()
 	if err != nil {
@@ -201,8 +202,8 @@ func (t *target) openWithToken() (*api.Client, error) {
 	return c, nil
 }
 
-// files returns the paths of one or more configuration files. An empty path means that the
-// configuration comes from environment variables.
+// files returns the paths of one or more configuration files. If the configuration comes only from
+// environment variables, the result is a single empty string.
 func (t *target) files() ([]string, error) {
 	if t.config != "" {
 		return expand(t.config)
@@ -244,7 +245,8 @@ func expand(path string) ([]string, error) {
 	return files, nil
 }
 
-// dialable converts a listen address to an address that can be dialed from this machine.
+// dialable converts a listen address to an address that can be dialed from this machine. For
+// example, 0.0.0.0:3309 becomes 127.0.0.1:3309.
 func dialable(listen string) string {
 	host, port, err := net.SplitHostPort(listen)
 	if err != nil {

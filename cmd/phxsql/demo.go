@@ -184,8 +184,8 @@ func printDemoNodes(w io.Writer, l demo.Layout, st api.Status) (master, other in
 	return master, other
 }
 
-// displayName returns the program name to show in example commands, so that the user can run them
-// as printed.
+// displayName returns the program name to show in example commands, such as "bin/phxsql". The name
+// is derived from arg0, so that the examples work as printed even if phxsql is not in PATH.
 func displayName(arg0 string) string {
 	if strings.ContainsRune(arg0, '/') {
 		return relative(arg0)

@@ -66,8 +66,9 @@ command changes nothing.`,
 	})
 }
 
-// diskCopyCommand adds the flags and the run function that 'phxsql fork' and 'phxsql member move'
-// share. Both commands modify the data directory of a stopped node, by calling the function change.
+// diskCopyCommand sets up cmd as 'phxsql fork' or 'phxsql member move', which share their flags and
+// most of their code. The parameter change does the part that differs: it modifies the data
+// directory of the stopped node.
 func diskCopyCommand(io stdio, cmd *cobra.Command, from *string, change func(config.Config) (diskcopy.Result, error)) *cobra.Command {
 	var path string
 	var output format

@@ -20,8 +20,8 @@ const (
 	pointerDocs = "docs/operating" // holds only links to moved pages, whose old paths appear in messages of earlier releases
 )
 
-// notCommands lists text that begins with "phxsql" in the manual, but is a name or an identifier.
-// The test must not parse it as a command.
+// notCommands lists phrases in the manual that begin with "phxsql" but are not commands.
+// TestDocumentedCommandsAreValid skips them.
 var notCommands = []string{"phxsql alias ", "phxsql cluster secret ", "phxsql node "}
 
 func TestDocumentedCommandsAreValid(t *testing.T) {
@@ -124,7 +124,7 @@ func readPage(t *testing.T, page string) string {
 	return string(b)
 }
 
-// snippet is a command line of a code block, or a span of inline code.
+// snippet is text in the manual that may contain a command: a line of a code block, or inline code.
 type snippet struct {
 	text    string
 	inBlock bool
@@ -212,9 +212,9 @@ func programIndex(words []string) int {
 	return -1
 }
 
-// checkInvocation parses a command line without running the command. If the parameter complete is
-// false, arguments and the value of the last flag are optional, because commands quoted in prose
-// often omit them.
+// checkInvocation parses a command line without running the command. Pass complete=false for a
+// command that is quoted in prose. Such a command may omit its arguments and the value of its last
+// flag.
 func checkInvocation(args []string, complete bool) error {
 	root := newRoot(stdio{})
 	root.InitDefaultHelpCmd()

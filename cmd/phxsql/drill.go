@@ -369,7 +369,8 @@ func runDrill(ctx context.Context, o drillOptions, io stdio) error {
 	if err != nil {
 		return err
 	}
-	// Use a separate, short path, because the length of a Unix socket path is limited.
+	// Give the cluster its own directory with a short path, because the paths of its Unix sockets
+	// have a length limit.
 	if p.Cluster.Dir, err = os.MkdirTemp("", "phxdrill"); err != nil {
 		return fmt.Errorf("create cluster directory: %w", err)
 	}

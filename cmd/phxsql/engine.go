@@ -90,8 +90,8 @@ func (o *engineOptions) localNode() *config.Config {
 	return &c
 }
 
-// seriesOptions returns the options for finding or downloading a MySQL series, such as 8.4. The
-// series may be empty. With these options, a download prints its progress to standard error.
+// seriesOptions returns the options for finding or downloading a release of a MySQL series, such as
+// 8.4. The series may be empty. Download progress is printed to standard error.
 func seriesOptions(node *config.Config, series string, io stdio) (install.Options, error) {
 	if install.Series(series) != series {
 		return install.Options{}, hint.Usage(fmt.Sprintf("--series is %q", series), "specify a series such as 8.4 or 9.7")
@@ -140,9 +140,10 @@ func (o *engineOptions) fetch(ctx context.Context, io stdio) error {
 	return err
 }
 
-// exec runs a program of the MySQL installation, such as mysql. If root finds no installation, exec
-// switches to the system user that runs the node, and searches again. A program that is found this
-// way must not run as root, because the node's user could have replaced it.
+// exec runs a program of the MySQL installation, such as mysql. If the process runs as root and
+// finds no installation, it switches to the system user that runs the node, and searches again. The
+// program then runs as that user too. Running it as root would be unsafe, because that user could
+// have replaced the program.
 func (o *engineOptions) exec(ctx context.Context, args []string, io stdio) error {
 	if len(args) == 0 {
 		return hint.Usage("no program is specified", "for example: phxsql engine exec -- mysql --help")

@@ -7,10 +7,10 @@ import (
 	"unicode/utf8"
 )
 
-// escaper is a writer that prevents names, statements and values from controlling the user's
-// terminal. It replaces control characters with \uXXXX, a notation that is also valid in JSON.
-// Characters that change the text direction are escaped too; newlines and tabs are not.
-// A character must not be split between two writes.
+// escaper is a writer that keeps untrusted text, such as table names and SQL, from sending control
+// sequences to the user's terminal. It replaces control characters with \uXXXX, which is also valid
+// in JSON. Characters that change the text direction are escaped too; newlines and tabs are not.
+// Callers must not split a UTF-8 character between two writes.
 type escaper struct{ w io.Writer }
 
 func (e escaper) Write(p []byte) (int, error) {
@@ -30,8 +30,8 @@ func (e escaper) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// unescaped returns the writer that an escaper wraps. It is used for the output of other programs,
-// and for terminal control sequences.
+// unescaped returns the writer that w wraps if w is an escaper, and otherwise w itself. Use it for
+// output that must not be escaped: terminal control sequences and the output of other programs.
 func unescaped(w io.Writer) io.Writer {
 	if e, ok := w.(escaper); ok {
 		return e.w

@@ -20,7 +20,7 @@ func TestOutputHasNoControlCharacters(t *testing.T) {
 	}
 }
 
-func TestEscapedJSONKeepsItsValues(t *testing.T) {
+func TestEscapedJSONDecodesToOriginalValue(t *testing.T) {
 	var out strings.Builder
 	want, got := strings.ToValidUTF8(hostile, ""), ""
 	if err := printJSON(escaper{&out}, want); err != nil {
@@ -31,7 +31,7 @@ func TestEscapedJSONKeepsItsValues(t *testing.T) {
 	}
 }
 
-// Control characters in streamed output must also be escaped.
+// printStream must write each item at once, and must escape the item's control characters.
 func TestStreamedOutputIsNotBuffered(t *testing.T) {
 	const items = 3000 // the output is longer than a typical buffer
 	var out strings.Builder

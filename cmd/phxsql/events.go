@@ -57,18 +57,18 @@ func printEvents(ctx context.Context, c *api.Client, std stdio, output format, f
 	}
 }
 
-// eventCursor reads a node's recent log messages (events) in order. Each node process numbers its
-// events separately, and any request may reach another node or a restarted one. To detect a
-// different process, the cursor requests the last event that it has seen again, and compares the
-// timestamp.
+// eventCursor reads a node's recent log messages (events) in order. Sequence numbers of events are
+// valid only within one node process, but the next request may reach another node or a restarted
+// one. To detect that, the cursor fetches its last event a second time. If the event is missing or
+// has a different timestamp, a different process has responded.
 type eventCursor struct {
 	get  func(api.EventsQuery) (api.EventsResult, error)
 	last telemetry.Event // the last event that next has returned; zero if there is none
 }
 
-// next returns the events that follow c.last, and waits for up to the given time if there are none.
-// If the responding node does not have c.last, next returns all of that node's events and reports a
-// gap.
+// next returns the events that follow c.last. If there are none yet, it waits for up to the given
+// time. If the responding node does not have the event c.last, events may have been missed: next
+// then returns all of that node's events, and sets gap.
 func (c *eventCursor) next(wait time.Duration) (events []telemetry.Event, gap bool, err error) {
 	res, err := c.get(api.EventsQuery{After: c.last.Seq, Wait: wait})
 	if err == nil && c.last.Seq != 0 {

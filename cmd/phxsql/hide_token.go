@@ -15,8 +15,8 @@ import (
 // and passes the token through a pipe.
 
 // withoutToken replaces "--token TOKEN" in the arguments of a join command with "--token-file
-// PATH". It returns the new arguments and the token. The result found is false if the command is
-// not a join, if --token does not occur exactly once, or if --token-file is already present.
+// PATH". It returns the new arguments and the token. It returns found=false if the command is not a
+// join, if --token does not occur exactly once, or if --token-file is already present.
 func withoutToken(args []string, path string) (rest []string, token string, found bool) {
 	if !slices.Contains(args, "join") {
 		return nil, "", false
@@ -40,8 +40,8 @@ func withoutToken(args []string, path string) (rest []string, token string, foun
 	return rest, token, found
 }
 
-// hideToken re-executes this program without the token in its arguments. It returns only if there
-// is no token, or on failure.
+// hideToken re-executes this program without the join token in its arguments, so that the token
+// does not stay in the process list. It returns only if there is no token to hide, or on failure.
 func hideToken(args []string) error {
 	if _, _, found := withoutToken(args, ""); !found {
 		return nil
@@ -67,6 +67,6 @@ func hideToken(args []string) error {
 	return fmt.Errorf("hide token: %w", proc.Exec(program, rest, os.Environ()))
 }
 
-// maxPiped is the capacity of the smallest possible pipe, in bytes. A write of up to this size does
-// not block.
+// maxPiped is the maximum length in bytes of a token that is passed through a pipe. Every pipe can
+// hold this much, so writing the token does not block although nothing is reading yet.
 const maxPiped = 4096

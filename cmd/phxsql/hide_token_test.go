@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestTokenIsRemovedFromArguments(t *testing.T) {
+func TestJoinTokenIsRemovedFromCommandLine(t *testing.T) {
 	for _, c := range []struct{ args, want, token string }{
 		{"phxsql join --config c --token T --seed s", "phxsql join --config c --token-file P --seed s", "T"},
 		{"phxsql join --token=T", "phxsql join --token-file P", "T"},

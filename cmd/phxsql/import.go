@@ -19,7 +19,8 @@ type importOptions struct {
 	source sourceFlags
 	check  bool
 	output format
-	// finish is the line of output that tells the user which command ends the replication.
+	// finish is the line of output that shows the command for the cut-over: 'phxsql import finish'
+	// or 'phxsql standby promote'.
 	finish string
 }
 
@@ -81,7 +82,8 @@ func (o *importOptions) command(io stdio, cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// maxWorkers is the highest allowed value of --workers. It is more than any server benefits from.
+// maxWorkers is the highest allowed value of --workers. More workers would not make an import
+// faster.
 const maxWorkers = 64
 
 func (o *importOptions) run(ctx context.Context, io stdio) (err error) {
@@ -128,8 +130,9 @@ func (o *importOptions) run(ctx context.Context, io stdio) (err error) {
 	})
 }
 
-// reportTo makes the import print its findings and its progress. With --check, the findings are the
-// command's result and go to standard output. Otherwise they go to standard error.
+// reportTo makes the import print the report of the pre-migration check, and its progress. With
+// --check, the report is the command's result and goes to standard output. Otherwise the report
+// goes to standard error.
 func (o *importOptions) reportTo(io stdio) {
 	o.OnReport = func(r importer.Report) error {
 		if o.check {

@@ -16,8 +16,8 @@ import (
 )
 
 // maxReplacement is the maximum size in bytes of the statement in 'phxsql import replace
-// STATEMENT'. The cluster stores the statement as the value of one cluster-wide setting, so it must
-// fit there.
+// STATEMENT'. The limit exists because the cluster stores the statement in a cluster-wide setting,
+// whose size is limited.
 const maxReplacement = 40 << 10
 
 // importResumeCommands returns the commands that resume a paused import.

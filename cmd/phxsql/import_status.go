@@ -59,7 +59,8 @@ func renderFollow(w io.Writer, st api.FollowStatus) error {
 	return nil
 }
 
-// renderNotices prints the notices of an import. Their text can come from the source server.
+// renderNotices prints the warnings of an import. It removes line breaks and control characters,
+// because the text can come from the source server.
 func renderNotices(w io.Writer, notices []api.Problem) {
 	for _, p := range notices {
 		reason, remedy := hint.Cut(p.Reason)

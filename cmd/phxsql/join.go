@@ -57,9 +57,10 @@ root runs the node as the service user.`,
 
 func (o *joinOptions) run(ctx context.Context, io stdio) error {
 	if program, err := os.Executable(); err == nil && !o.prepare {
-		// Raise the Linux timer slack before joining. proc.RaiseTimerSlack re-executes this
-		// command, so a later call would repeat the join after the single-use token has been spent.
-		// Ignore an error: the function serve makes the same call again and logs the error.
+		// Raise the Linux timer slack now, which saves CPU time in the running node.
+		// proc.RaiseTimerSlack re-executes this command. After the join, that would repeat the join
+		// with a token that is already used up. An error can be ignored here, because the function
+		// serve repeats the call and logs the error.
 		_ = proc.RaiseTimerSlack(program)
 	}
 	cfg, err := o.Prepare(ctx)

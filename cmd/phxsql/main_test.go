@@ -74,14 +74,14 @@ func TestStatusShowsPercentageOfReadsServedByEachNode(t *testing.T) {
 	}
 }
 
-func TestNotesInStatusDoNotAffectExitCode(t *testing.T) {
+func TestInformationalStatusLinesDoNotAffectExitCode(t *testing.T) {
 	if code, out, _ := phxsql(t, "", "status", "--exit-code", "--config", node(t, &fakeNode{status: backlogged()})); code != 0 {
 		t.Errorf("exit %d:\n%s", code, out)
 	}
 }
 
-// hung returns the status of a cluster with a follower whose mysqld does not respond. 'phxsql
-// status' must not show that follower's lag as 0.
+// hung returns the status of a cluster in which one follower's mysqld does not respond. That
+// follower's lag is unknown, so 'phxsql status' must not show it as 0.
 func hung() Status {
 	st := healthy()
 	st.Members[2].Problems = []api.Problem{{Name: "engine_stalled", Reason: "mysqld has not responded for 28s"}}
@@ -202,8 +202,9 @@ func TestEventsFollowReportsGapWhenNodeChangesOrRestarts(t *testing.T) {
 	}
 }
 
-// Other errors, such as an invalid token, must still make 'phxsql member set' fail.
-func TestMemberSetSucceedsWhileClusterIsUnavailable(t *testing.T) {
+// With --ignore-outage, 'phxsql member set' succeeds if the cluster is unavailable. Other errors,
+// such as an invalid token, must still make the command fail.
+func TestMemberSetCanIgnoreUnavailableCluster(t *testing.T) {
 	for refusal, want := range map[*api.Error]int{
 		api.Unavailable("no_leader", "there is no leader", ""):   exitDone,
 		api.Unauthenticated("bad_token", "the token is bad", ""): exitFailed,

@@ -81,8 +81,8 @@ func parseNewMember(node string, req *api.AddRequest) error {
 	return nil
 }
 
-// addMember adds a node to the cluster. If wait is set, it prints the progress until the node serves in
-// its role.
+// addMember adds a node to the cluster. If wait is set, addMember prints the progress until the
+// node is running in the requested role, such as voter.
 func addMember(ctx context.Context, c *api.Client, req api.AddRequest, wait bool, progress io.Writer) (res api.MembersResult, err error) {
 	if res, err = api.AddMember.Call(ctx, c, req); err != nil || !wait {
 		return res, err

@@ -16,8 +16,8 @@ import (
 )
 
 // writeLog writes a log of five entries: a membership entry, an epoch entry and three transactions.
-// Position 4 is written twice, the second time with a higher ballot. Only positions 1 to 4 are
-// recorded as chosen.
+// Position 4 is written twice. The second value has a higher Paxos ballot, and so replaces the
+// first. Only positions 1 to 4 are recorded as chosen.
 func writeLog(t *testing.T, dataDir string) {
 	t.Helper()
 	l, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(dataDir, "log")})
@@ -54,7 +54,7 @@ func writeLog(t *testing.T, dataDir string) {
 	}
 }
 
-func TestLogDumpReadsDataDirectoryWithoutNode(t *testing.T) {
+func TestLogDumpReadsDataDirectoryOfStoppedNode(t *testing.T) {
 	dir := t.TempDir()
 	writeLog(t, dir)
 	code, out, errOut := phxsql(t, "", "log", "dump", "--dir", dir)
@@ -67,7 +67,7 @@ func TestLogDumpReadsDataDirectoryWithoutNode(t *testing.T) {
 	}
 }
 
-func TestOfflineDumpDoesNotCreateLog(t *testing.T) {
+func TestLogDumpOfEmptyDirectoryFailsAndCreatesNoFiles(t *testing.T) {
 	dir := t.TempDir()
 	code, _, errOut := phxsql(t, "", "log", "dump", "--dir", dir)
 	if code != exitFailed || !strings.Contains(errOut, "hint: specify the data directory") {

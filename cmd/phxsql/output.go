@@ -53,9 +53,9 @@ func printJSON(w io.Writer, v any) error {
 	return e.Encode(v)
 }
 
-// printStream prints each item that the function produce emits: as one line of JSON, or in text
-// format by calling the function text. Each item is printed immediately, with a single Write,
-// because an escaper cannot handle a UTF-8 character that is split between two writes.
+// printStream calls produce, and prints each item as soon as produce emits it. An item is printed
+// as one line of JSON, or formatted by the function text. Each item takes a single Write, because w
+// may be an escaper, which cannot handle a UTF-8 character that is split between two writes.
 func printStream[T any](w io.Writer, f format, text func(io.Writer, T) error, produce func(func(T) error) error) error {
 	if f == formatJSON {
 		text = func(w io.Writer, item T) error { return json.NewEncoder(w).Encode(item) }
@@ -128,7 +128,8 @@ func tableCell(text string) string {
 	return text
 }
 
-// renderIncomplete writes one line for each reason why a report lacks data.
+// renderIncomplete explains why data is missing from a report. It writes one "incomplete:" line for
+// each reason.
 func renderIncomplete(w io.Writer, reasons []string) {
 	for _, why := range reasons {
 		fmt.Fprintln(w, "incomplete: "+singleLine(why))

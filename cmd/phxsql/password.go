@@ -30,10 +30,10 @@ func (p *passwordSource) flags(cmd *cobra.Command) {
 // maxPassword is the maximum length of a password, in bytes.
 const maxPassword = 1024
 
-// read returns the password, or "" if neither --password-file nor --password-stdin is set. It trims
-// white space around a password from a file, because editors often add some. This includes
-// "--password-stdin < FILE". A password that begins or ends with a space must therefore come from a
-// pipe.
+// read returns the password, or "" if neither --password-file nor --password-stdin is set. If the
+// password comes from a file, surrounding white space is trimmed, because editors often add some.
+// "--password-stdin < FILE" counts as a file too. To keep leading or trailing spaces, send the
+// password through a pipe.
 func (p *passwordSource) read(in io.Reader) (string, error) {
 	switch {
 	case p.file != "" && p.stdin:

@@ -91,7 +91,8 @@ func (p *progressPrinter) print(step, line string) {
 	}
 }
 
-// showProgress prints the progress of a joining node until it serves in its role or ctx ends.
+// showProgress prints the progress of a joining node until the node is running in the given role,
+// or until ctx ends.
 func showProgress(ctx context.Context, w io.Writer, c *api.Client, id paxos.NodeID, role string) error {
 	printer := &progressPrinter{w: w}
 	for retry.Sleep(ctx, progressEvery) == nil {

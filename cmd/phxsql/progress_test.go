@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/recovery/restore"
 )
 
-func TestRestoreProgressIsNotRepeated(t *testing.T) {
+func TestRestoreDoesNotPrintSameProgressLineTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		show := showRestore(&out)

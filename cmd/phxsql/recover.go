@@ -84,9 +84,9 @@ func loadStoppedNode(path string) (cfg config.Config, file string, err error) {
 	return cfg, files[0], err
 }
 
-// recoverNode inspects the replicated log of a stopped node. If abandon, the value of
-// --abandon-cluster, is the ID of the node's cluster, recoverNode also creates a new cluster from
-// the node's data.
+// recoverNode inspects the replicated log of a stopped node. The parameter abandon is the value of
+// --abandon-cluster. If it matches the ID of the node's cluster, recoverNode also creates a new
+// cluster from the node's data.
 func recoverNode(ctx context.Context, cfg config.Config, abandon string, lost []uint) (res recoverResult, err error) {
 	if err := setup.BecomeOwner(cfg.Node.DataDir); err != nil {
 		return res, err

@@ -85,7 +85,8 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 	renderProblems(w, st)
 }
 
-// renderReadShares prints each member's share of the recent reads on the splitting ports, if there were any.
+// renderReadShares prints the percentage of the splitting ports' recent reads that each member has
+// served. It prints nothing if there were no such reads.
 func renderReadShares(w io.Writer, st api.Status) {
 	var shares []string
 	var total uint64
@@ -108,7 +109,8 @@ func renderMemberNotices(w io.Writer, st api.Status) {
 	}
 }
 
-// renderLogExtent prints how far back in time the responding node's log reaches.
+// renderLogExtent prints the time span that the responding node's replicated log covers, and the
+// size of that log.
 func renderLogExtent(w io.Writer, st api.Status) {
 	for _, m := range st.Members {
 		if l := m.Log; m.ID == st.Self && !l.Since.IsZero() {
@@ -149,8 +151,8 @@ func flowReason(f api.Flow) string {
 	return fmt.Sprintf("the most up-to-date follower is %s behind", shortTime(time.Duration(f.Lag)))
 }
 
-// retainedForText lists the binary log readers and members for which a node retains its replicated
-// log, such as "the reader cdc, member 2 (14 transactions behind)".
+// retainedForText lists the binary log readers and members that keep a node from purging its
+// replicated log, such as "the reader cdc, member 2 (14 transactions behind)".
 func retainedForText(st api.Status, l api.Log) string {
 	var list []string
 	for _, name := range l.RetainedForReaders {

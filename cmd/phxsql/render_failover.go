@@ -8,9 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// failoverObstacles holds the text that 'phxsql status' prints for each cause that makes a failover
-// impossible. The texts must not contain the name of a role or state, such as "voter" or "master",
-// because scripts grep the output for those words to find rows of the member table.
+// failoverObstacles maps each cause that makes a failover impossible to its text in 'phxsql
+// status'. The texts must not contain a role or state, such as "voter" or "master". Scripts grep
+// for those words to find rows of the member table, and would match these texts too.
 var failoverObstacles = map[api.Cause]string{
 	api.CauseNoQuorum:    "the remaining members would not be a majority",
 	api.CauseNoCandidate: "no other member is able to take over",

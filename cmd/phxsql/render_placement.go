@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// renderPlacement prints the holder of the virtual IP and the members of each zone, if the cluster
-// has any.
+// renderPlacement prints which member holds the virtual IP, if there is one. It also lists the
+// members of each zone, if zones are configured.
 func renderPlacement(w io.Writer, st api.Status) {
 	if v := st.VirtualIP; v != nil {
 		holder := "no known member"

@@ -159,8 +159,8 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 	return nil
 }
 
-// engine returns the MySQL installation to use for the restore. If the process runs as root and the
-// node has a service user, engine first switches to that user.
+// engine returns the MySQL installation to use for the restore. If the process runs as root and
+// --config names a node that runs as another system user, engine first switches to that user.
 func (o *restoreOptions) engine(ctx context.Context, cfg *config.Config, io stdio) (install.Install, error) {
 	if service := setup.ServiceOwner(o.config, cfg.Node.DataDir); o.config != "" && service.NeedsSwitch() {
 		if err := errors.Join(os.MkdirAll(cfg.Node.DataDir, 0o750), service.ChownNodeFiles(cfg), service.Become()); err != nil {
@@ -260,8 +260,8 @@ func parseGTID(text string) (gtid.GTID, error) {
 }
 
 // node returns the path of the restored node's configuration file. With --dir, it first creates
-// node.toml and a cluster secret in that directory, unless node.toml is left from an earlier
-// attempt.
+// node.toml and a cluster secret in that directory. If an earlier restore attempt has left a
+// node.toml there, that file is reused instead.
 func (o *restoreOptions) node() (string, error) {
 	const choices = "--dir DIR creates a node in a new directory; --config FILE uses an existing node configuration"
 	if o.dir == "" && o.config == "" {
@@ -344,8 +344,9 @@ func (o *restoreOptions) loadConfig(path string) (config.Config, error) {
 	return cfg, err
 }
 
-// removeEmptyNode cleans up after a restore that has left no data. It removes the configuration and
-// secret files that were created for --dir, so that nobody starts an empty server from those files.
+// removeEmptyNode cleans up after a failed restore, if the data directory is empty or missing. It
+// removes node.toml and cluster.secret from --dir, so that nobody starts an empty server by
+// mistake.
 func (o *restoreOptions) removeEmptyNode() {
 	if err := os.Remove(filepath.Join(o.dir, "data")); err == nil || errors.Is(err, os.ErrNotExist) {
 		os.Remove(filepath.Join(o.dir, "node.toml"))

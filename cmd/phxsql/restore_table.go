@@ -40,9 +40,9 @@ func (t *restoreTable) flags(cmd *cobra.Command) {
 	t.password.flags(cmd)
 }
 
-// tempDirName is the subdirectory of --dir for the temporary mysqld from which a single table or
-// database is restored. If an interrupted restore has left this subdirectory behind, the next
-// restore reuses it.
+// tempDirName is the subdirectory of --dir that holds a temporary mysqld. To restore a single table
+// or database, the backup is first restored into that mysqld. If an interrupted restore has left
+// the subdirectory behind, the next restore reuses it.
 const tempDirName = "phxsql-aside"
 
 // given reports whether any flag for restoring a table or a database is set.

@@ -86,7 +86,8 @@ To try it, run 'phxsql demo'.`,
 		SilenceUsage:  true,
 		Args:          noArgs,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-		// cobra checks for conflicting flags too, but later, and does not return a usage error.
+		// Check for conflicting flags here, so that a conflict is reported as a usage error.
+		// Cobra's own check runs later, and returns an ordinary error.
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error { return usageError(cmd, cmd.ValidateFlagGroups()) },
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
@@ -130,8 +131,8 @@ func checkArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error { return usageError(cmd, check(cmd, args)) }
 }
 
-// missingCommands holds hints for commands that users often try, but that do not exist. For these
-// commands, a suggestion based on spelling would be misleading.
+// missingCommands holds hints for commands that users often try, but that do not exist. Suggesting
+// the command with the most similar spelling would be misleading in these cases.
 var missingCommands = map[string]string{
 	"phxsql config get":     "did you mean 'phxsql config show'?",
 	"phxsql config list":    "did you mean 'phxsql config show'?",
@@ -172,7 +173,8 @@ func oneArg(cmd *cobra.Command, args []string) error {
 	return hint.Usage(fmt.Sprintf("%s takes one argument, not %d", cmd.CommandPath(), len(args)), "usage: "+cmd.UseLine())
 }
 
-// group returns a command that has only subcommands.
+// group returns a command that only groups the given subcommands. Run by itself, it prints its
+// help.
 func group(use, short string, sub ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: use, Short: short, Args: noArgs,

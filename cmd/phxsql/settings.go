@@ -111,8 +111,8 @@ func configHistoryCommand(std stdio) *cobra.Command {
 	return cmd
 }
 
-// withoutInternalKeys filters the history of the settings. It removes the keys that hold internal
-// state, such as tokens, and omits the changes that have no other keys. It modifies its argument.
+// withoutInternalKeys removes internal state, such as tokens, from the history of the settings. A
+// change that affects only internal keys is dropped entirely. The function modifies its argument.
 func withoutInternalKeys(changes []api.SettingsChange) (kept []api.SettingsChange) {
 	for _, c := range changes {
 		maps.DeleteFunc(c.Set, func(key, _ string) bool { return slices.Contains(c.Internal, key) })
@@ -124,9 +124,9 @@ func withoutInternalKeys(changes []api.SettingsChange) (kept []api.SettingsChang
 	return kept
 }
 
-// renderChanged returns a function that prints only the settings with the given keys. A key that is
-// missing from the API's response is shown as "default", because the response omits mysqld options
-// that are no longer set anywhere.
+// renderChanged returns a function that prints only the settings with the given keys. The API's
+// response omits a mysqld option once the option is no longer set anywhere. A key that is missing
+// from the response is therefore shown as "default".
 func renderChanged(keys *[]string) func(io.Writer, api.SettingsResult) error {
 	return func(w io.Writer, res api.SettingsResult) error {
 		all := res.Settings

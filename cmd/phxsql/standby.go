@@ -6,8 +6,9 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/importer"
 )
 
-// standbyCommand returns the commands for a standby cluster. A standby cluster imports continuously
-// from another cluster, so these commands are aliases of 'import' and 'import finish'.
+// standbyCommand returns the commands for a standby cluster. A standby cluster is a continuous
+// import from another cluster. 'standby create' therefore works like 'import', and 'standby
+// promote' like 'import finish'.
 func standbyCommand(io stdio) *cobra.Command {
 	return group("standby", "Create and promote a standby cluster for disaster recovery", standbyCreateCommand(io), standbyPromoteCommand(io))
 }

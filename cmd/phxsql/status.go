@@ -56,9 +56,9 @@ func (o *statusOptions) run(ctx context.Context, c *api.Client, w io.Writer) err
 // members.
 const unreachableQueryTimeout = 1500 * time.Millisecond
 
-// queryUnreachable asks the other members directly whether they are serving, if the status st comes
-// from a partitioned node. It returns their answers as lines to print. The operator's machine may
-// use a different network than the partitioned node, and so may still reach them.
+// queryUnreachable does nothing unless st comes from a partitioned node. In that case, it asks the
+// other members directly for their status, and returns the answers as lines to print. The
+// operator's machine may be able to reach members that the partitioned node cannot reach.
 func queryUnreachable(ctx context.Context, st api.Status, ask func(context.Context, string) (api.Status, error)) []string {
 	if st.Partition == nil || len(st.Partition.AdminAddrs) == 0 {
 		return nil

@@ -75,7 +75,8 @@ func renderTables(w io.Writer, r api.TableReport) error {
 }
 
 // nameCell escapes tabs and line breaks in a MySQL identifier, because they would break the columns
-// of the output. It removes and truncates nothing, so different names remain distinguishable.
+// of the output. Unlike tableCell, it never shortens the text, so different names remain
+// distinguishable.
 var nameCell = strings.NewReplacer("\n", `\u000a`, "\t", `\u0009`, "\v", `\u000b`, "\f", `\u000c`).Replace
 
 func qualified(n api.TableName) string { return nameCell(n.Schema + "." + n.Table) }

@@ -68,10 +68,10 @@ func parseZone(text string) *time.Location {
 	return nil
 }
 
-// instantsAt interprets a date and time of day in the given zone. The argument wall supplies the
-// date and time, and must have the location UTC. The result is usually one instant, but a daylight
-// saving transition can yield two or none. If abbreviation is set, such as CET, only instants with
-// that zone abbreviation are returned.
+// instantsAt returns the instants at which clocks in the given zone show the date and time in wall.
+// The location of wall must be UTC. There is usually one such instant, but two or none at a
+// daylight saving transition. If abbreviation is set, such as CET, only instants with that zone
+// abbreviation are returned.
 func instantsAt(wall time.Time, zone *time.Location, abbreviation string) []time.Time {
 	var found []time.Time
 	for _, days := range []int{-1, 1} { // try the UTC offsets before and after a possible daylight saving transition

@@ -52,8 +52,8 @@ nothing and exits with status 1. Transactions that are already reverted are skip
 	return cmd
 }
 
-// undoConflicts returns an error if an undo has conflicting rows, unless the user has allowed a
-// partial undo.
+// undoConflicts returns an error if later transactions have changed rows that the undo would
+// revert. It returns nil if the user has allowed a partial undo, which skips those rows.
 func undoConflicts(res api.UndoResult, partial bool) error {
 	switch {
 	case res.Changed == 0 || partial:

@@ -12,7 +12,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// release is the version of PhxSQL. Packages and the image take it from the same file.
+// release is the version of PhxSQL, from the file VERSION. The packages and the container image
+// take their version from that file too.
 //
 //go:embed VERSION
 var release string
@@ -40,8 +41,8 @@ var pseudoVersion = regexp.MustCompile(`\b(\d{14})-([0-9a-f]{8})`)
 
 // recordedCommit returns the time and hash of the Git commit that this program was built from, as a
 // version suffix such as "+20261225120000.01234567". The script packaging/version uses the same
-// format. The result is "" if the Go toolchain has recorded no commit. After 'go install
-// MODULE@COMMIT', the commit is found only in the module's pseudo-version.
+// format. A build by 'go install MODULE@COMMIT' has no VCS information, so the commit is then taken
+// from the module's pseudo-version. The result is "" if the commit is unknown.
 func recordedCommit(bi *debug.BuildInfo) string {
 	vcs := map[string]string{}
 	for _, s := range bi.Settings {

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-func TestCommitIsDerivedFromBuildInfo(t *testing.T) {
+func TestGitCommitIsDerivedFromBuildInfo(t *testing.T) {
 	commit := func(modified string) []debug.BuildSetting {
 		return []debug.BuildSetting{
 			{Key: "vcs.revision", Value: "0123456789abcdef"}, {Key: "vcs.time", Value: "2026-12-25T12:00:00Z"}, {Key: "vcs.modified", Value: modified},
@@ -29,9 +29,10 @@ func TestCommitIsDerivedFromBuildInfo(t *testing.T) {
 	}
 }
 
-// The program, the packages, the image and the chart all have the version in the file VERSION. The
-// Makefile passes the output of packaging/version to the builds of the packages and the image.
-func TestVersionsAgree(t *testing.T) {
+// The program, the packages, the container image and the Helm chart must all have the version in
+// the file VERSION. For the packages and the image, the test checks the script packaging/version,
+// because the Makefile takes their version from that script.
+func TestProgramPackagesAndChartHaveSameVersion(t *testing.T) {
 	want := strings.TrimSpace(readPage(t, "cmd/phxsql/VERSION"))
 	if !regexp.MustCompile(`^\d+\.\d+\.\d+(-\w+)?$`).MatchString(want) {
 		t.Fatalf("%q is not a version", want)

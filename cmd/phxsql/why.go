@@ -37,8 +37,8 @@ rolled back, with evidence that none of them had been acknowledged.`,
 	return cmd
 }
 
-// printWhy writes the failover reports, oldest first. It then writes the most recent other events
-// of the cluster's history, such as consistency checks.
+// printWhy writes the failover reports, oldest first. It then writes the most recent events that
+// belong to no failover, such as consistency checks.
 func printWhy(w io.Writer, res api.WhyResult, last int) {
 	if res.Partition != nil {
 		defer func() {

@@ -13,9 +13,9 @@ const (
 	AccessAdmin                  // all requests, including membership changes
 )
 
-// accessRoles lists the two names of each token role. Users see the display name, such as "viewer".
-// Members store and exchange the stored name, such as "look", because releases before 1.0 know only
-// that name. Both names are accepted as input.
+// accessRoles lists the two names of each token role. The display name, such as "viewer", is shown
+// to users. The stored name, such as "look", is used in storage and between members, because
+// releases before 1.0 do not know the display name. Both names are accepted as input.
 var accessRoles = map[Access]struct{ name, stored string }{
 	AccessViewer:   {"viewer", "look"},
 	AccessOperator: {"operator", "operate"},
@@ -39,11 +39,12 @@ func (a Access) String() string { return cmp.Or(accessRoles[a].name, "open") }
 // Stored returns the name by which the role is stored, sent to other members and reported in JSON.
 func (a Access) Stored() string { return cmp.Or(accessRoles[a].stored, "open") }
 
-// StoredRole returns the stored name of an admin API role, and any other token role unchanged.
+// StoredRole converts an admin API role to its stored name, such as "viewer" to "look". Other
+// roles, such as a join token's "voter", are returned unchanged.
 func StoredRole(role string) string { return cmp.Or(accessRoles[AccessOf(role)].stored, role) }
 
-// DisplayRole returns the display name of an admin API role. It returns any other token role
-// unchanged.
+// DisplayRole converts an admin API role to its display name, such as "look" to "viewer". Other
+// roles, such as a join token's "voter", are returned unchanged.
 func DisplayRole(role string) string { return cmp.Or(accessRoles[AccessOf(role)].name, role) }
 
 // Caller is the authenticated sender of a request, with its access level.

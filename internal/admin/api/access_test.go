@@ -3,8 +3,8 @@ package api
 import "testing"
 
 // The node that receives a token request must convert the role's display name ("viewer") to its
-// stored name ("look"). A leader of an earlier release does not know the display name, and would
-// store a token without any access.
+// stored name ("look"). The leader, which creates the token, may run an earlier release that does
+// not know the display name. Such a leader would create a token without any access.
 func TestTokenRequestConvertsRoleToLegacyName(t *testing.T) {
 	for role, want := range map[string]string{
 		"viewer": "look", "operator": "operate", "admin": "members", "look": "look", "operate": "operate", "members": "members",

@@ -41,8 +41,9 @@ type HistoryPoint struct {
 	Members []MemberLoad `json:"members"`
 }
 
-// MemberLoad is one member's load during a time step. Queries and Resources are means over the
-// step, DiskFree is the minimum, and the other measurements are maxima.
+// MemberLoad is one member's load during one time step of a History. Queries and Resources are
+// averages over the step. DiskFree is the lowest value in the step, and all other measurements are
+// the highest.
 type MemberLoad struct {
 	ID paxos.NodeID `json:"id"`
 	Load

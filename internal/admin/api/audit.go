@@ -60,8 +60,8 @@ type AuditProgress struct {
 	TablesTotal int `json:"tables_total,omitempty"`
 }
 
-// AuditResumesHint is the hint for a consistency check that has failed after storing its first
-// checkpoint.
+// AuditResumesHint tells the user that the master will resume a failed consistency check. It
+// applies only if the check has already saved its progress in a checkpoint.
 const AuditResumesHint = "the master resumes the check automatically if audit.enabled is set; 'phxsql status' shows its progress, and 'phxsql why' its result"
 
 // AdviceHint explains how to resolve the differences in AuditResult.Advice.
@@ -90,8 +90,8 @@ type AuditDivergence struct {
 	Where string `json:"where"`
 }
 
-// Repaired summarizes the rows that were repaired on a member, using the master's data, since the
-// member's agent started.
+// Repaired summarizes the repairs on one member since its agent started. A repair replaces rows
+// that differ with the master's rows.
 type Repaired struct {
 	Rows  uint64    `json:"rows"`
 	Table string    `json:"table"` // the most recently repaired table

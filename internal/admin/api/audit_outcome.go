@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// RepairHint says what a repair means for external replicas.
+// RepairHint warns that a repair of rows does not reach replicas outside the cluster.
 const RepairHint = "a repair is not in the binary log, so compare these tables on external replicas too"
 
 // Outcome describes how a difference was resolved, or why it was not.

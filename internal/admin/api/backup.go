@@ -43,8 +43,8 @@ type Backup struct {
 }
 
 // BackupTimeline identifies one continuous series of a cluster's backups in a backup target. A new
-// timeline begins when the cluster's replicated log cannot be appended to the part that is already
-// archived there.
+// timeline begins when the cluster's log is no longer a continuation of the archived log, for
+// example after all disks were reverted to a snapshot.
 type BackupTimeline struct {
 	// ID is CLUSTER.NUMBER, which selects the timeline for a restore.
 	ID string `json:"id"`
@@ -67,10 +67,10 @@ type BackupVerification struct {
 	Error     rowdata.Message `json:"error,omitempty"`   // why the test restore was not completed
 }
 
-// BackupRestorable reports whether the latest backup can be restored: backups are running, the end
-// of the archived log is restorable, and the last test restore has not failed. The second result is
-// false if the answer is unknown, because no live member reports a restorable point in time or a
-// failure.
+// BackupRestorable reports whether the latest backup can be restored. That requires that backups
+// have not stopped, that a restore can reach the end of the archived log, and that the last test
+// restore has not failed. The result known is false if no live member reports either a failure or a
+// restorable point in time.
 func (s *Status) BackupRestorable() (restorable, known bool) {
 	for _, m := range s.Members {
 		b := m.Backup
@@ -172,8 +172,8 @@ type BackupCluster struct {
 	Trial *BackupTrial `json:"trial,omitempty"`
 }
 
-// LongTermBackup is a full backup that is retained long-term. It can restore only a single point in
-// time.
+// LongTermBackup is a daily, weekly or monthly full backup that is older than every BackupRange. It
+// can restore only the point in time At.
 type LongTermBackup struct {
 	ID string    `json:"id"`
 	At time.Time `json:"at"`

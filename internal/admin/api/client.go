@@ -35,7 +35,8 @@ const ByHeader = "Phxsql-By"
 // The limits of the client.
 const (
 	dialTimeout = 3 * time.Second
-	// responseTimeout exceeds statusTimeout, so that a node can report its own timeout first.
+	// responseTimeout is longer than statusTimeout, the timeout of the node's handler. If the
+	// handler times out, the client therefore still receives the node's error.
 	responseTimeout = statusTimeout + time.Second
 	maxResponse     = 64 << 20 // maximum size of a response in bytes; streams are exempt
 )
@@ -56,8 +57,8 @@ type Client struct {
 // the first reachable address. No connection is opened before the first request.
 func NewClient(addrs []string, t *tls.Config) *Client { return NewClientWithOverrides(addrs, t, nil) }
 
-// NewClientWithOverrides returns a client that uses a different TLS configuration for some members.
-// The parameter own maps their addresses to their configurations. All other addresses use t.
+// NewClientWithOverrides is like NewClient, but lets members have their own TLS configurations. The
+// map own holds those configurations by address. All other addresses use t.
 func NewClientWithOverrides(addrs []string, t *tls.Config, own map[string]*tls.Config) *Client {
 	c := &Client{addrs: addrs, timeout: responseTimeout, http: newHTTP(t), byAddr: map[string]*http.Client{}}
 	for addr, t := range own {
@@ -99,8 +100,8 @@ func (c *Client) Close() {
 	}
 }
 
-// Status returns the cluster status by calling GetStatus. It is a method so that a Client and a
-// local node can satisfy the same interface.
+// Status returns the cluster status by calling GetStatus. Unlike most routes, GetStatus has a
+// method on Client, so that a Client and a local node can satisfy the same interface.
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	return GetStatus.Call(ctx, c)
 }
@@ -227,8 +228,8 @@ func neverSent(err error) bool {
 		errors.Is(err, identity.ErrOtherCluster) || expired(err)
 }
 
-// handshakeTimedOut reports whether the remote process or its kernel accepted the connection, but
-// did not complete the TLS handshake. The request has not been sent in that case.
+// handshakeTimedOut reports whether the TCP connection was established, but the TLS handshake timed
+// out. The request has not been sent in that case.
 func handshakeTimedOut(err error) bool {
 	return strings.Contains(err.Error(), "TLS handshake timeout") // net/http does not export this error
 }
@@ -239,7 +240,8 @@ func notTLS(err error) bool {
 	return errors.As(err, &rh) || errors.Is(err, http.ErrSchemeMismatch)
 }
 
-// expired reports whether one side's certificate has expired according to the other side's clock.
+// expired reports whether the TLS handshake failed because the client or the server considers the
+// other's certificate expired.
 func expired(err error) bool {
 	var ci x509.CertificateInvalidError
 	var op *net.OpError
@@ -298,6 +300,6 @@ func readError(resp *http.Response) error {
 	return body.Error
 }
 
-// maxQuoted is the maximum number of bytes of a peer's response, or of a log entry, that are quoted
-// in a message or log record.
+// maxQuoted is the maximum number of bytes that are quoted from a node's unexpected response, or
+// from the data of a log entry.
 const maxQuoted = 200

@@ -20,8 +20,8 @@ func TestTruncatedLogStreamIsAnError(t *testing.T) {
 	}
 }
 
-// lateResponse is an HTTP transport that returns an empty response only after the request is
-// canceled. A real server may do the same when it notices the cancellation.
+// lateResponse is an HTTP transport that waits until the request is canceled, and then returns an
+// empty response with status 200. A real server may also respond like this to a canceled request.
 type lateResponse struct{}
 
 func (lateResponse) RoundTrip(r *http.Request) (*http.Response, error) {

@@ -17,10 +17,10 @@ type CallerInfo struct {
 	Role string `json:"role"`
 }
 
-// ForBrowsers extends a ServerTLS configuration to support browsers, which cannot verify the node's
-// Ed25519 certificate. The parameter ports is the TLS configuration of the MySQL client ports. A
-// client that does not offer Ed25519 signatures is shown the certificate from ports, and can
-// authenticate only with a token.
+// ForBrowsers extends cfg, a result of ServerTLS, to support browsers. Browsers cannot verify the
+// node's Ed25519 certificate. A client that does not offer Ed25519 signatures therefore gets the
+// certificate of the MySQL client ports, whose TLS configuration is the parameter ports. Such a
+// client can authenticate only with a token.
 func ForBrowsers(cfg, ports *tls.Config) *tls.Config {
 	members := cfg.GetConfigForClient
 	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {

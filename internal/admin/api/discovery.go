@@ -66,7 +66,7 @@ type HostMember struct {
 	Voter bool         `json:"voter"`
 }
 
-// HostsRequest sets the intended members of a cluster.
+// HostsRequest lists the hosts that should be the members of a cluster with automatic membership.
 type HostsRequest struct {
 	Hosts []string `json:"hosts"`
 }

@@ -66,7 +66,8 @@ type None struct{}
 func (*None) params() []param { return nil }
 func (*None) check() error    { return nil }
 
-// queryRequest is a pointer to a request that is sent as query parameters.
+// queryRequest is the type constraint for requests that are sent as query parameters. It is
+// satisfied by a pointer to the request.
 type queryRequest[Request any] interface {
 	*Request
 	// params lists the parameters, each with the field that holds it.
@@ -75,20 +76,22 @@ type queryRequest[Request any] interface {
 	check() error
 }
 
-// bodyRequest is a pointer to a request that is sent as a JSON body. The request type may also have
-// these methods:
+// bodyRequest is the type constraint for requests that are sent as a JSON body. It is satisfied by
+// a pointer to the request. The request type may also have these methods:
 //   - params, to send some fields as query parameters, as in queryRequest.
 //   - role, to require a higher access level than the route does; see typedRoute.RoleFor.
 type bodyRequest[Request any] interface {
 	*Request
 	check() error
-	// logAttrs returns the key-value pairs that describe the request in the node's log and in the
-	// action log. They must not contain secrets.
+	// logAttrs returns key-value pairs that describe the request. They must not contain secrets,
+	// because they go to the node's log and to the action log, which records who changed the
+	// cluster.
 	logAttrs() []any
 }
 
 // declare adds a route to the API. The required role is a separate argument, so that it cannot be
-// omitted by mistake: the zero value of Route.Role would admit unauthenticated callers.
+// forgotten. A forgotten Route.Role field would default to AccessOpen, which admits unauthenticated
+// callers.
 func declare(method, path string, role Access, timeout time.Duration, r Route) *Route {
 	r.Method, r.Path, r.Role, r.Timeout = method, path, role, timeout
 	routes = append(routes, &r)

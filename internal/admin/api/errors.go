@@ -36,7 +36,7 @@ type ErrorBody struct {
 	Error *Error `json:"error"`
 }
 
-// BadRequest is the error for a request that is invalid in any state of the cluster.
+// BadRequest is the error for a request that is invalid regardless of the state of the cluster.
 func BadRequest(name, reason, hint string) *Error {
 	return &Error{Status: http.StatusBadRequest, Problem: Problem{name, reason, hint}}
 }

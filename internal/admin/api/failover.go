@@ -122,7 +122,8 @@ type Backlog struct {
 	Lock string `json:"lock,omitempty"`
 }
 
-// String describes the backlog in a phrase that is meant to follow the member's name.
+// String describes the backlog in a phrase to print after the member's name, such as "has 14
+// transactions to apply; time left: about 21s".
 func (b *Backlog) String() string {
 	count := fmt.Sprintf("%d transactions", b.Transactions)
 	if b.Transactions == 1 {

@@ -190,9 +190,10 @@ func (c *FollowCompared) SetDifferences(list []RowDifference) {
 	}
 }
 
-// AllDifferences returns a copy of Differences. An earlier release sends only Differ, so
-// AllDifferences then converts each sentence of Differ to a RowDifference. Row keys can appear
-// anywhere in the sentence, so all of it goes into the field Keys, which is subject to redaction.
+// AllDifferences returns a copy of Differences. If the result comes from an earlier release, only
+// Differ is set, and each of its sentences is converted to a RowDifference. A sentence can contain
+// row keys anywhere. The whole sentence therefore goes into the field Keys, which is hidden from
+// callers with the role "viewer".
 func (c *FollowCompared) AllDifferences() []RowDifference {
 	list := append([]RowDifference(nil), c.Differences...)
 	for _, text := range c.Differ[min(len(list), len(c.Differ)):] {

@@ -65,9 +65,9 @@ func decodeParams(req any, query url.Values) error {
 	return nil
 }
 
-// parse stores the values from a query in the parameter's field. A list takes all values. Any other
-// field takes the first value, and stays unchanged if that value is missing or empty. If the value
-// is invalid, parse returns false and a description of the valid values.
+// parse stores the values of a query parameter in p.field. A []string field receives all values.
+// Any other field receives the first value, and stays unchanged if that value is missing or empty.
+// If the value is invalid, parse returns false and a description of the valid values.
 func (p param) parse(values []string) (expected string, ok bool) {
 	if list, isList := p.field.(*[]string); isList {
 		*list = values

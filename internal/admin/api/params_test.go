@@ -25,7 +25,7 @@ func roundTrip[Request any](t *testing.T, route typedRoute[Request], req Request
 	}
 }
 
-// The expected query strings use the format that earlier releases understand.
+// Do not change the expected query strings: earlier releases depend on this format.
 func TestQueryParametersRoundTrip(t *testing.T) {
 	roundTrip(t, GetEvents.typedRoute, EventsQuery{After: 7, Wait: 1500 * time.Millisecond}, "after=7&wait=1.5s")
 	roundTrip(t, GetReplica.typedRoute, ReplicaQuery{MaxLag: new(time.Minute)}, "max_lag=1m0s")

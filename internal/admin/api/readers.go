@@ -34,8 +34,8 @@ type Reader struct {
 func (r Reader) Session() string { return fmt.Sprintf("%d:%d", r.Server, r.ID) }
 
 // KeptReader describes a binary log reader that was registered with 'phxsql readers keep'. The
-// members retain the replicated log for the reader even while it is disconnected. They exchange
-// KeptReader values in their periodic status announcements.
+// members retain the log entries that such a reader still needs, even while it is disconnected.
+// Each member includes KeptReader values in the status that it sends periodically to the others.
 type KeptReader struct {
 	// Name identifies the reader by its name or its account, as shown in a ReaderList.
 	Name string `json:"name"`

@@ -1,7 +1,7 @@
 package api
 
-// Resources is a member's use of its machine during the last few seconds. CPU, memory and disk I/O
-// are the sums for the node's process and its mysqld. A figure that is unknown is absent.
+// Resources is a member's resource usage during the last few seconds. CPU, memory and disk I/O
+// cover the agent and its mysqld together. Unknown values are nil.
 type Resources struct {
 	// CPUs is the CPU time used per second. CPULimit is the number of CPUs that the member can use:
 	// those of the machine, or the limit of its cgroup if that is lower.

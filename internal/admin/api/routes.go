@@ -15,7 +15,8 @@ const (
 
 // The routes for load balancers, schedulers, monitoring and browsers.
 var (
-	// GetHealth responds with 200 while the node is in a steady state.
+	// GetHealth responds with 200 while the node is the master, a follower or a witness, or is
+	// waiting for 'phxsql init'; see State.Steady.
 	GetHealth = resource[Health]("/healthz", AccessOpen, statusTimeout,
 		Route{Summary: "Whether the node is blank, a witness, a follower or the master"})
 	// GetLiveness responds with 200 while the process runs. It ignores failures of mysqld and of
@@ -35,7 +36,7 @@ var (
 	// is set.
 	GetMetrics = declare(http.MethodGet, "/metrics", AccessOpen, noTimeout,
 		Route{Summary: "Metrics for Prometheus", mediaType: "text/plain"})
-	// GetConsole serves static files.
+	// GetConsole serves the static files of the web console.
 	GetConsole = declare(http.MethodGet, ConsolePath, AccessOpen, noTimeout,
 		Route{Summary: "The web console", mediaType: "text/html"})
 )
@@ -53,7 +54,8 @@ var (
 	// number. If there are none, it can wait for the next one.
 	GetEvents = get[EventsQuery, EventsResult]("/v1/events", AccessViewer, noTimeout,
 		Route{Summary: "The node's events"})
-	// GetWhy returns the cluster's history as far as the node knows it.
+	// GetWhy returns the cluster's failovers and other events, as far as the node knows them. It
+	// serves 'phxsql why'.
 	GetWhy = get[WhyQuery, WhyResult]("/v1/why", AccessViewer, noTimeout,
 		Route{Summary: "The cluster's events and failover history", Console: true})
 	// GetLoadHistory returns the load of all members over time.
@@ -63,10 +65,11 @@ var (
 	// respond.
 	GetTopSQL = get[RangeQuery, TopSQL]("/v1/top", AccessViewer, noTimeout,
 		Route{Summary: "The statements that took the most time", Console: true})
-	// GetStatement returns the trend and the latency of one statement of GetTopSQL.
+	// GetStatement returns details of one statement that GetTopSQL lists: its statistics over time,
+	// and its latency.
 	GetStatement = get[StatementQuery, StatementDetail]("/v1/top/statement", AccessViewer, noTimeout,
 		Route{Summary: "The trend and the latency of one statement", Console: true})
-	// GetPlan explains a sample of a statement, without executing it.
+	// GetPlan runs EXPLAIN on a recent sample of a statement. The statement is not executed.
 	GetPlan = get[PlanQuery, StatementPlan]("/v1/top/plan", AccessViewer, noTimeout,
 		Route{Summary: "A sample of a statement and its plan", Console: true})
 )
@@ -86,9 +89,10 @@ var (
 		Route{Summary: "End a session", LogMessage: "session termination requested", Console: true})
 )
 
-// The routes for rules that limit statements. A change returns when it is in effect on the running members.
+// The routes for rules that limit statements. A request that changes a rule returns once the change
+// is in effect on the running members.
 var (
-	// ListRules lists the rules, with their counts on all members that respond.
+	// ListRules lists the rules. Each rule's counters are summed over all members that respond.
 	ListRules = resource[RuleList]("/v1/rules", AccessViewer, statusTimeout,
 		Route{Summary: "The rules that limit statements, and their counts", Console: true})
 	// AddRule adds or replaces a rule.
@@ -137,7 +141,8 @@ var (
 	// It also succeeds if the target is already the master.
 	Switchover = post[SwitchoverRequest, SwitchoverResult]("/v1/switchover", AccessOperator, changeTimeout,
 		Route{Summary: "Switch over to another master", LogMessage: "switchover requested", Console: true})
-	// Promote forces a promotion when no other member can be the master.
+	// Promote makes a member the master although its data differs or is unverified. It applies only
+	// if no other member can be the master.
 	Promote = post[PromoteRequest, PromoteResult]("/v1/promote", AccessAdmin, changeTimeout,
 		Route{Summary: "Promote an ineligible member", LogMessage: "forced promotion requested"})
 	// Pause suspends or resumes automatic failover.
@@ -147,18 +152,18 @@ var (
 	// mode. The call is idempotent.
 	SetReadOnly = post[ReadOnlyRequest, ReadOnlyResult]("/v1/read-only", AccessOperator, changeTimeout,
 		Route{Summary: "Turn read-only mode on or off", LogMessage: "read-only mode requested"})
-	// RunAudit compares the rows and accounts of all members once. The request has no timeout,
-	// because its duration depends on the amount of data. The comparison proceeds in rounds, and
-	// each round has its own timeout.
+	// RunAudit runs one consistency check, which compares the rows and accounts of all members. The
+	// request has no overall timeout, because its duration depends on the amount of data. Instead,
+	// the check compares the data in parts, each with its own timeout.
 	RunAudit = post[AuditRequest, AuditResult]("/v1/audit", AccessOperator, noTimeout,
 		Route{Summary: "Run a consistency check", LogMessage: "audit requested", OptionalBody: true})
 )
 
 // The routes for membership.
 var (
-	// InitCluster creates a cluster from blank nodes, including the node that receives the request.
-	// It returns when the cluster serves clients and the first account exists. A node that already
-	// belongs to a cluster refuses the request.
+	// InitCluster creates a cluster from nodes that belong to no cluster yet, including the node
+	// that receives the request. It returns when the cluster serves clients and the first account
+	// exists. A node that already belongs to a cluster refuses the request.
 	InitCluster = post[InitRequest, InitResult]("/v1/init", AccessAdmin, 5*time.Minute,
 		Route{Summary: "Create a cluster", LogMessage: "init requested"})
 	// AddMember admits a new, running node, and returns when the node is a learner (a nonvoting
@@ -258,8 +263,8 @@ var (
 	GetFollowStatus = resource[FollowStatus]("/v1/follow", AccessViewer, statusTimeout,
 		Route{Summary: "The state of an import"})
 	// CheckFollow tests whether the leader can read the current end of a source server's binary
-	// log. It changes nothing. If the test fails, FollowStatus.Problem says why. The other fields
-	// of the result are unused.
+	// log. It changes nothing. The result uses only the field Problem, which says why the test has
+	// failed.
 	CheckFollow = post[FollowCheck, FollowStatus]("/v1/follow/check", AccessAdmin, changeTimeout,
 		Route{Summary: "Test the leader's connection to a source server", LogMessage: "import check requested"})
 	// StartFollow starts replication from a source server. It returns once the leader is reading

@@ -92,7 +92,8 @@ const (
 var (
 	ruleName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,47}$`)
 	// accountHost detects a user name that was mistakenly given with a host, such as app@% or
-	// app@localhost. It matches only typical hosts, because a user name can be an email address.
+	// app@localhost. It does not match every "@", because a valid user name can be an email
+	// address.
 	accountHost = regexp.MustCompile(`@(['"\x60].*|.*%.*|localhost|[0-9.]+)$`)
 )
 
@@ -209,7 +210,7 @@ type RuleCounts struct {
 	Waiting int `json:"waiting"`
 }
 
-// RuleStatus is a rule with its origin and its counts.
+// RuleStatus is a rule with its counters, and with the time and author of its last change.
 type RuleStatus struct {
 	Rule
 	Changed time.Time  `json:"changed"`

@@ -71,7 +71,8 @@ func (q *PlanQuery) check() error {
 	return nil
 }
 
-// StatementPlan holds a recent execution of a statement, and the plan that it would get now.
+// StatementPlan holds a sample of a statement, taken from a recent execution, and the query plan
+// that MySQL would choose for the sample now.
 type StatementPlan struct {
 	// Member is the member that has run the sample and made the plan.
 	Member        paxos.NodeID  `json:"member,omitempty"`
@@ -89,7 +90,8 @@ type StatementPlan struct {
 	Incomplete []rowdata.Message `json:"incomplete,omitempty"`
 }
 
-// PlanRow is a row of EXPLAIN FORMAT=TRADITIONAL. Unlike the other formats, it contains no values.
+// PlanRow is a row of EXPLAIN FORMAT=TRADITIONAL. Unlike the other EXPLAIN formats, this format
+// does not reveal the literal values in the statement.
 type PlanRow struct {
 	SelectType   string  `json:"select_type"`
 	Table        string  `json:"table"`

@@ -27,9 +27,9 @@ func (s *Status) NameOf(id paxos.NodeID) string {
 	return member.DisplayName()
 }
 
-// IsMaster reports whether a member is known to accept writes. It returns false if another live
-// member has a later epoch, because a failed master's last status remains visible for a moment
-// after its successor has taken over.
+// IsMaster reports whether m is known to accept writes. The field m.Master alone is not reliable:
+// just after a failover, the status can still show the failed member as the master. IsMaster
+// therefore returns false if another live member has a later epoch.
 func (s *Status) IsMaster(m MemberStatus) bool {
 	return m.Master && m.Alive && !slices.ContainsFunc(s.Members, func(o MemberStatus) bool { return o.Epoch > m.Epoch && o.Alive })
 }

@@ -35,8 +35,8 @@ func ClientTLS(c *identity.Credentials) *tls.Config {
 	cfg.NextProtos = protocols
 	cfg.GetClientCertificate = c.CertificateFor
 	roots := cfg.RootCAs
-	// An address does not identify a node, so the name in the certificate cannot be verified.
-	// Verify only that the certificate belongs to this cluster.
+	// The client knows only an address, not which node is there, so it cannot verify the node name
+	// in the certificate. Verify only that the certificate belongs to this cluster.
 	cfg.ServerName = ""
 	cfg.InsecureSkipVerify = true
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error {

@@ -104,8 +104,9 @@ type RedeemRequest struct {
 	For *AddRequest `json:"-"`
 }
 
-// params returns the query parameters, which describe the joining node. It allocates r.For to hold
-// their values. If the query has no node ID, the method check later resets r.For to nil.
+// params returns the query parameters, which describe the joining node. Their values are stored in
+// r.For, so params allocates r.For if necessary. RedeemRequest.check resets r.For to nil if the
+// query has no node ID.
 func (r *RedeemRequest) params() []param {
 	if r.For == nil {
 		r.For = &AddRequest{}
@@ -129,6 +130,6 @@ type RedeemResult struct {
 	Secret string `json:"secret"` // content of the cluster's secret file
 }
 
-// TokenRepeated is the name of the error that a node gets if it presents the join token with which
-// it has already been admitted.
+// TokenRepeated is the name of the error that a node gets if it uses its own join token a second
+// time, after the cluster has already admitted the node.
 const TokenRepeated = "token_repeated"

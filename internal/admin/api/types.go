@@ -55,8 +55,8 @@ const (
 	StateUnknown   State = "unknown"   // the member is not reachable
 )
 
-// Steady reports whether s is master, follower, witness or blank. It is false for a member that is
-// starting or changing its role.
+// Steady reports whether s is master, follower, witness or blank (not in a cluster yet). It is
+// false for all other states, such as those of a member that is starting or changing its role.
 func (s State) Steady() bool {
 	return s == StateMaster || s == StateFollower || s == StateWitness || s == StateBlank
 }
@@ -265,13 +265,13 @@ type RebuildProgress struct {
 	TablesTotal int `json:"tables_total,omitempty"`
 }
 
-// Verification returns the progress of the "proving" phase, in which the rows are compared with the
-// master's.
+// Verification returns the progress of the last phase of a rebuild ("proving"), which compares the
+// member's rows with the master's.
 func (c RebuildProgress) Verification() AuditProgress {
 	return AuditProgress{Rows: c.Rows, RowsTotal: uint64(max(c.RowsTotal, 0)), Tables: c.Tables, TablesTotal: c.TablesTotal, Remaining: c.Remaining}
 }
 
-// InitRequest creates a cluster from blank nodes.
+// InitRequest creates a cluster from nodes that belong to no cluster yet.
 type InitRequest struct {
 	// Members are all members of the new cluster, including the node that receives the request.
 	Members []InitMember `json:"members"`

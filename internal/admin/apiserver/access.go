@@ -54,8 +54,8 @@ func (s *Server) requireAccess(need api.Access, h http.HandlerFunc) http.Handler
 	}
 }
 
-// caller authenticates a request by its client certificate, which proves cluster membership, or by
-// a bearer token, which is accepted only over TLS.
+// caller authenticates a request. It accepts a client certificate of this cluster, which grants
+// AccessAdmin, or a bearer token. Tokens are accepted only over TLS.
 func (s *Server) caller(r *http.Request) (api.Caller, error) {
 	if hasCertificate(r) {
 		if s.o.VerifyCertificate != nil {

@@ -75,9 +75,9 @@ func TestMetricsCanRequireAuthentication(t *testing.T) {
 	}
 }
 
-// Changing a setting that runs SQL in clients' sessions requires the role "admin", regardless of
-// how the setting's key is spelled.
-func TestSettingsThatRunSQLRequireHigherRole(t *testing.T) {
+// Changing a setting that runs SQL in clients' sessions, such as init_connect, requires the role
+// "admin". This also holds for other spellings of the key, such as abbreviations.
+func TestSettingsThatRunSQLRequireAdminRole(t *testing.T) {
 	s := newServer(&fakeNode{}, Options{})
 	for key, privileged := range map[string]bool{
 		"mysqld.init_connect": true, "mysqld.maximum_init_conn": true, "mysqld.mandatory_roles": true, "mysqld.sql_mode": false,
@@ -99,8 +99,8 @@ func TestSettingsThatRunSQLRequireHigherRole(t *testing.T) {
 	}
 }
 
-// The action log records the token's name, even if the token's role is insufficient for the
-// request.
+// The action log records who requested each change. It must include the token's name, even if the
+// request is refused because the token's role is too low.
 func TestActionLogRecordsTokenName(t *testing.T) {
 	var record bytes.Buffer
 	s := newServer(&fakeNode{}, Options{Actions: &record})
@@ -117,7 +117,7 @@ func TestActionLogRecordsTokenName(t *testing.T) {
 	}
 }
 
-// Handler returns the server's HTTP handler, for tests and for mounting in another server.
+// Handler returns the server's HTTP handler, so that tests can call it without a listener.
 func (s *Server) Handler() http.Handler { return s.mux }
 
 // GET /v1/caller reports the role's stored name ("look") and not its display name ("viewer"),
