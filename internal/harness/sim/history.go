@@ -7,10 +7,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The simulated application keeps lists, and appends each value to one of them. The clients'
-// appends and reads must be linearizable with respect to the simulation's true time. The
-// linearizability checker Porcupine verifies that at the end of a schedule, without any knowledge
-// of logs, instances or leases.
+// The simulated application keeps several lists, and appends each chosen value to one of them. The
+// clients' appends and reads must be linearizable with respect to the simulation's true time. The
+// linearizability checker Porcupine verifies this at the end of each simulation run, without any
+// knowledge of logs, instances or leases.
 
 // lists is the number of lists in the simulated application. Spreading the values over several
 // lists keeps each list short, and the linearizability search small.
@@ -26,9 +26,9 @@ func (g listState) with(id uint64) listState {
 	return listState{g.length + 1, (g.sum ^ id) * 1099511628211}
 }
 
-// listOp is a client's operation on a list: a read if id is 0, and otherwise an append of id. Both
-// kinds return the list's resulting length and checksum. These reveal the order of the appends, so
-// the linearizability checker need not try every order.
+// listOp is a client's operation on a list: a read if id is 0, and otherwise an append of id. Reads
+// and appends both return the list's resulting length and checksum. The results reveal the order of
+// the appends, so the linearizability checker need not try every order.
 type listOp struct{ id uint64 }
 
 var listModel = porcupine.Model{
@@ -47,7 +47,8 @@ type element struct {
 	upTo     listState // state of the list up to and including this element
 }
 
-// history records the clients' operations in a schedule with reads.
+// history records the clients' appends and reads, for the linearizability check. It is used only in
+// simulation runs that include reads.
 type history struct {
 	on      bool
 	appends map[uint64]*porcupine.Operation // by value

@@ -30,16 +30,16 @@ type entryCopy struct {
 	ballot paxos.Ballot
 	newest wal.LSN
 
-	// The field over is true if the write at lsn overwrote a different, durable value, whose
-	// checksum is overSum. Until the new value is synced, the disk still has the old one, so the
-	// node's earlier votes for the old value remain valid.
+	// The field over is true if this entry's value replaced a different value that was already
+	// durable. overSum is the checksum of the replaced value. Until the new value is synced, the
+	// disk still has the replaced value, so the node's earlier votes for that value remain valid.
 	over    bool
 	overSum uint64
 }
 
-// durable returns the checksum of the value that this entry has on disk, if the log is synced
-// through LSN d. If the entry's latest value is not synced yet, the disk still has the previous
-// value, if any.
+// durable returns the checksum of the value that this entry has on disk, given that the log is
+// synced through LSN d. If the entry's latest value is not synced yet, the result describes the
+// previous value, if any.
 func (c *entryCopy) durable(d wal.LSN) (sum uint64, ok bool) {
 	if c.ok && c.lsn <= d {
 		return c.sum, true
@@ -200,8 +200,8 @@ func (l *logTracker) crashed() {
 const inDoubt = ^wal.LSN(0)
 
 // reopened starts to track the log that a node has opened after a crash, and records which unsynced
-// entries have survived. The parameter damaged lists the entries that were found corrupt. All of
-// them must be known to be chosen.
+// entries have survived. The parameter damaged lists the entries that were found corrupt. The node
+// must know that each of those entries was chosen.
 func (l *logTracker) reopened(log *wal.Log, damaged []paxos.Instance) {
 	l.log, l.written, l.damaged = log, paxos.Ballot{}, damaged
 	// Everything in a newly opened log is durable, including state records whose survival was in

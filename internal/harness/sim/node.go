@@ -158,9 +158,10 @@ func (n *node) start() {
 	w.queue.push(item{at: w.now + simTime(w.between(0, w.p.tick)), kind: itemTick, node: n.index, incarnation: n.incarnation})
 }
 
-// configure randomly picks the settings that may change at a restart: the lease duration, and
-// whether the node runs an older release whose messages carry no lease duration. In a simulation
-// that mixes releases, all nodes must be configured with the same lease duration.
+// configure randomly picks the node's settings that may change at a restart. One is the lease
+// duration. The other is whether the node imitates an older release, whose messages carry no lease
+// duration. If a simulation mixes releases, all nodes keep the same lease duration, as the older
+// release requires.
 func (n *node) configure() {
 	w := n.w
 	switch {

@@ -107,8 +107,9 @@ func randomProfile(seed uint64, rng *rand.Rand) profile {
 	if p.bitRot = rng.IntN(4) == 0; !p.bitRot {
 		p.weights[faultBitRot] = 0
 	}
-	// Run some seeds with replica.Guard, which detects lost state and conflicting histories. A
-	// PhxSQL node enables it, but package paxos/node does not, so both modes need testing.
+	// Run some seeds with replica.Guard, which detects lost state and conflicting histories, and
+	// others without it. Both modes need testing, because a PhxSQL node enables the guard, but
+	// package paxos/node does not.
 	p.guard = seed%19 >= 9
 	switch {
 	case seed%Restore == 0:
@@ -158,9 +159,9 @@ func (p *profile) makeLengths(rng *rand.Rand) {
 	p.length = between(rng, 4*time.Second, 12*time.Second)
 }
 
-// makeFar configures a schedule with slow links. The one-way delay is at most 40% of the lease
-// duration, after the allowance for clock error. A round trip therefore completes before the lease
-// expires.
+// makeFar configures a simulation with slow links. The one-way delay is at most 40% of the usable
+// lease time, which is the lease duration minus the allowance for clock error. A round trip
+// therefore completes before the lease expires.
 func (p *profile) makeFar(rng *rand.Rand) {
 	p.clockError, p.ordered, p.loss, p.stale = oneOf(rng, 0.01, 0.01, 0.1), true, oneOf(rng, 0, 0.01), 0
 	p.syncMax, p.syncSlow = oneOf(rng, time.Millisecond, 10*time.Millisecond), 0

@@ -35,7 +35,8 @@ func (n *node) read(r paxos.ReadIndex) {
 	n.completeReads()
 }
 
-// readRequest records the state when a read began.
+// readRequest records when a read began, and the newest instance that any client had observed by
+// then.
 type readRequest struct {
 	at      simTime
 	visible paxos.Instance // newest instance that any client had observed
@@ -71,9 +72,9 @@ func (n *node) leaseRead() {
 	}
 }
 
-// read checks that a read was linearizable. The read saw the log through instance i. That instance
-// must be chosen, and must not be older than began, the newest instance that any client had
-// observed when the read started.
+// read checks that a read was linearizable. The read saw the log through instance i, which must be
+// chosen. The argument named began is the newest instance that any client had observed when the
+// read started. Instance i must not be older than that.
 func (j *checker) read(n *node, began, i paxos.Instance, how string) {
 	if j.suspended {
 		return

@@ -29,8 +29,9 @@ const (
 	unwitnessed
 )
 
-// witnessTime is how long all nodes must stay connected so that every member can later detect that
-// the copy of the victim's disk is outdated.
+// witnessTime is how long all nodes must stay connected after a node's disk has been copied. In
+// this time, every member sees that node's newer state, and can therefore later detect that the
+// copy is outdated.
 const witnessTime = 2 * time.Second
 
 // diskCopy is everything that a node has on its disk.
@@ -90,10 +91,11 @@ func (t *faultInjector) restoreStep() {
 	}
 }
 
-// leaveBehind sets up the worst case for a disk restore. It cuts off a minority of the nodes, so
-// that every value chosen from then on needs the victim's vote. The restore later erases those
-// votes, and restoreDisk moves the victim to the minority's side. That side is then a majority in
-// which no node knows the values. leaveBehind reports whether it created the partition.
+// leaveBehind sets up the worst case for reverting one node (the victim) to an old copy of its
+// disk. It cuts off a minority of the other nodes, so that every value chosen from then on needs
+// the victim's vote. Later, restoreDisk reverts the disk, which erases those votes, and connects
+// the victim to the minority. Together they form a majority in which no node knows the chosen
+// values. leaveBehind reports whether it created the partition.
 func (t *faultInjector) leaveBehind(wanted bool) bool {
 	w, r := t.w, &t.restore
 	if !wanted || w.rng.IntN(4) == 0 {
@@ -186,9 +188,9 @@ func (j *checker) held(n *node, i paxos.Instance, sum uint64) bool {
 	return n.disk.holds(i, sum) || n == j.w.faults.victim && slices.ContainsFunc(j.replacedDisks, func(l logTracker) bool { return l.holds(i, sum) })
 }
 
-// recovery reports whether data encodes the membership change by which the node with the restored
-// disk asks to vote again. The new membership then equals the current one, except for that node's
-// Recovery field.
+// recovery reports whether data encodes the membership change that a node requests in order to vote
+// again after its disk was restored. Such a change modifies only that node's Recovery field in the
+// current membership.
 func (j *checker) recovery(data []byte) bool {
 	ms, err := paxos.DecodeMembers(data)
 	return err == nil && j.w.stats.Restores > 0 && slices.EqualFunc(ms.List, j.members[j.current].List, func(a, b paxos.Member) bool {
@@ -246,9 +248,9 @@ func (n *node) refuses(o *node) bool {
 	return slices.ContainsFunc(n.integrity.Conflicts, func(c replica.Conflict) bool { return c.Member == o.id })
 }
 
-// undetectedDivergence returns two nodes that have chosen different
-// values for the same instance, where a has not reported a conflict with b. It returns nil if there
-// is no such pair.
+// undetectedDivergence looks for nodes a and b that have chosen different values for the same
+// instance, although a has not reported a conflict with b. Both results are nil if there is no such
+// pair.
 func (w *world) undetectedDivergence() (a, b *node) {
 	for _, a := range w.nodes {
 		for _, b := range w.nodes {
@@ -260,7 +262,8 @@ func (w *world) undetectedDivergence() (a, b *node) {
 	return nil, nil
 }
 
-// conflictReported reports whether histories conflict and all affected nodes report it.
+// conflictReported reports whether some nodes' logs have diverged, and all affected nodes have
+// detected the conflict.
 func (w *world) conflictReported() bool {
 	if a, _ := w.undetectedDivergence(); a != nil || !slices.ContainsFunc(w.nodes, func(n *node) bool { return len(n.integrity.Conflicts) > 0 }) {
 		return false

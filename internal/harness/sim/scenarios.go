@@ -94,8 +94,8 @@ func promiseShrinks(s *script) {
 
 // phase1OverMembership checks an election that spans a membership change. Nodes 1 and 3 choose a
 // membership in which node 4 replaces node 3 as a voter. Node 1 then chooses further values with
-// node 4. Node 2, which has a promise from node 3, discovers the new membership and also tries to
-// choose values with node 4.
+// node 4's votes. Node 2 is a competing candidate that has a promise from node 3. It discovers the
+// new membership, and also tries to choose values with node 4's votes.
 func phase1OverMembership(s *script) {
 	i := s.elect() + 1
 	s.sides(ids{1, 3, 4})

@@ -152,7 +152,8 @@ func (s *script) elect() paxos.Instance {
 	return s.node(first).declared
 }
 
-// propose submits a value to the first node and returns its number.
+// propose submits a new value to the node with the ID first, and returns the value's unique serial
+// number.
 func (s *script) propose() uint64 {
 	n, b := s.node(first), s.w.checker.value(8)
 	sum := sumOf(paxos.Normal, b)

@@ -13,8 +13,8 @@ var fixedSeeds = []uint64{
 	// These seeds found a bug in which disk damage and a power cut left a node with an older
 	// promise, or with fewer chosen instances.
 	1755442207069711, 1755443358114734, 1755443358164416,
-	// With this seed, a node reported its vote for a value to the leader only after a chosen value
-	// had already overwritten that vote in its log.
+	// With this seed, a node's vote for a value was reported to the leader late. By then, a chosen
+	// value had already overwritten the vote in the node's log.
 	445092,
 	// With these seeds, there was a gap between a node's application state and the start of its
 	// log.
@@ -29,8 +29,9 @@ var fixedSeeds = []uint64{
 	3533333340032,
 	// With this seed, the old and the new membership each had a leader that held a lease.
 	80000045586,
-	// With these seeds, the members' histories had diverged, and one member learned entries from
-	// both histories before its own history had a checkpoint.
+	// With these seeds, two members' logs had diverged, and a third member learned entries from
+	// both logs. That member's running checksum did not yet have a checkpoint at which it could be
+	// compared.
 	1502103, 3708703, 14047882,
 }
 

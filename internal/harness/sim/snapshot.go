@@ -59,7 +59,7 @@ func (n *node) seek() {
 }
 
 // copySnapshot starts copying a snapshot from another node. The snapshot can be outdated. Copying
-// takes time, and meanwhile both nodes can crash, become leader or learn entries.
+// takes time, during which either node can crash, become the leader or learn new entries.
 func (n *node) copySnapshot() {
 	w := n.w
 	from := w.nodes[w.rng.IntN(len(w.nodes))]

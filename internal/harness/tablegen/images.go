@@ -15,9 +15,10 @@ import (
 // Images returns the stored bytes of each row of a table, in hexadecimal and sorted. Virtual
 // columns are omitted, and JSON documents are normalized by jsonImage.
 //
-// Images reads the bytes from row images in the binary log. To get the rows logged without losing
-// them, it deletes them in an XA transaction, runs XA PREPARE, and then XA ROLLBACK. The server
-// must run on this machine and have no other writers. The session needs administrative privileges.
+// Images reads the bytes from row images in the binary log. It deletes all rows in an XA
+// transaction, and runs XA PREPARE, which writes the deleted rows to the binary log. XA ROLLBACK
+// then restores the rows. The server must run on this machine and have no other writers. The
+// session needs administrative privileges.
 func Images(t testing.TB, conn *sql.Conn, schema, name string) []string {
 	t.Helper()
 	var base, file, virtual, unused string
@@ -100,8 +101,9 @@ const (
 	eventChecksum   = 4
 )
 
-// deletedRows decodes the rows that the binary log events delete from a table. The argument virtual
-// has one character per column, which is '0' if the column is stored rather than virtual.
+// deletedRows decodes binary log events, and returns the rows that they delete from the named
+// table. The argument named virtual has one character per column: '0' means that the column is not
+// a virtual column.
 func deletedRows(events cursor, name, virtual string) (rows []string) {
 	var fields []field
 	tableID := -1

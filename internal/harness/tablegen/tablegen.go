@@ -159,9 +159,10 @@ func (g *Table) Inserts(schema string) []string {
 	return inserts
 }
 
-// Changes returns statements that each update one column of one row. Each column is set to a random
-// value. If the column's type has pairs of easily confused values, such as 'a' and 'A', the column
-// is also set to both values of one pair in turn. Some statements might change nothing.
+// Changes returns UPDATE statements, each of which sets one column of one row. Every column is set
+// to a random value. Some types have pairs of values that are easily mistaken for equal, such as
+// 'a' and 'A'. A column of such a type is also set to the first value of a pair, and then to the
+// second. Some statements might change nothing.
 func (g *Table) Changes(schema string) []string {
 	r := rand.New(rand.NewPCG(g.seed, 2))
 	var changes []string

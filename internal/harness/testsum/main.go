@@ -141,7 +141,7 @@ func (s *summary) keep(key string, e event) {
 	}
 }
 
-// shown reports whether the output of a test was streamed.
+// shown reports whether an event belongs to a test whose output is printed while the test runs.
 func (s *summary) shown(e event) bool {
 	return s.show != "" && strings.Contains(e.Package, s.show) && e.Test != ""
 }
@@ -242,8 +242,8 @@ func (s *summary) unfinished(pkg string) {
 	}
 }
 
-// The excerpt of a failure shows its first and last lines. shortLines is the number of lines at
-// each end, and shortLine is the length in bytes to which each line is truncated.
+// The summary shows an excerpt of each failed test's output: the first shortLines lines and the
+// last shortLines lines. Each line is truncated to shortLine bytes.
 const (
 	shortLines = 12
 	shortLine  = 300

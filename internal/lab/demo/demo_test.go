@@ -102,7 +102,8 @@ func TestSplittingPortsDoNotConflictWithOtherDemos(t *testing.T) {
 	}
 }
 
-// An earlier release would refuse a configuration file that names the splitting port.
+// Reopening a demo that an earlier release created must not add the splitting port to its
+// configuration files, because the earlier release would then refuse them.
 func TestDemoFromEarlierReleaseGainsNoNewPort(t *testing.T) {
 	l := newLayout(t, 1)
 	if err := l.write(); err != nil {

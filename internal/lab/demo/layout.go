@@ -60,9 +60,9 @@ func (l Layout) MySQLPath() string { return l.path("mysql") }
 
 func (l Layout) statePath() string { return l.path("demo.json") }
 
-// Addresses returns the listen addresses of a node. The read/write splitting port listens on
-// 127.0.0.2, because on 127.0.0.1 it could conflict with a port of another demo whose base port
-// differs by 4 or 6.
+// Addresses returns the listen addresses of a node. The splitting port listens on 127.0.0.2, and
+// all other ports on 127.0.0.1. This avoids a conflict between two demos whose base ports differ by
+// 4 or 6: one demo's splitting port then has the same number as the other demo's admin port.
 func (l Layout) Addresses(i int) config.Addresses {
 	const host = "127.0.0.1"
 	rw := l.RWPort(i)

@@ -72,9 +72,9 @@ func (o Options) claim() (*lock, error) {
 	return o.Layout.takeLock()
 }
 
-// readyFile is the file that the process that runs the demo writes when startup is complete. The
-// file holds the URL of the web console. Detach waits for this file rather than for the nodes,
-// because the nodes start serving before the demo's MySQL account exists.
+// readyFile is the name of a file that signals that the demo has started. The demo's process writes
+// the URL of the web console to it. Detach waits for this file rather than for the nodes, because
+// the nodes start serving before the demo's MySQL account exists.
 const readyFile = "runner.ready"
 
 func prepare(ctx context.Context, o Options) error {
@@ -248,8 +248,8 @@ func serveConsole(ctx context.Context, o Options, background *sync.WaitGroup) (s
 }
 
 // waitServing waits until every node is serving clients, and returns the cluster's status. If the
-// last argument is false, the wait also ends when all nodes respond but the cluster is not
-// initialized yet. Meanwhile, waitServing periodically prints what it is waiting for.
+// argument named cluster is false, it also accepts a cluster that is not initialized yet, as soon
+// as all nodes respond. Meanwhile, waitServing periodically prints what it is waiting for.
 func waitServing(ctx context.Context, o Options, cluster bool) (api.Status, error) {
 	l := o.Layout
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)

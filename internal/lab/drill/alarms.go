@@ -14,8 +14,8 @@ import (
 var formerAlarms = []string{"transactions taken back that may have been acknowledged", "rows taken from the master"}
 
 // alarms are the log messages with which an agent reports a violated guarantee. The drill searches
-// the agents' log files for them, because an agent may repair the damage before the drill compares
-// the nodes' data.
+// the agents' log files for these messages. Comparing the nodes' data at the end is not enough,
+// because an agent may have repaired the damage by then.
 var alarms = []string{
 	"rolled back transactions that may have been acknowledged",
 	"the server holds transactions that the log does not",

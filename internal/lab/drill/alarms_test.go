@@ -33,7 +33,7 @@ goroutine 1 [running]:
 	}
 }
 
-func TestCriticalLogMessageIsToleratedOnlyAfterDataFaults(t *testing.T) {
+func TestDrillToleratesDataRestoredMessageOnlyAfterDataFault(t *testing.T) {
 	for family, want := range map[string]bool{"": false, familyData: true} {
 		r := &run{verdict: &Verdict{Faults: []FaultRecord{{Family: family}}}}
 		for _, alarm := range alarms {
@@ -44,7 +44,7 @@ func TestCriticalLogMessageIsToleratedOnlyAfterDataFaults(t *testing.T) {
 	}
 }
 
-func TestReplicationMayStopOnlyForLackOfSpaceOnNodeWithFullDisk(t *testing.T) {
+func TestDrillToleratesStoppedReplicationOnlyIfFullDiskCausedIt(t *testing.T) {
 	const full, missing = "apply: error 1114: The table 't' is full", "apply: error 1032: Can't find record in 't'"
 	r := &run{verdict: &Verdict{Faults: []FaultRecord{{Family: familyDisk}}}}
 	for _, c := range []struct {

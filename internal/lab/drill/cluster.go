@@ -298,8 +298,8 @@ func (c *Cluster) waitFor(ctx context.Context, lagging bool) error {
 }
 
 // unhealthy returns the reason why the cluster is not healthy, or nil. It uses the status that each
-// node reports for itself. Unless the last argument allows replication lag, every node must have
-// applied the log through the master's chosen position.
+// node reports for itself. If lagging is false, every node must also have applied all entries that
+// the master knows to be chosen.
 func (c *Cluster) unhealthy(ctx context.Context, lagging bool) error {
 	own := make([]api.MemberStatus, len(c.Nodes))
 	for i, n := range c.Nodes {
@@ -308,8 +308,9 @@ func (c *Cluster) unhealthy(ctx context.Context, lagging bool) error {
 		case err != nil:
 			return err
 		case n.killed != 0 && m.State != api.StateWitness && (m.Engine.PID == n.killed || m.Engine.PID == 0):
-			// Treat the node as unhealthy. Its mysqld was killed, but the agent keeps reporting the
-			// node's former role until that process has exited.
+			// Treat the node as unhealthy, even if its status looks normal. The drill has killed
+			// the node's mysqld, but the agent keeps reporting the former role until mysqld has
+			// exited.
 			return fmt.Errorf("node %d has not restarted its killed server", n.ID)
 		case lostState(m):
 			return fmt.Errorf("node %d does not vote yet", n.ID)
@@ -412,8 +413,8 @@ func (c *Cluster) Exec(ctx context.Context, statements ...string) error {
 }
 
 // Eventually calls f until f succeeds. If the context ends first, it returns the last error of f.
-// Calls are normally pollInterval apart. To keep a slow f, such as a phxsql command, from occupying
-// a CPU, the pause after a slow call is twice the call's duration, up to maxPollPause.
+// Calls are normally pollInterval apart. After a slow call, the pause is twice the call's duration,
+// up to maxPollPause. This keeps a slow f, such as a phxsql command, from occupying a CPU.
 func Eventually(ctx context.Context, f func() error) error {
 	t := time.NewTicker(pollInterval)
 	defer t.Stop()

@@ -32,7 +32,7 @@ func (c *Cluster) Compare(ctx context.Context) error {
 	}
 }
 
-// compareOnce compares the data of all nodes once. The result moving is true if gtid_executed
+// compareOnce compares the data of all nodes once. The result named moving is true if gtid_executed
 // differed between nodes, or changed during the comparison. In that case, a reported difference may
 // be due to replication lag.
 func compareOnce(ctx context.Context, c *Cluster) (moving bool, err error) {

@@ -36,14 +36,15 @@ func startDDL(ctx context.Context, s Env) (Load, error) {
 		return nil, err
 	}
 	d := &ddl{clientGroup: newClientGroup(ctx), env: s}
-	// A single client, on the first port, keeps the table names and the statement order deterministic.
+	// Use only one client, on the first node's port, so that the table names and the statement
+	// order are deterministic.
 	return d, d.client(s, s.Target.Ports()[0].RW, ddlSchema, ddlPause, d.runRound)
 }
 
 // createTableStep is the index of the step that creates the table of a round.
 const createTableStep = 1
 
-// steps returns the statements of a round.
+// steps returns the statements of round n. Each round creates and changes its own set of objects.
 func (d *ddl) steps(n int) []string {
 	t, u, other := fmt.Sprintf("t%d", n), fmt.Sprintf("'storm%d'@'%%'", n), fmt.Sprintf("%s%d", ddlSchema, n)
 	return []string{
@@ -147,8 +148,9 @@ func (d *ddl) statement(conn *sql.Conn, q string) (Outcome, error) {
 }
 
 // classifyStatement returns the outcome of a statement that can fail for many reasons, such as a
-// missing table. It extends the function classify: any server error whose outcome would be Unknown
-// counts as Refused, except for ER_SERVER_SHUTDOWN and ER_QUERY_INTERRUPTED.
+// missing table. It is like the function classify, but treats a server error as Refused where
+// classify would return Unknown. The exceptions are ER_SERVER_SHUTDOWN and ER_QUERY_INTERRUPTED,
+// whose outcome remains Unknown.
 func classifyStatement(err error) Outcome {
 	o := classify(err)
 	var serverErr *mysql.MySQLError

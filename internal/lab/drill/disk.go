@@ -79,8 +79,8 @@ func (c *Cluster) LosePower(nodes []*Node, chance *rand.Rand) error {
 		}
 	}
 	for _, n := range nodes {
-		// Cut the disk's power. A killed process that is blocked on disk I/O exits only after this
-		// call.
+		// Cut the disk's power now. If a killed process is blocked on disk I/O, it cannot exit
+		// until the power is cut.
 		if err := n.disk.Cut(chance); err != nil {
 			return errors.Join(append(errs, err)...)
 		}

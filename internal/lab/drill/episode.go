@@ -109,9 +109,9 @@ func (r *run) inject(ctx context.Context, p Planned, overlaps bool, open *[]func
 // afterTakeover is how long a fault stays active after another node has become the master.
 const afterTakeover = 1500 * time.Millisecond
 
-// hold keeps a fault active until a deadline, or until the drill is interrupted. If
-// holdsAfterFailover is false, a failover ends the wait early: hold returns shortly after another
-// node has become the master and has acknowledged a write.
+// hold waits while a fault stays active. It returns at the deadline, or when the drill is
+// interrupted. If holdsAfterFailover is false, it also returns shortly after a failover, that is,
+// after another node has become the master and has acknowledged a write.
 func (r *run) hold(ctx context.Context, until time.Time, master *Node, holdsAfterFailover bool) {
 	over := holdsAfterFailover
 	for time.Now().Before(until) && !r.interrupted() {
@@ -221,8 +221,9 @@ func (r *run) auditFindsNothing(ctx context.Context) error {
 	if !slices.ContainsFunc(r.loads, func(l Load) bool { _, ok := l.(*sqlLoad); return ok }) {
 		return nil
 	}
-	// Set AcceptMaster so that the audit also reports a difference if the followers agree with each
-	// other, and only the master's data differs.
+	// Set AcceptMaster, which makes the master's data the reference even if all followers disagree
+	// with it. The consistency check then also reports a difference if only the master's data
+	// differs.
 	res, err := api.RunAudit.Call(ctx, r.c.API(), api.AuditRequest{AcceptMaster: []string{api.AllTables}})
 	if err != nil {
 		return fmt.Errorf("audit: %w", err)

@@ -16,8 +16,8 @@ type Fault struct {
 	// Inject injects the fault. The master argument is the master before the fault.
 	Inject func(ctx context.Context, c *Cluster, master *Node) error
 	// Repair undoes the fault after the duration in Hold. It is nil if nothing needs repair. Repair
-	// may restart a killed process, as an init system would, but does nothing that would require an
-	// operator.
+	// may restart a killed process, as an init system would. It must not perform an operator's
+	// recovery steps, because the cluster must recover by itself.
 	Repair func(ctx context.Context, c *Cluster, master *Node) error
 	// Hold is how long the fault lasts.
 	Hold time.Duration
@@ -142,8 +142,7 @@ func refusal(err error) error {
 	return fmt.Errorf("%w: %w", errRefused, err)
 }
 
-// wait sleeps for d or until ctx ends. Faults last for a fixed time, so there is no condition to
-// poll.
+// wait sleeps for d or until ctx ends. It is used for faults that last for a fixed time.
 func wait(ctx context.Context, d time.Duration) {
 	_ = retry.Sleep(ctx, d) // it fails only when ctx ends
 }

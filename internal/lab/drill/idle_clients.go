@@ -7,10 +7,11 @@ import (
 )
 
 // These constants control the idle clients, which detect stale reads from a deposed master. A read
-// is provably stale only if it is sent after the new master has acknowledged a newer write. Active
-// clients cannot send a read at that time: while the old master is paused, they are still waiting
-// for statements from before the failover, which may legitimately return old values. An idle client
-// leaves its connection to the old master unused until the newer write is acknowledged.
+// is provably stale only if it is sent after the new master has acknowledged a newer write. A busy
+// client cannot send such a read while the old master is paused, because it is still waiting for
+// the response to an earlier statement. That statement began before the failover, so it may
+// legitimately return an old value. An idle client instead leaves its connection to the old master
+// unused until the newer write is acknowledged.
 const (
 	idlePause  = 4 * time.Second        // maximum time between two operations of an idle client, which only check that its connection works
 	silentFor  = 500 * time.Millisecond // a port counts as silent after this long without a response
@@ -21,7 +22,7 @@ const (
 
 // startIdleClient starts a client that rarely uses its connection, and avoids using it while the
 // port does not respond. Once the master behind the port is deposed, the client reads the most
-// recently written register, to detect a stale read.
+// recently written register (row), to detect a stale read.
 func (r *Registers) startIdleClient(env Env, port string, client int) error {
 	return r.client(env, port, registersSchema, time.Millisecond, func(conn *sql.Conn) error {
 		op := r.idle(port)
@@ -49,9 +50,9 @@ func (r *Registers) idle(port string) registerOp {
 	return r.randomOp()
 }
 
-// portState reports whether a port has stopped responding, and whether its master has been deposed.
-// The master counts as deposed if another port has acknowledged a write that began well after this
-// port's last response.
+// portState reports whether a port has stopped responding, and whether the master behind that port
+// has been deposed. The master counts as deposed if a write succeeded through another port, and
+// that write began more than silentFor after this port's last response.
 func (r *Registers) portState(port string) (silent, deposed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

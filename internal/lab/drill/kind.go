@@ -12,9 +12,9 @@ import (
 
 // Kind is a kind of fault that a drill can schedule. To add a kind, append it to Kinds in an init
 // function; see kinds_*.go for examples. Node.Heal and Cluster.Heal must be able to undo every
-// fault, so extend them as needed. The drill reports any error from a fault's Inject function as a
-// violated guarantee. If the cluster merely refuses an operation, such as a switchover, Inject
-// should therefore return refusal(err).
+// fault, so extend them as needed. The drill reports an error from a fault's Inject function as a
+// violated guarantee, unless the error is wrapped with refusal(err). Use that wrapper if the
+// cluster merely refuses an operation, such as a switchover.
 type Kind struct {
 	// Name identifies this kind, and Family identifies the group of kinds that it belongs to. A
 	// drill can select kinds by either value.

@@ -37,8 +37,9 @@ func driftApart(rng *rand.Rand) Fault {
 }
 
 // jumpAhead advances the master's clock, by about a lease duration or by much more. All guarantees
-// must still hold, because the jump only makes the master's lease expire early. A follower's clock
-// never jumps, because that would exceed the clock error that the cluster tolerates.
+// must still hold, because the jump only makes the master's lease expire early. The fault never
+// advances a follower's clock. The follower would consider the master's lease expired too early,
+// which exceeds the clock error that the cluster tolerates.
 func jumpAhead(rng *rand.Rand) Fault {
 	by := timeBetween(rng, 100*time.Millisecond, 2*time.Second)
 	if rng.IntN(3) == 0 {

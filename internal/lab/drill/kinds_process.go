@@ -25,7 +25,8 @@ func shuffled(c *Cluster, except *Node, rng *rand.Rand) []*Node {
 	return ns
 }
 
-// onFollower selects one follower. The fault must affect no other node; see checkFollowerFaults.
+// onFollower selects one follower as the target of a fault. The drill later checks that clients of
+// the other nodes' splitting ports got no errors from that fault; see checkFollowerFaults.
 func onFollower(c *Cluster, m *Node, rng *rand.Rand) []*Node {
 	victims := shuffled(c, m, rng)[:1]
 	c.faultyFollower = victims[0].ID

@@ -15,8 +15,8 @@ import (
 // familySnapshot is the family of faults in which a node starts from an older copy of its disk.
 const familySnapshot = "snapshot"
 
-// settleTime is how long the cluster runs without faults after a node starts, so that all other
-// members record that the node has started.
+// settleTime is how long the cluster runs without faults after a node starts. In this time, all
+// other members record the node's start, which lets them recognize an older copy of its disk later.
 const settleTime = 2 * time.Second
 
 // exposureTime is how long clients keep writing while only the smallest possible majority of the
@@ -86,8 +86,9 @@ func (c *Cluster) healAndSettle(ctx context.Context) error {
 }
 
 // diskFault is the state of a fault that reverts a node's disk to an earlier snapshot. It holds the
-// affected node and the directories of the saved snapshots. The disk is reverted only after all
-// members have seen the node run with newer data, so that they can detect the revert.
+// affected node and the directories of the saved snapshots. Before the disk is reverted, all
+// members see the node run with data that is newer than the snapshot. They can therefore detect the
+// revert.
 type diskFault struct {
 	c      *Cluster
 	victim *Node
@@ -124,10 +125,11 @@ func (f *diskFault) revertToMinority(ctx context.Context, rng *rand.Rand, snapsh
 	return awaitRestart(ctx, func() error { return f.abstains(ctx, behind) })
 }
 
-// abstains returns nil once the node whose disk was reverted reports the problem lost_state, which
-// means that it does not vote. It also requires that mysqld is running on that node and on the
-// given nodes, which have missed writes. None of these nodes may become the master, but a node
-// without a running mysqld could not become the master anyway, so the drill would prove nothing.
+// abstains returns nil if the node whose disk was reverted has stopped voting (it reports the
+// problem lost_state), and mysqld is running on that node and on the given nodes. The given nodes
+// have missed writes. The drill must show that none of these nodes becomes the master. That is
+// meaningful only while mysqld is running, because a node without mysqld cannot become the master
+// anyway.
 func (f *diskFault) abstains(ctx context.Context, behind Nodes) error {
 	for _, n := range append(Nodes{f.victim}, behind...) {
 		switch m, err := n.Self(ctx); {

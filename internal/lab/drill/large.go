@@ -28,9 +28,9 @@ const (
 	largeReadPause = 1500 * time.Millisecond
 )
 
-// large is a workload that writes large multi-row transactions one at a time, and deletes the rows
-// of the oldest transaction. Readers on every port must see either all rows of a transaction or
-// none.
+// large is a workload that inserts many rows per transaction, one transaction at a time. To limit
+// the table's size, it also deletes the rows that its oldest transaction inserted. Readers on every
+// port must see either all rows of a transaction or none.
 type large struct {
 	*clientGroup
 	env    Env
@@ -75,8 +75,8 @@ func startLarge(ctx context.Context, s Env) (Load, error) {
 	return l, nil
 }
 
-// write inserts the next large transaction. If too many are stored, it deletes the rows of the
-// oldest transaction instead.
+// write inserts the rows of the next large transaction. If the table already holds the rows of
+// largeKept transactions, write instead deletes the rows of the oldest one.
 func (l *large) write(conn *sql.Conn) error {
 	l.mu.Lock()
 	rest, many := time.Until(l.pausedUntil), l.next-l.oldest >= largeKept

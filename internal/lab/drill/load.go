@@ -220,10 +220,10 @@ func discard(conn *sql.Conn) {
 	_ = conn.Raw(func(any) error { return driver.ErrBadConn })
 }
 
-// transaction calls the function do between START TRANSACTION and COMMIT, and returns the outcome.
-// Any failure before COMMIT is sent gives the outcome Refused, because the transaction cannot have
-// committed. A returned error makes the client reconnect. If the function fails but the ROLLBACK
-// succeeds, the connection is still usable, so no error is returned.
+// transaction calls the callback do between START TRANSACTION and COMMIT, and returns the outcome.
+// If anything fails before COMMIT is sent, the outcome is Refused, because the transaction cannot
+// have committed. The error result tells the client to reconnect. It is therefore nil if the
+// callback fails but the ROLLBACK succeeds, because the connection is then still usable.
 func transaction(conn *sql.Conn, do func(ctx context.Context) error) (Outcome, error) {
 	return transactionWithin(writeTimeout, conn, do)
 }

@@ -64,7 +64,8 @@ func (p *logPipe) stall(ctx context.Context) error {
 	}
 	p.copyMu.Lock()
 	p.stalled.Store(true)
-	// The agent's descriptor is blocking, so open a non-blocking one for the same pipe.
+	// Open a second, non-blocking descriptor for the pipe. Writing through the agent's descriptor
+	// would block once the pipe is full.
 	w, err := os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", p.in.Fd()), os.O_WRONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return fmt.Errorf("fill log pipe: %w", err)

@@ -46,9 +46,9 @@ type Node struct {
 }
 
 // localReadEnv holds environment variables that make a node's read-only port always serve that
-// node's own data, as the drill's checks require. The drill does not put these settings in the
-// configuration file, because earlier releases reject unknown keys there but ignore unknown
-// environment variables. A cluster-wide setting overrides the environment variables.
+// node's own data, as the drill's checks require. The drill uses environment variables because it
+// can also run earlier releases. Those releases ignore unknown variables, but reject unknown keys
+// in the configuration file. A cluster-wide setting overrides the environment variables.
 var localReadEnv = []string{"PHXSQL_READ_PORT_FORWARD=never", "PHXSQL_READ_PORT_MAX_STALENESS=0s"}
 
 // Start starts the node's agent.

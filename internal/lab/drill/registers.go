@@ -136,9 +136,10 @@ func (r *Registers) execute(conn *sql.Conn, port string, client int, op register
 	} else {
 		form := r.readFormOf(port, client)
 		if got, err = readRegister(ctx, conn, op.key, form); form == readInTransaction {
-			// The result must be checked even if this fails, because the client has seen it. The
-			// failure still counts now. Otherwise the next operation would find a broken connection,
-			// possibly during another fault.
+			// If the ROLLBACK fails, the read's result is still checked, because the client has
+			// already seen it. The ROLLBACK's error is returned, so that the client reconnects now.
+			// Otherwise its next operation would fail on the broken connection, possibly during an
+			// unrelated fault.
 			_, unfinished = conn.ExecContext(ctx, "ROLLBACK")
 		}
 	}
@@ -169,7 +170,8 @@ func (r *Registers) isSplitPort(port string) bool {
 	return slices.ContainsFunc(r.ports, func(p Ports) bool { return p.Split == port })
 }
 
-// readForm is the way in which a client reads. A splitting port routes each form separately.
+// readForm is the way in which a client sends a read: as a plain query, as a prepared statement, or
+// in a read-only transaction. A splitting port routes each form separately.
 type readForm int
 
 const (
@@ -186,8 +188,8 @@ func (r *Registers) readFormOf(port string, client int) readForm {
 	return readForm(client) % readForms
 }
 
-// readRegister returns the value of a register, which is 0 until it is written. The caller must end
-// the transaction of the form readInTransaction.
+// readRegister returns the value of a register, which is 0 until the register is written. If form
+// is readInTransaction, readRegister starts a transaction, which the caller must end.
 func readRegister(ctx context.Context, conn *sql.Conn, key int, form readForm) (value int64, err error) {
 	text, args := fmt.Sprintf("SELECT v FROM r WHERE k = %d", key), []any(nil)
 	switch form {
@@ -211,8 +213,8 @@ func endReadOnly(ctx context.Context, conn *sql.Conn) {
 }
 
 // base returns the lowest key of the registers (rows) that are currently in use. The workload
-// periodically moves on to new registers, because a write with an unknown outcome makes the rest of
-// its register's history more expensive to check.
+// periodically moves on to new registers, to keep the linearizability check cheap. After a write
+// with an unknown outcome, all later operations on the same register are more expensive to check.
 func (r *Registers) base() int {
 	if r.lifetime == 0 {
 		return 0

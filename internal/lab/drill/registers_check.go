@@ -13,12 +13,12 @@ import (
 // Memories", 1997). A search would take exponential time in the number of writes whose outcome is
 // unknown.
 
-// zone is a time interval in which a register must hold a certain value. It is derived from the
-// write of that value and all reads that returned it. The bounds are the earliest return and the
-// latest call among these operations. If the earliest return comes first, the register must hold
-// the value throughout the interval. For example, a write that returns at time 2 and a read that is
-// called at time 5 require the value from 2 to 5. Otherwise all the operations overlap, and the
-// register need hold the value only at one moment in the interval.
+// zone is the time interval in which a register must hold a certain value. It is computed from the
+// write of that value and all reads that returned the value. One bound is the earliest end of these
+// operations, and the other is their latest start. If the earliest end comes first, the register
+// must hold the value throughout the interval. For example, a write that ends at time 2 and a read
+// that starts at time 5 require the value from 2 to 5. Otherwise all the operations overlap, and
+// the register must hold the value at only one moment in the interval.
 type zone struct {
 	written, firstReturn, lastCall int64
 }

@@ -36,8 +36,8 @@ type SoakState struct {
 	Results []Result `json:"results"`
 	// Phases holds, for each phase of a promotion, its durations in all promotions.
 	Phases map[string][]time.Duration `json:"phases"`
-	// Running is the directory of the cluster that is currently running. If the soak is killed, the
-	// saved state still names this directory.
+	// Running is the directory of the cluster that is currently running. It is saved so that the
+	// directory can be found if the soak's process is killed.
 	Running string `json:"running,omitempty"`
 }
 

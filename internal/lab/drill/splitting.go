@@ -9,8 +9,8 @@ import (
 // and may send reads to followers.
 type SplitResult struct {
 	// Reads counts the reads on all splitting ports, and FollowerReads counts the reads that
-	// followers served. The nodes report these counts, so the last seconds before a node is killed
-	// are missing.
+	// followers served. The drill polls the nodes for these counts. If a node is killed, its reads
+	// since the last poll are not counted.
 	Reads         uint64 `json:"reads"`
 	FollowerReads uint64 `json:"follower_reads"`
 	// FollowerFaults counts the faults that affected only one follower and were checked for client
@@ -64,8 +64,8 @@ func (r *run) checkSplitting() {
 
 // checkFollowerFaults checks that a fault of a single follower has caused no error on the splitting
 // port of another node. It skips a fault if the master was affected too, as can happen on a busy
-// machine. The master counts as affected if it has reported another state, such as demoting, or if
-// its read-write port has returned an error.
+// machine. The master counts as affected if its state changed, for example to demoting, or if its
+// read-write port returned an error.
 func checkFollowerFaults(faults []FaultRecord, changes []Change, failed []clientError) (checked int, violations []string) {
 	lastChange := func(node int, until int64) (at int64) {
 		for _, c := range changes {
@@ -77,9 +77,9 @@ func checkFollowerFaults(faults []FaultRecord, changes []Change, failed []client
 	}
 	var repaired int64 // the end of the previous fault
 	for _, f := range faults {
-		// Keep only the errors that this fault can have caused. Ignore the error of a client that
-		// had been idle since an earlier fault, or since a node changed its state. The client's
-		// connection may already have been broken then.
+		// Keep only the errors that this fault can have caused. Ignore an error if the client had
+		// not used its connection since an earlier fault, or since a node changed its state,
+		// because that earlier event may have broken the connection.
 		during := slices.DeleteFunc(slices.Clone(failed), func(e clientError) bool {
 			return e.at < f.InjectedAt || e.at > f.HealthyAt ||
 				e.previous < max(repaired, lastChange(f.Master, f.InjectedAt), lastChange(e.node, f.InjectedAt))

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The check applies to clients of the splitting port.
+// While one follower has a fault, clients of the other nodes' splitting ports must get no errors.
 func TestClientErrorOnHealthyNodeDuringFollowerFaultIsViolation(t *testing.T) {
 	faults := []FaultRecord{
 		{N: 1, Master: 2, InjectedAt: 10, RepairedAt: 20, HealthyAt: 40},

@@ -128,10 +128,10 @@ func (o *sqlLoad) Stop() {
 // Evidence returns the statements that may have caused the given violations.
 func (o *sqlLoad) Evidence(violations []string) []string { return o.log.relatedTo(violations) }
 
-// Check cleans up before the members are compared. It removes prepared transactions and scheduled
-// events. It also drops the schema statements.NonASCIISchema, because MySQL converts the non-ASCII
-// object names in that schema differently on each member. The drop must remove the schema's objects
-// on all members.
+// Check only cleans up, before the drill compares the members. It rolls back prepared XA
+// transactions and drops scheduled events. It also drops the schema statements.NonASCIISchema,
+// whose objects cannot be compared: MySQL converts their non-ASCII names differently on each
+// member. Despite the different names, the drop must remove those objects on all members.
 func (o *sqlLoad) Check(ctx context.Context) (Finding, error) {
 	o.mu.Lock()
 	f := Finding{Load: "sql", Acked: o.acknowledged,

@@ -227,8 +227,8 @@ func (s *Stage) serverAt(ctx context.Context, addr string) (string, error) {
 
 // ownServers asks each node's read-only port for its server UUID, and returns a map from the UUID
 // to the node's index in s.Nodes. It also returns the errors of the nodes that do not respond. The
-// map is nil while a read-only port forwards to another node, because the drill cannot then tell
-// the nodes apart.
+// map is nil if two read-only ports lead to the same server, because the drill cannot then tell the
+// nodes apart. This happens while a read-only port forwards to another node.
 func (s *Stage) ownServers(ctx context.Context) (map[string]int, error) {
 	var errs []error
 	own := map[string]int{}

@@ -25,8 +25,9 @@ const (
 	// schemas.
 	userSchema = " NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
 	// reservedAccount is an SQL condition that matches MySQL's reserved accounts, which depend on
-	// the version that created the data. clientAccount matches all other accounts except root and
-	// the agent's accounts, which each member changes locally.
+	// the version that created the data. clientAccount matches the accounts of clients. It excludes
+	// the reserved accounts. It also excludes root and the agent's accounts, because each member
+	// changes those locally.
 	reservedAccount = "host = 'localhost' AND (user LIKE 'mysql.%' OR user LIKE 'percona.%')"
 	clientAccount   = "NOT (" + reservedAccount + " OR host = 'localhost' AND user IN ('root', 'phxsql_agent', 'phxsql_copy'))"
 )
@@ -101,8 +102,8 @@ var definitionQueries = []stateQuery{
 		unquoted("partition_expression"), unquoted("subpartition_expression")),
 	definitions("views", "TRUE", "table_schema, table_name, view_definition, check_option, definer, security_type, collation_connection"),
 	definitions("events", "TRUE", "event_schema, event_name, event_definition"),
-	// Compare only scheduled events that have ON COMPLETION PRESERVE or never expire, because a
-	// server drops other expired events at startup.
+	// Compare only scheduled events that have ON COMPLETION PRESERVE or never expire. Any other
+	// event can be missing on some members, because a server drops expired events when it starts.
 	definitions("events", "(on_completion = 'PRESERVE' OR execute_at IS NULL AND ends IS NULL)", "event_schema, event_name, definer, time_zone",
 		"execute_at, interval_value, interval_field, starts, ends, on_completion, event_comment, collation_connection", sqlMode),
 	definitions("routines", "TRUE", "routine_schema, routine_name, routine_type, dtd_identifier, collation_name, definer, security_type",

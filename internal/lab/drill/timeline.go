@@ -42,8 +42,8 @@ func readTimeline(path string, begun time.Time) (timeline, error) {
 	return t, nil
 }
 
-// pastWrite is a write that began before the point in time being checked, together with the outcome
-// that was known at that point.
+// pastWrite is a write that began before the point in time to which a backup was restored. It
+// includes the outcome that the client knew at that point.
 type pastWrite struct {
 	what    any
 	outcome Outcome

@@ -69,8 +69,8 @@ func (c *Cluster) StartWorkload(ctx context.Context, pace time.Duration) (*Workl
 	return startWorkload(ctx, &Workload{target: c, pace: pace})
 }
 
-// StartFullLoad is like StartWorkload, but starts the given number of writers for each node, which
-// never pause. At most 128 writers per node are supported.
+// StartFullLoad is like StartWorkload, but starts the given number of writers for each node, and
+// the writers never pause. At most 128 writers per node are supported.
 func (c *Cluster) StartFullLoad(ctx context.Context, perNode int) (*Workload, error) {
 	return startWorkload(ctx, &Workload{target: c, perNode: perNode})
 }

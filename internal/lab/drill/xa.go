@@ -30,7 +30,8 @@ const (
 // prepared.
 const codeUnknownXID = 1397
 
-// xaTxn is a multi-row XA transaction that another session commits or rolls back later.
+// xaTxn is a multi-row XA transaction. One session prepares it, and another session commits or
+// rolls it back later.
 type xaTxn struct {
 	id       int64
 	prepared Outcome // outcome of XA PREPARE, or of an earlier step that failed

@@ -112,9 +112,9 @@ func (b *analysis) lostUpdates() {
 // still reported, but possibly as a less severe anomaly.
 const maxTries = 200
 
-// class describes a kind of cycle in the dependency graph by the kind of its first edge, and the
-// kinds that the remaining edges can have. For example, a G-single cycle has one rw edge, followed
-// by ww and wr edges.
+// class describes a kind of cycle in the dependency graph of the transactions. It gives the type of
+// the first edge, and the types allowed for the remaining edges. For example, a G-single cycle has
+// one read-write (rw) edge, followed by write-write (ww) and write-read (wr) edges.
 type class struct {
 	name  string
 	first kind

@@ -19,8 +19,8 @@ const (
 	walScan  = "wal/scan.go"
 )
 
-// All lists the mutants: classic Paxos bugs, violations found in other libraries, bugs that this
-// code once had, and others.
+// All lists the mutants (injected bugs). They include classic Paxos bugs, bugs found in other Paxos
+// libraries, and bugs that this code once had.
 var All = []Mutant{
 	{Name: "answer-before-sync", Classic: true, Why: "promises and acceptances are sent before they are on disk", File: replica,
 		Old: `r.unsynced = append(r.unsynced, unsynced{r.appended, eff.Vows})`, New: `r.unsynced = append(r.unsynced, unsynced{0, eff.Vows})`},

@@ -27,22 +27,23 @@ type Mutant struct {
 	File string // relative to the module root
 	Old  string // the source text to replace; must occur in the file exactly once
 	New  string
-	// Classic marks the well-known Paxos bugs, which the default test suite must detect. For these
-	// mutants, Old and New must be whole statements, because Together wraps them in an if-else to
-	// build all classic mutants into one binary.
+	// Classic marks the well-known Paxos bugs, which the default test suite must detect. The
+	// function Together builds all of these mutants into one binary, with an if-else that selects
+	// the original code (Old) or the buggy code (New) at run time. Old and New must therefore be
+	// whole statements.
 	Classic bool
 	// If the field Every is not 0, the search uses only seeds that are multiples of its value. This
 	// selects the kind of fault that triggers the bug. For example, seeds that are multiples of
 	// sim.Disk concentrate on disk faults.
 	Every uint64
-	// Seed is a seed that detects a rarely triggered bug. The search starts there.
+	// Seed is set for a bug that few simulator seeds trigger. It is a seed that is known to trigger
+	// the bug, and the search starts with it.
 	Seed uint64
 	// Scenario names the script of package sim that exposes the bug.
 	Scenario string
-	// Story and Test are set for bugs that random schedules do not trigger within minutes. Story
-	// names the scripted test in paxos/testdata that detects the bug. Test names a Go test that
-	// detects the bug. The field In names the package of that Go test; the default is package
-	// replica.
+	// Story or Test is set for a bug that random simulations do not trigger within minutes. Each
+	// names a test that detects the bug: Story a scripted test in paxos/testdata, and Test a Go
+	// test. The field In names the package of the Go test; the default is package replica.
 	Story, Test, In string
 }
 

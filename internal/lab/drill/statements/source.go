@@ -176,9 +176,9 @@ func (d *Generator) list(separator string, words ...string) string {
 	return strings.Join(out, separator)
 }
 
-// nameReusePeriod is the number of sessions after which a client reuses an object name. As a
-// result, new sessions encounter objects that earlier sessions created, and a long drill does not
-// fill up the servers.
+// nameReusePeriod is the number of sessions after which a client reuses an object name. Reusing
+// names has two purposes: new sessions encounter objects that earlier sessions created, and the
+// number of objects stays bounded in a long drill.
 const nameReusePeriod = 5
 
 // name returns a new object name for this client, such as t2_1_4. The same name recurs only after
