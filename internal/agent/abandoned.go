@@ -8,14 +8,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// abandonedAfter is how long this node keeps an idle transaction open after the member that
-// forwarded the client's session has become unreachable. The transaction is then rolled back. The
-// delay prevents needless rollbacks after this node's own process was suspended: all members then
-// appear unreachable until their next status announcements arrive.
+// abandonedAfter is how long this node waits before it rolls back an abandoned transaction. A
+// transaction is abandoned if it is idle, and the member that forwards its client's session is
+// unreachable. The wait prevents needless rollbacks after this node's own process was suspended:
+// all members then appear unreachable until their next status announcements arrive.
 const abandonedAfter = 5 * time.Second
 
-// endAbandonedTransactions rolls back the transactions that unreachable members have left open on
-// this node, until ctx is canceled.
+// endAbandonedTransactions runs until ctx is canceled. It rolls back idle transactions whose client
+// is connected through a member that has become unreachable.
 func (a *Agent) endAbandonedTransactions(ctx context.Context) {
 	abandoned := a.proxy.Abandoned()
 	for retry.Sleep(ctx, abandonedAfter) == nil {

@@ -69,7 +69,7 @@ type Options struct {
 	Password func() (string, error)
 
 	// started, if not nil, receives the Agent once the node is running. serveTrial uses the field
-	// to get at the temporary node with which it tests a restored backup.
+	// to access the temporary node that it runs for a test restore.
 	started chan<- *Agent
 }
 

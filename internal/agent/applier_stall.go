@@ -24,9 +24,9 @@ type applierStall struct {
 	lastCheck time.Time
 }
 
-// due reports whether it is time to check the applier's lock waits: the server's GTID set, passed
-// as executed, has not changed for stallTimeout, and the last check was at least stallCheckInterval
-// ago.
+// due reports whether it is time to check which locks the applier waits for. A check is due if the
+// server's executed GTID set has not changed for stallTimeout, and the last check was at least
+// stallCheckInterval ago.
 func (h *applierStall) due(executed *gtid.Set, now time.Time) bool {
 	if h.executed == nil || !h.executed.Equal(executed) {
 		h.executed, h.since = executed, now

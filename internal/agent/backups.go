@@ -72,8 +72,8 @@ func (b *backups) elected() bool {
 }
 
 // named reports whether the setting backup.member selects this node to write the backups. Each
-// member compares the setting only with its own name and ID, and sends the result to its peers. The
-// election uses only these results, so all members elect the same member even if their
+// member evaluates the setting only for itself, and announces the result to its peers. All members
+// choose the backup writer from these announcements, so they agree on the choice even if their
 // configuration files differ.
 func (b *backups) named() bool {
 	member := b.a.settings.Now().Backup.Member
@@ -97,8 +97,9 @@ func (b *backups) state() api.State {
 	return api.StateStarting
 }
 
-// chosen returns the end of the chosen (committed) log according to the master's last status
-// announcement, and the time of that announcement.
+// chosen returns the position of the last chosen (committed) log entry according to the master, and
+// the time at which the master announced that position. The last result is false if there is no
+// recent announcement from a master.
 func (b *backups) chosen() (paxos.Instance, time.Time, bool) {
 	now := time.Now()
 	if b.a.serves() {
@@ -117,12 +118,12 @@ func (b *backups) usedByOthers(target string) bool {
 	})
 }
 
-// repaired returns the log position through which the local server has performed all row repairs
-// that consistency checks have requested.
+// repaired returns a log position through which the local server has no pending row repairs. A
+// consistency check requests each repair with a log entry.
 //
-// On a follower, this is the position through which the node has sent the log to its mysqld. A
-// repair request is a log entry, and the node sends mysqld no later entry until the repair is done.
-// The master never needs repairs, because its rows are authoritative.
+// On a follower, the result is the last position that the node has sent to its mysqld, because the
+// node sends no entry after a repair request until the repair is done. On the master, the result is
+// the last chosen position, because the master is never repaired.
 func (b *backups) repaired() paxos.Instance {
 	if b.a.serves() {
 		return b.a.group.Chosen()
@@ -159,7 +160,7 @@ func (b *backups) VerifyBackup(ctx context.Context, req api.BackupRequest) (api.
 	return b.askSender(ctx, callVerifyBackup, req)
 }
 
-// askSender forwards a request to the member that sends the backups.
+// askSender forwards a request to the member that writes the backups.
 func (b *backups) askSender(ctx context.Context, call string, req api.BackupRequest) (api.BackupResult, error) {
 	var res api.BackupResult
 	if b.a.settings.Now().Backup.Target == "" {

@@ -19,8 +19,8 @@ import (
 const callBeginFile = "binlog_begin_file"
 
 // beginFileRequest asks the leader to start a new binary log file. A member sends this request if
-// it lacks the beginning of every existing file, and so has no complete file to offer to binary log
-// readers.
+// its log does not reach back to the start of any file, so that it has no complete file to offer to
+// binary log readers.
 type beginFileRequest struct {
 	// Through is the position up to which the requesting member has read the log. If a binary log
 	// file already starts after this position, no new file is needed.
@@ -32,10 +32,10 @@ type beginFileRequest struct {
 
 const (
 	fileCheckInterval = 10 * time.Second
-	// fileStep is added to the last recorded binary log file number if a member requests a new file
-	// without knowing the current number. The step is so large that no member has used the
-	// resulting number yet: normally a new file starts only at a change of master, after a clone,
-	// or after 128 MiB.
+	// fileStep is how many binary log file numbers are skipped if a member requests a new file
+	// without knowing the current number. The new number is the last recorded number plus fileStep.
+	// No member can have reached that number yet, because normally a new file starts only at a
+	// change of master, after a clone, or after 128 MiB.
 	fileStep = 1_000_000
 )
 

@@ -108,7 +108,8 @@ func (a *Agent) build(ctx context.Context) error {
 	return nil
 }
 
-// claimDirectory binds the data directory to this node, and checks its disk.
+// claimDirectory marks the data directory as belonging to this node, loads or creates the node's
+// key, and checks the disk.
 func (a *Agent) claimDirectory() (err error) {
 	if err := datadir.Claim(a.cfg.Node.DataDir, a.cfg.Node.ID); err != nil {
 		return err
@@ -136,8 +137,8 @@ func (a *Agent) buildDatabase() error {
 
 func (a *Agent) component(name string) *slog.Logger { return a.log.With(telemetry.KeyComponent, name) }
 
-// buildLog opens the replicated log and the peer transport. It returns the state from which the
-// journal starts. (The journal maps GTIDs and binary log positions to log entries.)
+// buildLog opens the replicated log and the peer transport. It returns the initial state for the
+// journal, which is the index that maps GTIDs and binary log positions to log entries.
 func (a *Agent) buildLog() (base journal.Base, err error) {
 	a.wal, err = wal.Open(wal.Options{FS: a.canaries.FS(vfs.OS{}),
 		Dir: datadir.LogDir(a.cfg.Node.DataDir), Salvage: true, Index: true, Logger: a.component("wal")})

@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callCredentials asks the leader for the accounts that a user name can log in to. It takes a string
-// and returns []credential.Account.
+// callCredentials is the peer call that asks the leader for the MySQL accounts that match a user
+// name. It takes a string and returns []credential.Account.
 const callCredentials = "client_credentials"
 
 // serveCredentials lets the proxy look up the accounts of a user name. It registers the handler of

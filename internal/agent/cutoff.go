@@ -31,8 +31,8 @@ type peerReport struct {
 	leader paxos.NodeID // the leader that the member follows
 }
 
-// cutOff returns a description of the partition if this node reaches too few members to know the
-// cluster's state. Otherwise it returns nil.
+// cutOff describes the network partition that isolates this node from a majority of the voters, or
+// from the leader. It returns nil if there is no such partition.
 func cutOff(a *Agent, ms paxos.Members, now time.Time) *api.Partition {
 	lead := a.group.Leader()
 	hasLeader := lead.Leader != 0 && (lead.Leader != a.cfg.Node.ID || a.group.LeaseRemaining() > 0)
@@ -93,8 +93,8 @@ func detectCutOff(ms paxos.Members, self paxos.NodeID, leaderless bool, now time
 }
 
 // unreachableLeader returns the ID of a leader that other members follow, but that this node cannot
-// reach. It returns 0 if this node knows of a leader itself, or can reach every leader that the
-// members in heard follow.
+// reach. The parameter heard lists the members that this node can reach. The result is 0 if there
+// is no such leader, or if this node knows of a leader itself.
 func unreachableLeader(heard []paxos.NodeID, self paxos.NodeID, leaderless bool, reports map[paxos.NodeID]peerReport) paxos.NodeID {
 	if !leaderless {
 		return 0
@@ -108,8 +108,8 @@ func unreachableLeader(heard []paxos.NodeID, self paxos.NodeID, leaderless bool,
 }
 
 // noMaster returns the problem to report when this node knows of no member that accepts writes. The
-// duration and cause of the outage are included only if st.Outage is set, which requires that this
-// node is a member and is not partitioned.
+// problem includes the duration and cause of the outage if st.Outage is set. That field is unset on
+// a node that is partitioned or is not a member.
 func noMaster(st api.Status) api.Problem {
 	p := api.Problem{Name: "no_master", Reason: "no member is known to accept writes",
 		Hint: "query another member: add --addr HOST:3309 to the command"}
@@ -132,8 +132,8 @@ func noMaster(st api.Status) api.Problem {
 	return p
 }
 
-// clarifyNoLeader rewords a member's no_leader problem if the status also shows a master. The
-// cluster does have a leader in that case, and the real fault is that the member cannot reach the
+// clarifyNoLeader corrects a misleading status that shows both a master and a member with the
+// problem no_leader. It rewords that problem to name the real fault: the member cannot reach the
 // master.
 func clarifyNoLeader(members []api.MemberStatus) {
 	i := slices.IndexFunc(members, func(m api.MemberStatus) bool { return m.Master })

@@ -27,8 +27,9 @@ func (d localData) State() (rebuild.State, bool) {
 	}, true
 }
 
-// awaitsEpoch implements rebuild.State.AwaitsEpoch. It does not depend on Lead.Ready, because a
-// ready leader also needs a new epoch after its server has restarted.
+// awaitsEpoch reports whether this node is a leader with eligible data whose epoch is not chosen
+// yet; see rebuild.State.AwaitsEpoch. It deliberately ignores Lead.Ready: a leader that is already
+// ready also waits for a new epoch after its mysqld has restarted.
 func awaitsEpoch(v *decide.View) bool {
 	return v.Lead.Self && v.Epoch.State != decide.EpochChosen && v.Ineligible() == "" &&
 		!v.Engine.Dirty && v.Engine.Replica == decide.ReplicaRunning
@@ -36,8 +37,10 @@ func awaitsEpoch(v *decide.View) bool {
 
 func (d localData) Altering(ctx context.Context) bool { return d.db.alters.Unsettled(ctx) }
 
-// Harmless returns the server's errant transactions that changed no data. If the newest ones cannot
-// be examined, it returns those that are already known, so that a complete clone is not discarded.
+// Harmless returns the GTIDs of the server's errant transactions that changed no data, such as
+// FLUSH STATUS. If the latest errant transactions cannot be examined, Harmless returns the GTIDs
+// that it already knows. It does not fail, because an error would make a member discard a clone
+// that it has just received from this server.
 func (d localData) Harmless(ctx context.Context) *gtid.Set {
 	executed, err := d.db.ExecutedSet(ctx)
 	if err == nil {

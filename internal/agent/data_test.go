@@ -6,8 +6,9 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 )
 
-// A leader is a donor before its epoch only if its data could become the master's data as it is.
-func TestLeaderAwaitsEpochOnlyWithEligibleData(t *testing.T) {
+// A leader whose epoch is not chosen yet may serve as a clone donor, but only if its data needs no
+// repair or rollback before a promotion.
+func TestNewLeaderCanBeCloneDonorOnlyWithEligibleData(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		change func(*decide.View)

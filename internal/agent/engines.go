@@ -11,8 +11,8 @@ import (
 )
 
 // rank returns a member's priority for leadership; 0 is the highest. During an upgrade to a later
-// MySQL series, upgraded members rank last, because replication from a later series to an earlier
-// series is not guaranteed to work.
+// MySQL series, upgraded members have the lowest priority. If one of them became the master, the
+// other members would have to replicate from a later series, which is not guaranteed to work.
 func (a *Agent) rank(id paxos.NodeID) int {
 	members := a.group.Leader().Members.List
 	rank, own := a.preference.Rank(id), a.engineOf(id)

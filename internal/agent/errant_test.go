@@ -27,7 +27,8 @@ type unconnected struct{ peers.Transport }
 
 func (unconnected) Handle(string, transport.CallHandler) {}
 
-// startWithKeeper starts a read-only server whose errant transactions are compared with a log.
+// startWithKeeper starts a read-only server with an errant.Keeper. The Keeper detects errant
+// transactions by comparing the server's GTIDs with the given replicated log.
 func startWithKeeper(t *testing.T, log *memlog.Log) (*localServer, *journal.Journal) {
 	t.Helper()
 	logger := slog.New(slog.DiscardHandler)
@@ -48,7 +49,9 @@ func startWithKeeper(t *testing.T, log *memlog.Log) (*localServer, *journal.Jour
 	return d, j
 }
 
-// A server with a reverted disk can assign a GTID again that the log has, or gets later, for another transaction.
+// A server whose disk was reverted to an earlier state can assign a GTID a second time, to an
+// errant transaction. The replicated log has a different transaction with that GTID, or gets one
+// later. Replication would skip the log's transaction, so the node must report the reuse.
 func TestReusedGTIDCountsAsSkippedTransaction(t *testing.T) {
 	t.Parallel()
 	ctx, log := t.Context(), memlog.New(t)
@@ -107,8 +110,9 @@ func TestReusedGTIDCountsAsSkippedTransaction(t *testing.T) {
 	}
 }
 
-// A promotion restarts a server that has prepared XA transactions, which discards its binary log.
-// An errant transaction that changed no data must not make the server look diverged afterward.
+// During a promotion, a server with prepared XA transactions is restarted, and loses its binary
+// log. The binary log is the evidence that an errant transaction changed no data. Even without that
+// evidence, the server must not count as diverged afterward.
 func TestPromotionToleratesErrantTransactionThatChangedNoData(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -140,7 +144,8 @@ func TestPromotionToleratesErrantTransactionThatChangedNoData(t *testing.T) {
 		t.Errorf("transactions that count as changes: %v, %v", left, err)
 	}
 
-	// The same applies to a crash directly after the statement. Flushing the logs makes its GTID durable.
+	// An errant FLUSH STATUS must also count as harmless if the server crashes directly after it.
+	// Rotate the binary log before the crash, to make the statement's GTID durable.
 	err = errors.Join(d.Binlog.DisableSemiSync(ctx), d.Exec(ctx, "flush", "FLUSH STATUS"), d.Binlog.Rotate(ctx), s.Kill(), d.Start(ctx, func(error) {}))
 	if all, failed := s.ExecutedSet(ctx); err != nil || failed != nil || all.Count() != 2 {
 		t.Fatalf("the server has executed %v, %v, want two errant transactions", all, errors.Join(err, failed))

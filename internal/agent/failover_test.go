@@ -25,7 +25,7 @@ func TestStatusExplainsWhyClusterHasNoMaster(t *testing.T) {
 	}
 }
 
-func TestOnlyTheNextMasterIsReportedAsElected(t *testing.T) {
+func TestOutageDistinguishesElectedLeaderFromOldLeaseHolder(t *testing.T) {
 	const master, next = 1, 2
 	for _, c := range []struct {
 		leader api.MemberStatus

@@ -94,10 +94,10 @@ func (n upstreamNode) checkMembersSupportImport(filtered bool) error {
 
 func (n upstreamNode) leads() (uint64, bool) { return upstreamEpoch(n.loop.Last()) }
 
-// upstreamEpoch applies while the cluster replicates from an external source server. It returns the
-// epoch in which this node appends the source server's transactions to the log. The second result
-// is true if the node may append them now: it is the leader, its epoch is the newest, and its own
-// server accepts no writes.
+// upstreamEpoch returns the epoch in which this node appends the transactions of an external source
+// server to the log. The second result is true if the node may append them now. That requires that
+// the cluster replicates from such a server, this node is the leader of the newest epoch, and the
+// local mysqld accepts no writes.
 func upstreamEpoch(s *control.Snapshot) (uint64, bool) {
 	if s == nil {
 		return 0, false

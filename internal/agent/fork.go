@@ -26,10 +26,10 @@ func (b *backups) config() config.Backup {
 	return c
 }
 
-// sends reports whether this node writes the backups. The node must be the elected backup sender,
-// and must have finished joining. A joining node may have the wrong backup target: if the cluster
-// was created as a copy of another cluster, a joining node temporarily has the original cluster's
-// settings.
+// sends reports whether this node writes the backups. The node must be elected for that task, and
+// must have finished joining, because a joining node may have the wrong backup target. If the
+// cluster is a fork (a copy of another cluster), a joining node temporarily has the original
+// cluster's settings.
 func (b *backups) sends() bool {
 	_, joining := b.a.pendingJoin.Get()
 	return !joining && b.elected()

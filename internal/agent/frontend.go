@@ -147,8 +147,9 @@ func (d *frontend) openTLS(advertised config.Addresses, witness bool) error {
 	return nil
 }
 
-// secondSecret returns the certificate issuer for the client ports that is derived from the second
-// cluster secret. A second secret exists only during a rotation; at other times, the result is nil.
+// secondSecret returns a certificate issuer for the client ports, based on the second cluster
+// secret. The cluster has a second secret only while its secret is being rotated. At other times,
+// the result is nil.
 func secondSecret(s *identity.Secret) *pki.Source {
 	if s.Second() == nil {
 		return nil
@@ -214,8 +215,9 @@ func (d *frontend) security() proxy.Security {
 	return d.ports
 }
 
-// peer returns the proxy header version that the member at addr understands, and whether that
-// member passes TLS through to mysqld. It implements proxy.Options.Peer.
+// peer describes the member at addr. It returns the version of the forwarding header (see package
+// header) that the member's proxy understands, and whether that proxy passes TLS through to mysqld.
+// It implements proxy.Options.Peer.
 func (d *frontend) peer(addr string) (v header.Version, passesTLS bool) {
 	switch _, an := d.peers.MemberAt(addr); {
 	case an == nil:

@@ -38,8 +38,8 @@ type gates struct {
 }
 
 // allows reports whether the proxy may forward data from the server to a client. The proxy calls it
-// for every part of a response. The answer is yes only if this node still holds the leader's lease,
-// in the same leadership term in which it began to admit clients.
+// for every part of a response. The result is true only if this node holds the leader's lease, and
+// is still in the leadership term that was passed to Open.
 func (g *gates) allows() bool {
 	term := g.open.Load()
 	return term != nil && g.term() == *term && g.lease()
@@ -77,7 +77,8 @@ func (g *gates) Pause(reason string) {
 	g.proxy.SetRoute(proxy.None(reason))
 }
 
-// Drain closes sessions one by one, each between two transactions.
+// Drain migrates or closes the read-write sessions in the background, each at a point where it has
+// no open transaction. It calls done when no session is left.
 func (g *gates) Drain(done func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	g.undrain = cancel

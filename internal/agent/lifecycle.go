@@ -91,8 +91,8 @@ func (a *Agent) start() {
 	t.start(a.followSettings, newOrderWatcher(a).Run, newScanExpediter(a).Run)
 	t.startCritical(func(ctx context.Context) error { return a.source.Serve(ctx, a.sourceLn) })
 
-	// If the event log shows that the local data differed from the cluster's data before this node
-	// restarted, tell the control loop before it makes its first decision. Otherwise the node could
+	// The event log may show that the local data differed from the cluster's data before this node
+	// restarted. The control loop must learn that before its first decision, or the node could
 	// serve the wrong data.
 	t.start(a.events.Run, a.backlog.Run, func(ctx context.Context) { a.keyless.Run(ctx, a.db.Tables, a.log) })
 	if e, open := a.events.Divergence(); open {
@@ -161,7 +161,7 @@ func (a *Agent) start() {
 }
 
 // shutdown is the graceful part of stopping a node, and runs while all components are still
-// running. It has the control loop transfer leadership and shut mysqld down.
+// running. It asks the control loop to transfer leadership and to shut mysqld down.
 //
 // On the master, the resulting switchover migrates or closes the client sessions. On any other
 // node, shutdown first closes each session itself, at a point where the client loses no work.

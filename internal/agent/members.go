@@ -54,10 +54,12 @@ func (a *Agent) witness() bool {
 	return ok && m.Role == paxos.Witness
 }
 
-// arriving reports whether this node is replicating in order to become a full member. That is the
-// case while its data is unverified or being repaired, and while it has not yet been given the
-// role, such as voter, that it asked for when it joined. The master throttles commits to let the
-// node catch up; see package flowcontrol.
+// arriving reports whether this node is catching up to become a full member. The master throttles
+// commits to help such a node; see package flowcontrol. The node must be replicating, and at least
+// one of these conditions must hold:
+//
+//   - Its data is unverified or is being repaired.
+//   - It is joining, and has not yet been given the role that it requested, such as voter.
 func (a *Agent) arriving(s *control.Snapshot) bool {
 	w := a.pendingJoin.Role()
 	return (s.Unverified || s.Repairing() || w != 0 && w != paxos.Witness) &&

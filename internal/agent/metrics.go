@@ -154,7 +154,8 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// collectReadPort sends the metrics of the read-only port's data and route.
+// collectReadPort sends the metrics of the read-only port: how stale the local data is, whether
+// sessions are forwarded to another member, and how often forwarding has failed.
 func collectReadPort(s proxy.ReadStats, send func(name string, kind prometheus.ValueType, v float64, labels ...string)) {
 	if s.Staleness != freshness.Unknown {
 		send("phxsql_read_port_staleness_seconds", prometheus.GaugeValue, s.Staleness.Seconds())

@@ -166,8 +166,8 @@ func TestSingleNodeLifecycle(t *testing.T) {
 	}
 	findsRows(t, n, db)
 	undoesTransactions(t, ctx, n, db)
-	// Rotate the internal passwords now, so that they derive from the cluster secret that the test
-	// replaces below.
+	// Rotate the passwords of the agent's MySQL accounts now, so that they are derived from the
+	// current cluster secret. The test replaces that secret below, and the node must still start.
 	if res, err := api.RotateAccounts.Call(ctx, n.client, api.RotateRequest{}); err != nil || len(res.Done) != 1 {
 		t.Errorf("rotation: %+v, %v", res, err)
 	}
@@ -208,8 +208,9 @@ func TestSingleNodeLifecycle(t *testing.T) {
 	if err != nil || kinds["epoch"] != 4 || kinds["membership"] != 1 || kinds["transactions"] < 5 {
 		t.Fatalf("the log holds %v: %v", kinds, err)
 	}
-	// The second epoch begins while the killed server is down, and the third when it has a new UUID.
-	// The normal stop of the node has kept that UUID.
+	// Check the server UUID of each epoch. The second epoch begins while the killed mysqld is still
+	// down, so it has the old UUID. The third epoch begins after mysqld has restarted with a new
+	// UUID. The later normal shutdown must keep that new UUID.
 	if uuids[1] != uuids[0] || uuids[2] == uuids[1] || uuids[2] != kept {
 		t.Errorf("the epochs name the servers %v, and the server restarted as %s", uuids, kept)
 	}
@@ -230,8 +231,8 @@ func TestSingleNodeLifecycle(t *testing.T) {
 }
 
 // queryAfterSlowStart starts the mysqld of a stopped node, and returns the result of a query. It
-// delays the node's reading of the replicated log, which holds the cluster settings, so that the
-// caller can check that mysqld is not started without those settings.
+// makes the node slow to read the cluster settings from the replicated log. The caller can then
+// check that the node waits for those settings before it starts mysqld.
 func queryAfterSlowStart(t *testing.T, ctx context.Context, cfg config.Config, query string) (result string) {
 	t.Helper()
 	const delay = 500 * time.Millisecond
@@ -256,8 +257,9 @@ func queryAfterSlowStart(t *testing.T, ctx context.Context, cfg config.Config, q
 // createOrphanedGrants simulates a server that crashed during DROP PROCEDURE or DROP FUNCTION: the
 // routine is gone, but its grants remain.
 //
-// It also uses DROP DATABASE, which by design keeps the grants on the database's routines. The
-// cleanup must keep those grants too, even if a routine of the same name was dropped earlier.
+// It also creates a grant that the node's cleanup must not remove: DROP DATABASE keeps the grants
+// on the database's routines by design. That grant must remain even though an earlier DROP
+// PROCEDURE named the same routine.
 func createOrphanedGrants(t *testing.T, ctx context.Context, cfg config.Config, db *sql.DB) {
 	t.Helper()
 	for _, q := range []string{

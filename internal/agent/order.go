@@ -29,9 +29,9 @@ type orderWatcher struct {
 func newOrderWatcher(a *Agent) orderWatcher { return orderWatcher{a.loop, a.journal, a.source, a.db} }
 
 // Run watches for transactions that the server has skipped during replication, until ctx is
-// canceled. To avoid needless work, Run searches the log only if the server still lacks a
-// transaction that was already in the log at the previous check. Run reports a skipped transaction
-// only after two checks have found the same one.
+// canceled. Each check first tests whether the server has applied everything that was in the log at
+// the previous check. Only if it has not does Run search the log for a skipped transaction. Run
+// reports the transaction once two checks have found it.
 func (w orderWatcher) Run(ctx context.Context) {
 	var earlier, checked *gtid.Set
 	var suspicion string

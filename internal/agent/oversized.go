@@ -9,8 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// sizeCheckInterval is the pause between two checks of flow.max_transaction_rows. A transaction that
-// crosses the limit and commits within one pause is not refused.
+// sizeCheckInterval is the pause between two checks for transactions that exceed
+// flow.max_transaction_rows. A transaction escapes detection if it both exceeds the limit and
+// commits between two checks.
 const sizeCheckInterval = 100 * time.Millisecond
 
 // refuseOversizedTransactions enforces flow.max_transaction_rows while this node is the master, until

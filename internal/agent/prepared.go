@@ -17,9 +17,9 @@ import (
 type preparedCheck struct {
 	log  *journal.Journal // set before the server first starts; nil if there is nothing to compare with
 	done atomic.Bool
-	// killing is set before any call that may kill mysqld because it has lost prepared XA
-	// transactions. exitCause then reports the exit as harmless. The flag must be set in advance,
-	// because exitCause can run before the kill returns.
+	// killing tells exitCause that mysqld was killed on purpose, because it had lost prepared XA
+	// transactions. exitCause then reports the exit as harmless. The flag is set before any call
+	// that might kill mysqld for that reason, because exitCause can run before that call returns.
 	killing atomic.Bool
 
 	// Only unblockReplication uses these fields.
@@ -55,8 +55,9 @@ func (d *localServer) unblockReplication(ctx context.Context, executed *gtid.Set
 }
 
 // reconcilePrepared makes sure that the server has the same prepared XA transactions as the
-// replicated log; see sqladmin.Admin.ReconcilePrepared. It does nothing if that has already been
-// established. The server must be read-only with its applier stopped, and the caller holds d.role.
+// replicated log; see sqladmin.Admin.ReconcilePrepared. It does nothing if an earlier call has
+// succeeded and its result is still valid. The server must be read-only with its applier stopped,
+// and the caller holds d.role.
 func (d *localServer) reconcilePrepared(ctx context.Context) error {
 	if d.xa.done.Load() && !d.Evicted() || d.xa.log == nil {
 		return nil
@@ -75,9 +76,10 @@ func (d *localServer) reconcilePrepared(ctx context.Context) error {
 	return err
 }
 
-// reconcilePreparedLater reconciles the server's prepared XA transactions with the log, if
-// StartReplica could not do so because the local log was incomplete. It does nothing until the log
-// contains all of the server's transactions. The caller does not hold d.role.
+// reconcilePreparedLater calls reconcilePrepared on a server that is already replicating.
+// StartReplica normally makes that call, but cannot while the local log lacks some of the server's
+// transactions. reconcilePreparedLater does nothing until the log has all of them. The caller must
+// not hold d.role.
 func (d *localServer) reconcilePreparedLater(ctx context.Context) error {
 	if d.xa.done.Load() || d.xa.log == nil || d.Alters.Holding() || !d.role.TryLock() {
 		return nil

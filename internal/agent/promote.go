@@ -28,9 +28,10 @@ func (s *switchovers) Promote(ctx context.Context, req api.PromoteRequest) (res 
 }
 
 func (s *switchovers) onPromote(ctx context.Context, _ paxos.NodeID, req api.PromoteRequest) (api.PromoteResult, error) {
-	// If the server has skipped a transaction, durably mark its data as unverified first, so that
-	// the loss is still known if the promotion fails. The only other evidence of a skipped
-	// transaction is a gap in the server's GTID set, and the promotion fills that gap.
+	// If the server has skipped a transaction, durably mark its data as unverified before the
+	// promotion. The promotion fills the gap in the server's GTID set, which is the only other
+	// evidence of the skipped transaction. Without the mark, a promotion that fails midway could
+	// leave no trace of the loss.
 	if last := s.loop.Last(); req.AcceptDataLoss && last != nil && last.Skipped != "" {
 		if err := s.auditor.Eligibility.MarkUnverified(ctx, last.Skipped); err != nil {
 			return api.PromoteResult{}, err

@@ -23,9 +23,10 @@ const (
 	readProbeLifetime = 2 * time.Second
 )
 
-// readForwarder chooses the member to which the read-only port forwards new sessions. The choice
-// changes only if that member stops accepting sessions or a member of a better readTier becomes
-// available, so a client's connections usually reach the same server.
+// readForwarder chooses the member to which the read-only port forwards new sessions. It keeps its
+// choice for as long as possible, so that a client's connections usually reach the same server. It
+// chooses again if the member stops accepting sessions, or if a member with a higher priority (see
+// readTier) becomes available.
 type readForwarder struct {
 	a      *Agent
 	log    *slog.Logger
@@ -92,8 +93,8 @@ func (f *readForwarder) Run(ctx context.Context) {
 }
 
 // need returns the reason why the read-only port should forward new sessions to another member, or
-// "" if it should not. The second result is the least preferred class of member that is acceptable
-// as the destination.
+// "" if it should not. The second result limits the destination to members of that readTier or a
+// better one.
 func (f *readForwarder) need() (reason string, last readTier) {
 	a := f.a
 	mode, s := a.settings.Now().ReadPort.Forward, a.loop.Last()

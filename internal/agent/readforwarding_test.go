@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Other followers come next, and then the master. Among equally suitable members, the one that
-// already receives the reads comes first.
+// The read-only port prefers to forward sessions to a follower in the same zone, then to any other
+// follower, and then to the master. Among equally suitable members, it keeps its current choice.
 func TestForwardedReadsPreferFollowersInSameZone(t *testing.T) {
 	const self = 3
 	for current, want := range map[paxos.NodeID][]paxos.NodeID{

@@ -51,8 +51,9 @@ func (v readyView) reason() string {
 	return ""
 }
 
-// readyProbe serves api.GetReadiness. It detects a dead master process immediately, because the
-// peer connection closes, and detects a network partition when the leader's lease expires.
+// readyProbe serves api.GetReadiness. If the master's process dies, the probe fails immediately,
+// because the connection to the master closes. After a network partition, the probe fails when the
+// leader's lease expires.
 type readyProbe struct{ a *Agent }
 
 // NotReady serves api.GetReadiness.

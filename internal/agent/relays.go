@@ -163,8 +163,8 @@ func deriveUUID(secret *identity.Secret, use string) gtid.UUID {
 // entries that were chosen before the node started. The second result is false until the position
 // is known.
 //
-// The position comes from the leader, and is reliable only once the leader knows all chosen
-// entries. If another member leads, this node therefore waits until that member announces that it
+// The position comes from the leader, but a newly elected leader may not know all chosen entries
+// yet. Another member's position is therefore trusted only after that member has announced that it
 // is the master, or that it replicates from an external source server.
 func (a *Agent) caughtUp() (paxos.Instance, bool) {
 	v := a.group.Leader()
@@ -176,8 +176,9 @@ func (a *Agent) caughtUp() (paxos.Instance, bool) {
 	return max(an.Member.Log.Chosen, a.rebuild.Through()), ok && (an.Member.Master || reads)
 }
 
-// syncChosen returns when the log durably records that all entries through the given instance are
-// chosen. An idle member appends that record only at its next heartbeat, so a sync alone is not enough.
+// syncChosen waits until the local log contains a record that marks all entries through the given
+// position as chosen, and then syncs the log. The wait is needed because an idle member writes that
+// record only at its next heartbeat.
 func syncChosen(ctx context.Context, log *wal.Log, through paxos.Instance) error {
 	for {
 		stored, err := replica.RecoverMetadata(log, datadir.LogGroup)

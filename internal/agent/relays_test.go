@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-func TestSyncChosenWaitsForTheRecordAndSyncsIt(t *testing.T) {
+func TestSyncChosenWaitsUntilChosenPositionIsDurable(t *testing.T) {
 	log, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)

@@ -55,10 +55,11 @@ func (d *localServer) removeLeftoverGrants(ctx context.Context) error {
 	return d.Repairs.CompleteDrops(ctx, list)
 }
 
-// finishDropsLater completes interrupted DROP statements for stored routines (see finishDrops), if
-// StartReplica could not do so because the local log was incomplete. It does nothing until the log
-// contains all of the server's transactions. It then stops the replication applier briefly for the
-// cleanup. The caller does not hold d.role.
+// finishDropsLater cleans up after interrupted DROP statements for stored routines (see
+// finishDrops) on a server that is already replicating. StartReplica normally does this cleanup,
+// but cannot while the local log lacks some of the server's transactions. Once the log has all of
+// them, finishDropsLater stops the applier briefly for the cleanup. The caller must not hold
+// d.role.
 func (d *localServer) finishDropsLater(ctx context.Context) error {
 	// Skip the cleanup during a role change, which calls finishDrops itself.
 	if d.dropsFinished.Load() || d.dropped == nil || d.Alters.Holding() || !d.role.TryLock() {

@@ -36,8 +36,8 @@ func TestReplicaCompletesInterruptedDropOfStoredRoutine(t *testing.T) {
 	}
 	keepGrant(t, ctx, s)
 
-	// Replication starts even while the log is incomplete. Otherwise no member could ever lead, and
-	// the log would stay incomplete.
+	// Replication must start even while the local log lacks some of the server's transactions. Only
+	// a leader can complete the log, and a member must replicate before it can become the leader.
 	if err := d.StartReplica(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -68,10 +68,10 @@ func TestReplicaCompletesInterruptedDropOfStoredRoutine(t *testing.T) {
 	checkSemiSyncIsEnabledLast(t, ctx, d)
 }
 
-// checkSemiSyncIsEnabledLast promotes a replica, and checks that the server does not listen for
-// semi-sync acknowledgments until it is made writable. By then, the node has connected as its
-// semi-sync replica. A server that listened earlier could spend a second polling the node's
-// previous, dead connections.
+// checkSemiSyncIsEnabledLast promotes a replica, and checks that semi-sync stays off until
+// MakeWritable is called. By then, the node has reconnected to the server as its semi-sync replica.
+// If semi-sync were enabled earlier, the server could spend a second waiting for acknowledgments on
+// the node's old, dead connections.
 func checkSemiSyncIsEnabledLast(t *testing.T, ctx context.Context, d *localServer) {
 	t.Helper()
 	if err := errors.Join(d.StopReplica(ctx), d.OwnPrepared(ctx)); err != nil {

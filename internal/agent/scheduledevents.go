@@ -40,8 +40,8 @@ type scheduledEvents struct {
 // EnableEvents starts enabling the replicated scheduled events in the background. Failures are
 // retried until DisableEvents or MakeReadOnly is called, or the server exits.
 //
-// EnableEvents also deletes the relay logs. The deletion has nothing to do with scheduled events,
-// but EnableEvents is the only step of a promotion for which clients do not wait.
+// EnableEvents also deletes the relay logs. The deletion is unrelated to scheduled events. It
+// happens here because every other step of a promotion keeps clients waiting.
 func (d *localServer) EnableEvents(step context.Context) error {
 	d.events.stop()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -119,9 +119,9 @@ func (d *localServer) pauseEvents(ctx context.Context) error {
 }
 
 // eventsAllowed returns a function that reads the setting engine.run_events, for use as
-// scheduledEvents.allowed. The function reads the setting directly from the journal, because
-// Agent.settings is updated only later. The value fromFile applies if the cluster settings do not
-// contain the key.
+// scheduledEvents.allowed. The returned function reads the setting directly from the journal,
+// because Agent.settings lags behind the journal. The value fromFile applies if the cluster
+// settings do not contain the key.
 func eventsAllowed(j *journal.Journal, fromFile bool) func() (bool, <-chan struct{}) {
 	return func() (bool, <-chan struct{}) {
 		s, changed := j.Settings()

@@ -34,7 +34,8 @@ type localServer struct {
 	// retries reports whether restarting the applier is enough to recover from a replication error;
 	// see upstream.Replicator.Retries. The field is set before the server first starts.
 	retries func(executed *gtid.Set, errno int, message string) bool
-	// skipped reports that the server has skipped a transaction of the log. It is set with errant.
+	// skipped is called to report that the server has skipped a transaction of the log. It must be
+	// set if the field errant is set.
 	skipped func(reason string)
 	errant  *errant.Keeper  // nil if there is no log to compare with
 	alters  *alter.Follower // set before the server first starts
@@ -55,8 +56,9 @@ type localServer struct {
 	xa            preparedCheck
 
 	role sync.Mutex // held while the server's role or its accounts change
-	// renewal is held while the replication receiver thread is stopped for a password change, so
-	// that this pause is not mistaken for stopped replication.
+	// renewal is held while the node briefly stops replication, for example to change the
+	// replication password. Observe takes it too, so that it does not report such a pause as
+	// stopped replication.
 	renewal sync.Mutex
 	// stall is used only by Observe, which never runs concurrently.
 	stall applierStall
@@ -154,11 +156,11 @@ func (d *localServer) exitCause() error {
 	return errors.New(e.Reason)
 }
 
-// OwnPrepared prepares the server to become the master: it makes the server adopt the prepared XA
-// transactions that it has received through replication, so that clients can commit or roll them
-// back. This happens once per promotion. OwnPrepared may restart the server, either to adopt the
-// transactions or because the startup options have changed. OwnPrepared first completes any
-// interrupted DROP statements for stored routines; see finishDrops.
+// OwnPrepared runs once per promotion. It makes the server adopt the prepared XA transactions that
+// it has received through replication, so that clients can commit or roll them back. OwnPrepared
+// may restart the server, either to adopt the transactions or because the startup options have
+// changed. OwnPrepared first completes any interrupted DROP statements for stored routines; see
+// finishDrops.
 func (d *localServer) OwnPrepared(ctx context.Context) error {
 	d.role.Lock()
 	err := errors.Join(d.finishDrops(ctx), d.reconcilePrepared(ctx))
@@ -210,8 +212,8 @@ func (d *localServer) Kill(report func(error)) {
 
 // releaseCommits turns off the wait for semi-sync acknowledgments, so that a demoted, read-only
 // master can run as a replica. It also rotates the binary log, so that the server need not scan the
-// old file when this node next becomes the master. Errors are ignored, because StartReplica turns
-// off the wait again, and the rotation is only an optimization.
+// current file when this node next connects as its semi-sync replica. Errors are ignored, because
+// StartReplica turns off the wait again, and the rotation is only an optimization.
 func (d *localServer) releaseCommits(ctx context.Context) {
 	if d.Binlog.DisableSemiSync(ctx) == nil {
 		_ = d.Binlog.Rotate(ctx)
@@ -314,8 +316,8 @@ func (d *localServer) Fence(ctx context.Context) error {
 }
 
 // MakeReadOnly makes the server read-only. It first kills the remaining client sessions, because
-// setting super_read_only would otherwise wait for them. The sockets of those sessions are already
-// closed. A session that is waiting for its commit to finish is not interrupted.
+// setting super_read_only would otherwise wait for them. The proxy has already disconnected the
+// clients of those sessions. A session that is waiting for its commit to finish is not interrupted.
 func (d *localServer) MakeReadOnly(ctx context.Context) error {
 	d.events.stop()
 	d.role.Lock()
@@ -338,8 +340,8 @@ func (d *localServer) renewSource(ctx context.Context, password string) error {
 }
 
 // executed returns the server's GTID set, excluding those errant transactions that changed no data.
-// If an errant transaction has made replication skip a transaction, executed reports that to the
-// control loop, and fails.
+// If an errant transaction has the same GTID as a transaction in the log, replication skips the
+// log's transaction. The method then notifies the control loop, and returns an error.
 func (d *localServer) executed(ctx context.Context) (*gtid.Set, error) {
 	set, err := d.ExecutedSet(ctx)
 	if err != nil || d.errant == nil {
@@ -354,7 +356,8 @@ func (d *localServer) executed(ctx context.Context) (*gtid.Set, error) {
 	return set, nil
 }
 
-// checkReuse tells the control loop if an errant transaction has taken a GTID of the log.
+// checkReuse notifies the control loop if an errant transaction on the local server has the same
+// GTID as a transaction in the log. Replication would skip the log's transaction.
 func (d *localServer) checkReuse(ctx context.Context, executed *gtid.Set) error {
 	err := d.errant.CheckReuse(ctx, executed)
 	if errors.Is(err, errant.ErrReused) {
@@ -363,7 +366,9 @@ func (d *localServer) checkReuse(ctx context.Context, executed *gtid.Set) error 
 	return err
 }
 
-// endReuseChecks checks for a reused GTID for the last time, before a promotion.
+// endReuseChecks is called before a promotion. It checks one last time that no errant transaction
+// has the same GTID as a transaction in the log. It then ends these checks, because a master's own
+// transactions are not errant.
 func (d *localServer) endReuseChecks(ctx context.Context) error {
 	if d.errant == nil {
 		return nil
@@ -419,7 +424,8 @@ func (d *localServer) WaitExecuted(ctx context.Context, set *gtid.Set) error {
 }
 
 // AwaitExecuted waits until the server has executed the given GTID set, so that a client's read
-// sees those transactions. Unlike WaitExecuted, it kills no sessions.
+// sees those transactions. Unlike WaitExecuted, it does not kill client sessions that block
+// replication.
 func (d *localServer) AwaitExecuted(ctx context.Context, set string) error {
 	if set == "" {
 		return nil

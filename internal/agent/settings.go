@@ -54,8 +54,11 @@ func (a *Agent) dependentTable(ctx context.Context, variable string) (string, er
 	return a.inputs.Dependent(ctx, variable)
 }
 
-// distrustSessions implements settings.Options.PinnedChanged. Existing sessions keep the former
-// value, and must not open a table that is created with the new one.
+// distrustSessions is called after a change of a global variable on which the expressions of a
+// table can depend, such as div_precision_increment. Existing sessions keep the old value, and must
+// not open a table that is created with the new value. The proxy therefore starts to check their
+// statements, and the agent replaces its own sessions. The method implements
+// settings.Options.PinnedChanged.
 func (a *Agent) distrustSessions() {
 	a.proxy.WatchSessions()
 	a.db.Alters.RenewSessions()
@@ -74,7 +77,8 @@ func (r replicaOptions) Change(ctx context.Context, executed string, at journal.
 		return err
 	}
 	// Ask the control loop to restart mysqld, and repeat the request until the process ID changes.
-	// The loop ignores the request if it has not yet noticed that replication is running.
+	// A single request is not enough, because the control loop ignores requests until it has
+	// noticed that replication is running.
 	for range retry.Every(ctx, time.Second) {
 		if r.agent.db.PID() != pid {
 			break

@@ -33,9 +33,9 @@ type readerList struct {
 	followers []proxy.Follower
 }
 
-// splitOptions returns the proxy's options for read/write splitting. Every node can execute the
-// reads that another node's splitting port sends to it. Only a node that has its own splitting port
-// (listen.split) tracks which tables have changed.
+// splitOptions returns the proxy's options for read/write splitting. Every node gets the options
+// for executing reads that another node's splitting port sends. A node with its own splitting port
+// (listen.split) also gets an index of changed tables.
 func splitOptions(a *Agent, reads *freshness.Reads) proxy.SplitOptions {
 	c := &splitCluster{agent: a, reads: reads, Confirmer: &freshness.Confirmer{
 		Chosen: func() uint64 { return uint64(a.group.Chosen()) },

@@ -10,9 +10,9 @@ import (
 )
 
 // HandleDiscovery serves api.Discover. It accepts any client certificate that is derived from the
-// cluster secret, even if the cluster has not registered the caller's public key. A node with a new
-// disk has no registered key yet. The function report builds the response from the hosts that the
-// caller knows.
+// cluster secret, even if the cluster has not registered the caller's public key. This exception
+// lets a node with a new disk, which has no registered key yet, find its cluster. The function
+// report builds the response. Its argument lists the hosts that the caller knows.
 func HandleDiscovery(report func(known []string) (api.Discovery, error)) Handler {
 	return Handler{api.Discover.Route, func(s *Server, w http.ResponseWriter, r *http.Request) {
 		if !hasCertificate(r) {
@@ -24,8 +24,8 @@ func HandleDiscovery(report func(known []string) (api.Discovery, error)) Handler
 }
 
 // NewBootstrap returns the admin server for a node that has no ID yet. The server answers health
-// probes and discovery requests. It refuses all other requests with the problem that the callback
-// waiting returns: the reason why the node has not joined or created a cluster yet.
+// probes and discovery requests, and refuses all other requests. Each refusal says why the node has
+// not joined or created a cluster yet. The function waiting supplies that reason.
 func NewBootstrap(t func() *tls.Config, log *slog.Logger, report func(known []string) api.Discovery, waiting func() api.Problem) *Server {
 	s := &Server{o: Options{TLS: t}, log: log, mux: http.NewServeMux(), bodyTimeout: defaultBodyTimeout}
 	s.register([]Handler{

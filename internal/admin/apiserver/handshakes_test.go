@@ -71,7 +71,7 @@ func TestHandshakeWithOtherClusterIsLoggedOnce(t *testing.T) {
 	}
 }
 
-func TestHandshakeErrorsAreClassified(t *testing.T) {
+func TestOnlyCertificateErrorsInHandshakesCauseWarnings(t *testing.T) {
 	for text, want := range map[string]string{
 		"http: TLS handshake error from 10.0.0.1:5: EOF":                                                   "",
 		"http: TLS handshake error from 10.0.0.1:5: remote error: tls: bad certificate":                    "another cluster",

@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// partition returns the Partition of the node's status, or nil if the node is not partitioned.
+// partition describes the network partition that isolates this node, according to the node's
+// status. It returns nil if the node is not partitioned, or if the status is unavailable.
 func (s *Server) partition(ctx context.Context) *api.Partition {
 	st, err := s.status(ctx)
 	if err != nil {

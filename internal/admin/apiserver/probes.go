@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// health responds with 200 while this node is in a steady state: blank, witness, follower or
-// master.
+// health responds with 200 while this node is in a steady state: it is a master, a follower or a
+// witness, or it belongs to no cluster yet (the state "blank").
 func (s *Server) health(w http.ResponseWriter, r *http.Request) {
 	m := s.self(r)
 	writeHealth(w, r, m, m.State.Steady())
@@ -64,9 +64,10 @@ func withinLag(m api.MemberStatus, limit time.Duration) bool {
 
 func (*Server) live(w http.ResponseWriter, r *http.Request) { writeProbe(w, r, "") }
 
-// HandleReadiness serves api.GetReadiness. A node is ready if it serves clients and a scheduler may
-// safely restart another member. The function notReady must return the reason why the node is not
-// ready, or "" if it is ready. Even unauthenticated callers can see the reason.
+// HandleReadiness serves api.GetReadiness. A node is ready if it serves clients, so that a
+// scheduler such as Kubernetes may safely restart another member. The function notReady must return
+// the reason why the node is not ready, or "" if it is ready. Even unauthenticated callers can see
+// the reason.
 func HandleReadiness(notReady func(context.Context) string) Handler {
 	return Handler{api.GetReadiness.Route, func(_ *Server, w http.ResponseWriter, r *http.Request) { writeProbe(w, r, notReady(r.Context())) }}
 }

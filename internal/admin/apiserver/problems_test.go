@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestPublicProblemsAreInTroubleshootingGuide(t *testing.T) {
+func TestUnredactedProblemsAreListedInTroubleshootingGuide(t *testing.T) {
 	for _, page := range []string{"docs/operate/troubleshooting.md", "docs/zh-CN/troubleshooting.md"} {
 		text, err := os.ReadFile("../../../" + page)
 		if err != nil {

@@ -124,7 +124,8 @@ func redactByType(pointer any) (done bool) {
 	case *events.FailoverReport:
 		public := slices.Contains(publicCauses, v.Cause)
 		redactUnless(public, &v.Reason)
-		// If the same node became master again, redact Observed too, because it holds the same text as Reason.
+		// If the old and the new master are the same node, Observed holds the same text as Reason,
+		// and must be redacted in the same way.
 		redactUnless(public || v.Old != v.New, &v.Observed)
 	case *telemetry.EventAttr:
 		redactUnless(slices.Contains(publicLogKeys, v.Key), &v.Value)

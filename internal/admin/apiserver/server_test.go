@@ -78,8 +78,8 @@ func respondWith[Request, Response any](e api.Endpoint[Request, Response], res R
 }
 
 // newServer returns a server that serves every route. A route uses its handler in o.Handlers if
-// there is one, and otherwise a fake handler or an empty response. The server accepts the name of a
-// role as a token for that role.
+// there is one, and otherwise a fake handler or an empty response. To authenticate, a client sends
+// the name of a role, such as "operate", as its token.
 func newServer(n *fakeNode, o Options) *Server {
 	if o.Status == nil {
 		o.Status = n.Status
@@ -457,8 +457,9 @@ func TestClientTriesTheNextMember(t *testing.T) {
 	}
 }
 
-// A hung node accepts connections but does not complete the handshake. It has not received the
-// request, so the client tries the next node for any kind of request.
+// A hung node accepts connections but does not complete the TLS handshake. Such a node cannot have
+// received the request, so the client can safely send even a state-changing request to the next
+// node.
 func TestClientSkipsNodeAfterHandshakeTimeout(t *testing.T) {
 	testenv.NotShort(t) // waits for two handshake timeouts
 	t.Parallel()

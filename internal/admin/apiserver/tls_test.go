@@ -11,8 +11,9 @@ import (
 )
 
 // phxsql commands must keep working during a rotation of the cluster secret. A command reads the
-// secret files each time it runs, so it may be one step of the rotation ahead of or behind the
-// node. In this test, "o" is the old secret and "n" is the new one.
+// secret files each time it runs, so its secrets may be one rotation step newer or older than the
+// secrets that the running node has loaded. In this test, "o" is the old secret and "n" is the new
+// one.
 func TestCommandsWorkDuringSecretRotation(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, first, second string) *identity.Secret {
@@ -49,8 +50,8 @@ func TestCommandsWorkDuringSecretRotation(t *testing.T) {
 			c := api.NewClient([]string{addr}, api.ClientTLS(own))
 			_, err = c.Status(t.Context())
 			c.Close()
-			// A command must fail only if neither of its secret files holds the secret that the
-			// node currently uses for its certificate.
+			// A command may have two secrets. It must succeed if either one is the secret from
+			// which the node's current certificate is derived, and must fail otherwise.
 			mustFail := at < 2 && i == 3 || at > 1 && i == 0
 			if (err == nil) == mustFail {
 				t.Errorf("the node is at step %d, the files are at step %d: %v", at, i, err)

@@ -57,7 +57,8 @@ func stagingFaults(c *Config) Faults {
 	return nil
 }
 
-// fault records err and its hint, unless err is nil.
+// fault records err as a fault of the given configuration key, together with the hint that is
+// attached to err. It does nothing if err is nil.
 func (k *checker) fault(key string, err error) {
 	if err != nil {
 		k.add(false, key, err.Error(), hint.Of(err))

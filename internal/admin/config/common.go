@@ -52,9 +52,10 @@ func (c *Config) Common() Common {
 	return own
 }
 
-// WithCommon applies the cluster's values of the options that must be the same on all members, such
-// as sql_mode. It returns a copy of the configuration in which they replace the values from the
-// file. Options that are fixed at initialization, such as innodb_page_size, are not replaced.
+// WithCommon returns a copy of the configuration that uses the cluster's values of the common
+// options. These are the mysqld options that must be the same on all members, such as sql_mode.
+// Options that are fixed at initialization, such as innodb_page_size, keep their values from the
+// node's file.
 func (c Config) WithCommon(common Common) Config {
 	if common == nil {
 		return c

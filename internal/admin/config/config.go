@@ -343,8 +343,9 @@ func Load(path string) (Config, error) {
 	return load(path, nil, 0)
 }
 
-// load reads a configuration file and applies environment variables to it. If path is empty, there
-// is no file, and the default buffer pool size is derived from memory, the process's memory limit.
+// load reads a configuration file and applies environment variables to it. If path is empty, load
+// reads no file, and derives the default buffer pool size from the process's memory limit (the
+// parameter memory).
 func load(path string, environ []string, memory Size) (Config, error) {
 	var text string
 	var err error

@@ -22,8 +22,8 @@ const envPrefix = "PHXSQL_"
 var serviceLink = regexp.MustCompile(`^\w+_(PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)(_[A-Z]+)?=|SERVICE_(HOST|PORT(_\w+)?)=)`)
 
 // LoadNode returns the configuration of this machine's node. It reads the file, unless path is
-// empty, and then applies environment variables. With bootstrap.members, the node ID is read from
-// the data directory, and is 0 if the directory has no ID yet.
+// empty, and then applies environment variables. If bootstrap.members is set, the node ID comes
+// from the data directory. The ID is 0 if the directory records none yet.
 func LoadNode(path string) (Config, error) {
 	c, err := load(path, os.Environ(), Size(proc.MemoryLimit()))
 	if err != nil || c.Bootstrap.Members == "" {
@@ -47,9 +47,9 @@ func bufferPoolWithin(limit Size) Size {
 	return max((limit-reserved)/3*2/step, 1) * step
 }
 
-// environment applies environment variables to a configuration. It skips variables that do not have
-// the form PHXSQL_SECTION_KEY with a known section, such as PHXSQL_CONFIG. An empty variable counts
-// as unset, unless it sets a mysqld option.
+// environment applies the environment variables of the form PHXSQL_SECTION_KEY to a configuration.
+// It skips variables that name no known section, such as PHXSQL_CONFIG. An empty variable counts as
+// unset, unless it sets a mysqld option.
 func (b *binder) environment(environ []string, c *Config) {
 	tables, _ := fieldsOf(reflect.ValueOf(c).Elem())
 	for _, variable := range environ {

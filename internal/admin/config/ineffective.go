@@ -14,8 +14,8 @@ import (
 )
 
 // Ineffective returns a fault for each setting or environment variable that the node ignores or
-// cannot honor. It also reports values that are tolerated but no longer accepted in new changes;
-// see Discouraged. These faults do not prevent the node from starting.
+// cannot honor. It also includes the faults that Discouraged finds. These faults do not prevent the
+// node from starting.
 func Ineffective(c *Config, environ []string) Faults {
 	k := &checker{faults: ignoredVariables(environ)}
 	b, defaults := c.Bootstrap, Default().Bootstrap
@@ -58,9 +58,9 @@ func Ineffective(c *Config, environ []string) Faults {
 	return append(k.faults, Discouraged(values)...)
 }
 
-// Discouraged returns a fault for each value that a new change of the settings must not use, such
-// as a backup target with access keys in its endpoint. The node tolerates these values if they are
-// already in effect.
+// Discouraged returns a fault for each value that an operator may not newly set, such as a backup
+// target with access keys in its endpoint. If such a value is already in effect, the node tolerates
+// it.
 func Discouraged(values map[string]string) (faults Faults) {
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if name, isOption := strings.CutPrefix(key, optionPrefix); isOption {

@@ -58,8 +58,8 @@ func (c *Config) checkFiles() Faults {
 }
 
 // CheckStart checks that the TLS files are valid, that the path of mysqld's socket is not too long,
-// and that the data directory does not belong to another node. CheckMachine does not find these
-// faults, but they would stop the node later during startup.
+// and that the data directory does not belong to another node. Each of these faults would make the
+// node's startup fail. CheckMachine does not check for them.
 func CheckStart(c *Config) Faults {
 	k := &checker{}
 	c.checkSocketPath(k) // Load checks the path before it has resolved a relative node.data_dir

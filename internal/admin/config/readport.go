@@ -28,10 +28,10 @@ const (
 	ForwardMaster = "master" // as with ForwardStale, and also while the node is the master
 )
 
-// minMaxStaleness is the lowest allowed value of ReadPort.MaxStaleness. With a lower value, even
-// healthy followers could forward their sessions to other members: forwarding starts when the
-// data's staleness reaches half of MaxStaleness, and a healthy follower measures a staleness of up
-// to about 1.5 seconds.
+// minMaxStaleness is the lowest allowed value of ReadPort.MaxStaleness. A follower starts to
+// forward its sessions to other members when its data's staleness reaches half of MaxStaleness.
+// Even a healthy follower measures a staleness of up to about 1.5 seconds, so a lower value could
+// cause needless forwarding.
 const minMaxStaleness = 5 * time.Second
 
 func (r *ReadPort) check(k *checker) {

@@ -17,7 +17,7 @@ func TestEveryClusterSettingHasADescription(t *testing.T) {
 	}
 }
 
-func TestDurationsHaveNoTrailingZeros(t *testing.T) {
+func TestFormattedDurationsOmitTrailingZeroUnits(t *testing.T) {
 	for _, text := range []string{"0s", "900ms", "10s", "1m", "10m", "1m30s", "1h", "1h10m", "1h0m10s", "168h", "1m0.5s"} {
 		if d, err := time.ParseDuration(text); err != nil || Duration(d).String() != text {
 			t.Errorf("%s is written as %v: %v", text, Duration(d), err)

@@ -12,16 +12,17 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// When mysqld starts on data from an earlier MySQL release series, such as 9.7 on data from 8.4, it
-// upgrades the data irreversibly. Each node therefore stores the latest series that it may run in a
-// file. Only an explicit upgrade changes that file.
+// When mysqld starts on data from an earlier MySQL release series, it upgrades the data
+// irreversibly. For example, MySQL 9.7 upgrades data from 8.4. To prevent accidental upgrades, each
+// node records in a file the latest series that it may run. Only an explicit upgrade changes that
+// file.
 
 // seriesFile is the file in the data directory that records which MySQL series the node may run.
 const seriesFile = "mysql-series"
 
-// Series returns the latest MySQL series that the node may run. That is the series recorded in
-// seriesFile, or the series that last opened the node's data, whichever is later. The result is
-// empty for a node that has never run.
+// Series returns the latest MySQL series that the node may run. It is the later of two series: the
+// one recorded in seriesFile, and the one that last ran on the node's data. The result is empty for
+// a node that has never run.
 func (c *Config) Series() string {
 	recorded, data := c.recordedSeries(), install.Series(c.dataRelease())
 	if recorded == "" || install.NewerSeries(data, recorded) {

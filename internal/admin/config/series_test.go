@@ -62,7 +62,7 @@ func TestNodeChangesMySQLSeriesOnlyWhenAllowed(t *testing.T) {
 	}
 }
 
-func TestUnsupportedUpgradeIsNotAllowed(t *testing.T) {
+func TestDowngradeOrUpgradeToUnsupportedSeriesIsRefused(t *testing.T) {
 	c := Default()
 	c.Node.DataDir = t.TempDir()
 	if err := c.RecordSeries("9.6"); err != nil {

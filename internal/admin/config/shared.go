@@ -24,8 +24,9 @@ const MaxConnectionsKey = "engine.max_connections"
 // MaxTransactionRowsKey is the key of Flow.MaxTransactionRows.
 const MaxTransactionRowsKey = "flow.max_transaction_rows"
 
-// minTransactionRows is the lowest allowed value of Flow.MaxTransactionRows. Imports and restores
-// of a table or database write fewer rows per transaction, so the limit never refuses them.
+// minTransactionRows is the lowest allowed value of Flow.MaxTransactionRows. When PhxSQL imports or
+// restores a table or database, each of its transactions writes fewer rows than this minimum. Those
+// transactions therefore never exceed the configured limit.
 const minTransactionRows = 100_000
 
 // shared maps each cluster-wide key to the index path of its field in Config.

@@ -24,9 +24,9 @@ type ClientTLS struct {
 	Options map[string]string
 }
 
-// ClientTLSOf decides whether the proxy or mysqld terminates the clients' TLS connections. The
-// proxy does, and takes over options such as ssl_cert from engine.options, unless there is a TLS
-// option that it cannot implement.
+// ClientTLSOf decides whether the proxy or mysqld terminates the clients' TLS connections. Normally
+// the proxy terminates them, and uses options such as ssl_cert from engine.options. If
+// engine.options has a TLS option that the proxy cannot implement, mysqld terminates them instead.
 func ClientTLSOf(c *Config) ClientTLS {
 	options, _ := mysqld.SplitSecureTransport(c.Engine.Options)
 	t := ClientTLS{Cert: c.Proxy.TLSCert, Key: c.Proxy.TLSKey, ClientCA: c.Proxy.TLSClientCA, Options: maps.Clone(options)}

@@ -26,8 +26,8 @@ const (
 )
 
 // Gateway serves the console over plain HTTP on a loopback address, so no certificate is needed.
-// Its sign-in link contains a single-use code. The browser exchanges that code for a bearer token,
-// the field key, which is valid until the Gateway stops.
+// Its sign-in link contains a single-use code. The browser exchanges that code for a bearer token
+// (Gateway.key), which is valid until the Gateway stops.
 type Gateway struct {
 	listener net.Listener
 	members  *members

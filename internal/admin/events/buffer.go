@@ -18,9 +18,9 @@ type Buffer struct {
 	ids     map[string]paxos.Instance
 }
 
-// Add records an event and reports whether the Buffer changed. An event can arrive twice: first as
-// pending, with Instance 0, and later from the replicated log, with its log position. The second
-// arrival replaces the first.
+// Add records an event and reports whether the Buffer changed. The same event can be added twice:
+// before it is in the replicated log (with Instance 0), and again when it is read from the log. The
+// second copy replaces the first.
 func (b *Buffer) Add(e Event) bool {
 	if b.ids == nil {
 		b.ids = map[string]paxos.Instance{}

@@ -75,8 +75,8 @@ const (
 	StatementSkipped Kind = "left_out"
 	// TrialRestoreRan: a test restore of the latest backup ran. Reason describes the defect, if any.
 	TrialRestoreRan Kind = "backup_tried"
-	// BackupTimeline: a new series of backups (a timeline) began, because the replicated log could
-	// not be appended to the part that was already archived.
+	// BackupTimeline: a new series of backups (a timeline) began, because the member's replicated
+	// log does not continue the log that the backup target already holds.
 	BackupTimeline Kind = "backup_timeline"
 	// SessionsMoved: a node's client sessions migrated to the new master of Event.Epoch, or were
 	// closed.
@@ -127,7 +127,7 @@ type Discard struct {
 	// the replicated log.
 	GTIDs  string `json:"gtids"`
 	Chosen uint64 `json:"chosen"`
-	// Through is the last position in the replicated log that the node knew of when it checked
+	// Through is the log position up to which the node searched the replicated log, to find out
 	// which transactions of its binary log are committed.
 	Through paxos.Instance `json:"through"`
 	// InEngine and BeforeAck are safety checks, and must be 0. A nonzero value means that a
@@ -155,8 +155,9 @@ type Audit struct {
 	At     paxos.Instance `json:"at,omitempty"`
 	Tables int            `json:"tables"`
 	Rows   uint64         `json:"rows"`
-	// AllRows is true if the check has compared the rows of every table that it read, on all members.
-	// It may still have omitted indexes, definitions and gh-ost tables. Earlier releases do not set it.
+	// AllRows is true if the check has compared the rows of all tables that it read, and has done
+	// so on all members. Even then, the check may have skipped indexes, object definitions, and
+	// tables that gh-ost created. Earlier releases do not set AllRows.
 	AllRows bool `json:"all_rows,omitempty"`
 	// Table and Range locate the first difference.
 	Table  string         `json:"table,omitempty"`
@@ -188,13 +189,14 @@ type Event struct {
 	Audit   *Audit        `json:"audit,omitempty"`
 	// Sessions holds the numbers of migrated and closed client sessions, in a SessionsMoved event.
 	Sessions *SessionOutcomes `json:"sessions,omitempty"`
-	// LastEpoch is used in MasterStarted events. It is the last epoch in which the new master saw
-	// any master accept writes. If LastEpoch is set, Took covers the whole outage since those
-	// writes stopped. Otherwise Took covers only the new master's election and promotion.
+	// LastEpoch is used in MasterStarted events. It is the last epoch in which a master accepted
+	// writes, as far as the new master has observed. If LastEpoch is set, Took covers the whole
+	// outage since those writes stopped. Otherwise Took covers only the new master's election and
+	// promotion.
 	LastEpoch uint64 `json:"last_epoch,omitempty"`
-	// Applied is used in Rebuilt events whose cause is CauseDiverged. When replication on the node
-	// stopped, its mysqld had applied the replicated log at least through this position. It is 0 if
-	// unknown.
+	// Applied is used in Rebuilt events whose cause is CauseDiverged. It is a log position: the
+	// node's mysqld had applied at least all entries through that position when its replication
+	// stopped. The value is 0 if it is unknown.
 	Applied paxos.Instance `json:"applied,omitempty"`
 	// LastAlive is used in MasterRestarted events. It is the last time at which the node's previous
 	// process was known to be running.

@@ -18,10 +18,10 @@ type FailoverReport struct {
 	New   paxos.NodeID `json:"new"`
 	// At is when the new master began to serve clients, by its clock.
 	At time.Time `json:"at"`
-	// Cause and Reason say why the master changed. They come from the old master if it reported the
-	// change, either immediately or after restarting. Otherwise they come from the new master.
-	// Reporter is the node that supplied them, and OutageStart is the start of the outage by that
-	// node's clock.
+	// Cause and Reason say why the master changed. Reporter is the node that supplied both fields.
+	// It is the old master if that node reported the change, either immediately or after
+	// restarting. Otherwise it is the new master. OutageStart is the start of the outage by the
+	// reporter's clock.
 	Cause       Cause        `json:"cause"`
 	Reason      string       `json:"why"`
 	Reporter    paxos.NodeID `json:"by"`
@@ -81,10 +81,10 @@ func FailoverReports(list []Event) (reports []FailoverReport, rest []Event) {
 	return reports, rest
 }
 
-// buildReport builds the report for one change of master. began is the new master's MasterStarted
-// event, and previous is the preceding MasterStarted event. The report includes events from list
-// whose epoch lies between those two epochs, inclusive. buildReport adds the IDs of the included
-// events to the set used.
+// buildReport builds the report for one change of master. The parameters began and previous are the
+// MasterStarted events of the new master and of the preceding master. The report includes related
+// events from list, from the preceding master's epoch through the new master's epoch. buildReport
+// adds the IDs of the included events to the map used.
 func buildReport(began, previous Event, list []Event, used map[string]bool) FailoverReport {
 	began = correctPreviousMaster(began, previous)
 	a := FailoverReport{
@@ -123,10 +123,11 @@ func buildReport(began, previous Event, list []Event, used map[string]bool) Fail
 	return a
 }
 
-// correctPreviousMaster returns the MasterStarted event began with the right previous master in its
-// Peer field. If the new master never observed its predecessor, it has reported an earlier master,
-// or a leader that may never have accepted writes. The real predecessor is the node of previous,
-// the preceding MasterStarted event.
+// correctPreviousMaster returns began, the new master's MasterStarted event, with the correct
+// previous master in its Peer field. Peer can be wrong if the new master never observed its
+// predecessor. Peer then names an earlier master, or a leader that may never have accepted writes.
+// The real predecessor is the node that reported the preceding MasterStarted event (the parameter
+// previous).
 func correctPreviousMaster(began, previous Event) Event {
 	if began.LastEpoch >= previous.Epoch || began.Peer == 0 {
 		return began
@@ -162,9 +163,9 @@ func (a *FailoverReport) useMeasuredOutage(oldReport Event) {
 			a.Phases = a.Phases[1:] // the outage is too short to contain a wait for the lease, so that phase was recorded by mistake; see inferOutage
 		}
 	}
-	// If the phases add up to more than the outage, drop their earliest part. This happens when a
-	// master that runs an earlier PhxSQL release is re-elected. Those releases start timing the
-	// phases when another node's leadership ends, which can be before the outage begins.
+	// If the phases add up to more than the outage, trim them from the front. The excess occurs
+	// when a master that runs an earlier PhxSQL release is re-elected. Those releases start timing
+	// the phases when another node's leadership ends, which can be before the outage begins.
 	if total(a.Phases) > a.Took+aliveInterval {
 		a.Phases = lastPhases(a.Phases, a.Took)
 	}
@@ -189,10 +190,10 @@ func (a *FailoverReport) inferOutage(oldReport Event) {
 	if gap > a.Took+aliveInterval && a.Old != 0 {
 		a.Took = gap
 	}
-	// Drop the phase "detected" (the wait for the old lease to expire) if no such wait took place.
-	// During a transfer of leadership, the old leader can appear unresponsive to its successor,
-	// which then records the phase by mistake. In that case, the time since the old master stopped
-	// serving (gap) is too short to contain the phase.
+	// Drop the phase "detected" (the wait for the old lease to expire) if it was recorded by
+	// mistake. A transfer of leadership needs no such wait, but the successor records one if the
+	// old leader appears unresponsive. The mistake is evident if the outage (gap) is too short to
+	// contain the phase.
 	if oldReport.Kind == MasterEnded && len(a.Phases) > 0 && a.Phases[0].Name == phaseDetected && gap < a.Took-a.Phases[0].Took/2 {
 		a.Took, a.Phases = a.Took-a.Phases[0].Took, a.Phases[1:]
 	}
@@ -221,8 +222,8 @@ const (
 	phaseDetected = "detected" // the wait until the previous leader's lease expired
 )
 
-// phaseTolerance is the amount by which an outage may exceed the sum of its phases. A larger
-// difference is reported as an additional phase, phaseEarlier.
+// phaseTolerance is the largest part of an outage that may belong to no phase. If more time is
+// unaccounted for, the report shows that time as an additional phase, phaseEarlier.
 const phaseTolerance = 10 * time.Millisecond
 
 // aliveInterval is the precision of Event.LastAlive. It is also the tolerated skew between two

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestReportedReelectionPhasesAddUpToOutageDuration(t *testing.T) {
+func TestPhasesAreTrimmedToOutageDurationWhenMasterIsReelected(t *testing.T) {
 	began := Event{
 		Kind: MasterStarted, Node: 2, Peer: 2, Epoch: 3, LastEpoch: 2, At: time.Unix(1000, 0), Took: 18 * time.Second,
 		Phases: []Phase{{"detected", time.Second}, {"elected", 110 * time.Second}, {"gate_open", time.Second}},
