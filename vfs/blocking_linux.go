@@ -5,11 +5,12 @@ import (
 	_ "unsafe" // for go:linkname
 )
 
-// The two functions below tell the Go scheduler that a system call will block on the disk, so that
-// other goroutines can run immediately. By default, the scheduler assumes that a system call is
-// short, and leaves the processor (P) with the calling goroutine until the runtime's monitor thread
-// (sysmon) has seen the same call twice. With GOMAXPROCS=1, no other goroutine runs meanwhile. Both
-// functions are internal to the runtime, which keeps them available for go:linkname.
+// enterBlocking and exitBlocking enclose a system call that blocks on the disk. They tell the Go
+// scheduler to run other goroutines immediately. By default, the scheduler assumes that a system
+// call is short. The calling goroutine then keeps its processor (P) until the runtime's monitor
+// thread (sysmon) finds it in the same call on two checks. With GOMAXPROCS=1, no other goroutine
+// runs during that time. Both functions are internal to the runtime, which keeps them available for
+// go:linkname.
 
 //go:linkname enterBlocking runtime.entersyscallblock
 func enterBlocking()

@@ -126,8 +126,8 @@ func (n *memNode) tear(w memWrite, rng *rand.Rand) {
 	}
 }
 
-// revert resets the ranges of all unsynced writes to the durable content, so that reads see only
-// what survived the crash.
+// revert discards the unsynced writes from the content that reads see. It overwrites each written
+// range with the file's durable content, which is what survived the crash.
 func (n *memNode) revert() {
 	for _, w := range n.writes {
 		end := min(w.off+int64(w.n), int64(len(n.cur)))

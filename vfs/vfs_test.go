@@ -209,7 +209,8 @@ func TestCrashMayLoseUnsyncedDirectoryChanges(t *testing.T) {
 	}
 }
 
-// The writes are still not durable: a later crash of the machine may lose them.
+// Unsynced writes stay readable after the process is killed. They are not durable, however: a later
+// crash of the machine may lose them.
 func TestUnsyncedWritesSurviveProcessKill(t *testing.T) {
 	lost := false
 	base := testenv.Seed(t, 0)

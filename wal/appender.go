@@ -120,8 +120,9 @@ func (a *appender) seal() {
 	h.put(b.buf, b.seg.seeds, b.off)
 }
 
-// roll starts the next segment. It first writes every group's current state records and trim point
-// into the new segment, so that they are not lost when older segments are removed.
+// roll starts the next segment. The new segment begins with copies of every group's current state
+// records and trim point (see Log.Trimmed), so that these are not lost when older segments are
+// removed.
 func (a *appender) roll() *segment {
 	seg := newSegment(a.id, a.active().number+1)
 	a.addSegment(seg)
@@ -130,7 +131,8 @@ func (a *appender) roll() *segment {
 	return seg
 }
 
-// written records that the first pending batch has become durable.
+// written is called when b, the oldest pending batch, has become durable. It advances the durable
+// LSN and recycles the batch.
 func (a *appender) written(b *batch) {
 	a.durable = max(a.durable, b.last)
 	a.waiting -= b.size()
@@ -188,8 +190,8 @@ func (a *appender) nextFile() (number uint64, filled float64) {
 }
 
 // takeOldest removes the oldest segment from the list and returns it, or returns nil if that
-// segment is still needed. A segment is needed until all its entries are durably trimmed and the
-// next segment has durable copies of all state records.
+// segment is still needed. A segment can be removed once two conditions hold: all its entries are
+// durably trimmed, and the next segment has durable copies of all state records.
 func (a *appender) takeOldest() *segment {
 	if len(a.segments) < 2 || !a.segments[1].durable || a.groups.needs(a.segments[0], a.durable) {
 		return nil
@@ -200,9 +202,9 @@ func (a *appender) takeOldest() *segment {
 }
 
 // resume prepares to append to the existing log that Open found. Appending continues in
-// a.segments[active], the segment that holds the last batch. The parameter next is the next batch's
-// sequence number, or 0 if it is unknown. resume removes the later segments, which are unused, from
-// a.segments and returns them.
+// a.segments[active], the segment that holds the last batch. The segments after that one are
+// unused; resume removes them from a.segments and returns them. The parameter next is the next
+// batch's sequence number, or 0 if it is unknown.
 func (a *appender) resume(active int, next uint64) (rest []*segment) {
 	rest = a.segments[active+1:]
 	a.segments = a.segments[:active+1]

@@ -12,9 +12,10 @@ const (
 	// limit, callers of Append would stall while a huge buffer grows. Each batch is synced
 	// separately, so a crash can tear only the last batch.
 	maxBatch = 2 << 20
-	// refPayload is the size from which an entry's payload is written to the file directly from the
-	// caller's memory. Smaller payloads are copied into the batch, which is cheaper. The payloads
-	// of state records are always copied, because the caller may reuse their memory.
+	// refPayload is the payload size at or above which an entry's payload is not copied into the
+	// batch, but is written to the file directly from the caller's memory. For smaller payloads,
+	// copying is cheaper. The payloads of state records are always copied, because the caller may
+	// reuse their memory.
 	refPayload = 8 << 10
 	// keepBuffer and keepBuffers limit the size and the number of batch buffers that are kept for
 	// reuse. Three buffers are enough for one batch that is being written, one full batch that
@@ -104,8 +105,8 @@ func (b *batch) blanks() uint32 {
 	return c.total()
 }
 
-// blankCounter counts the blank sectors of a byte range. A file sector is blank if the part of the
-// range within that sector is all zeros.
+// blankCounter counts the sectors in which a byte range of a file has only zeros (blank sectors).
+// If the range covers a sector partly, only the covered bytes are considered.
 type blankCounter struct {
 	off    int64 // file offset of the next byte
 	filled bool  // a nonzero byte has been seen in the current sector

@@ -4,8 +4,9 @@ import "sync/atomic"
 
 // pageCache decides which segments are dropped from the operating system's page cache. Without
 // this, a write-heavy log would fill the machine's memory with data that is never read again, and
-// push other files out of the cache. Even using free memory is costly on a virtual machine: writing
-// to a page that the hypervisor must first allocate costs twenty times as much as copying the data.
+// push other files out of the cache. On a virtual machine, a growing cache is costly even if memory
+// is free. The hypervisor must allocate each page on its first use, which costs twenty times as
+// much as copying the data into the page.
 //
 // All but the newest segments are dropped, with two exceptions:
 //
@@ -22,7 +23,8 @@ type pageCache struct {
 // cachedSegments is the number of complete segments that stay cached besides the active one.
 const cachedSegments = 1
 
-// noteRead counts a read if the segment is old enough to be dropped from the page cache. The
+// noteRead counts a read from the segment with the given number, but only if that segment is old
+// enough to be dropped from the page cache. dropRange uses the count to detect lagging readers. The
 // parameter newest is the number of the active segment.
 func (c *pageCache) noteRead(number, newest uint64) {
 	if number+cachedSegments < newest {
@@ -32,8 +34,8 @@ func (c *pageCache) noteRead(number, newest uint64) {
 
 // dropRange selects the segments to drop from the page cache, as the range (from, through]. The
 // parameter newest is the last segment with synced batches. The parameter bulk is true if each sync
-// currently writes a lot of data. The range is empty if bulk is false, or if an old segment has
-// been read since dropRange last considered a range.
+// currently writes a lot of data. Each segment is considered only once. It stays cached if bulk is
+// false, or if noteRead has counted a read since the previous segments were considered.
 func (c *pageCache) dropRange(newest uint64, bulk bool) (from, through uint64) {
 	if newest <= c.decided+cachedSegments+1 {
 		return 0, 0

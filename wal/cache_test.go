@@ -125,8 +125,9 @@ func TestSegmentsFilledBySmallSyncsStayCached(t *testing.T) {
 	l.wantDropped(3)
 }
 
-// TestPreexistingSegmentsStayCached checks that segments from before Open stay in the page cache.
-// They might be read again soon, and their total size does not grow.
+// TestPreexistingSegmentsStayCached checks that the segments that Open finds on disk are not
+// dropped from the page cache. They might be read again soon. Keeping them is harmless, because
+// their total size does not grow.
 func TestPreexistingSegmentsStayCached(t *testing.T) {
 	l := newCacheLog(t, true)
 	l.fill(4)

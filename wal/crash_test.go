@@ -190,7 +190,8 @@ func (w *world) crash() {
 }
 
 // die simulates the exit of a process whose disk has failed. In half of the cases, the simulated
-// machine stays up, so unsynced writes remain readable although they are not durable.
+// machine crashes too. In the other half it stays up, so unsynced writes remain readable although
+// they are not durable.
 func (w *world) die() {
 	if w.rng.IntN(2) == 0 {
 		w.crash()
@@ -249,8 +250,8 @@ func (w *world) trim() {
 	index := first + w.rng.Uint64N(last-first+3)
 	if index > w.base.trims[g] {
 		w.log.TrimBelow(g, index)
-		// Return if the trim changed nothing, because the log appends no record for a trim without
-		// effect.
+		// The log appends no trim record if the trim has no effect. In that case, there is nothing
+		// to add to the expected records.
 		if lsn, err := w.log.Append(); err != nil || int(lsn) == len(w.done) {
 			return
 		}

@@ -92,7 +92,7 @@ func TestEveryBitFlipIsDetected(t *testing.T) {
 	}
 }
 
-func TestBitFlipAfterEndOfLogIsHarmless(t *testing.T) {
+func TestBitFlipBeyondLastBatchIsHarmless(t *testing.T) {
 	fs := vfs.NewMem()
 	end := smallLog(t, fs, true)
 	change(t, fs, firstName, end+600, func(p []byte) { p[0] = 1 }, 1)
@@ -122,7 +122,8 @@ func TestTornTailIsTruncated(t *testing.T) {
 			fs := vfs.NewMem()
 			opt := wal.Options{FS: fs, Inline: true, SegmentSize: 16 << 10}
 			l := open(t, opt)
-			// The first batch fills a sector exactly: 32 + 32 + 448 bytes.
+			// The first batch fills a 512-byte sector exactly: a batch header and a record header
+			// of 32 bytes each, and a payload of 448 bytes.
 			appendSync(t, l, entry(1, 1, strings.Repeat("a", 448)))
 			appendSync(t, l, entry(1, 2, strings.Repeat("b", 1000)), entry(1, 3, strings.Repeat("c", 1000)))
 			if test.more {
@@ -384,7 +385,7 @@ func TestReadDetectsDamagedRecord(t *testing.T) {
 	}
 }
 
-func TestWriteOrSyncFailureIsPermanent(t *testing.T) {
+func TestLogStaysFailedAfterWriteOrSyncError(t *testing.T) {
 	for _, kind := range []vfs.OpKind{vfs.OpSync, vfs.OpWrite} {
 		var fail error
 		fs := &vfs.Faulty{FS: vfs.NewMem(), Inject: func(op vfs.Op) vfs.Fault {

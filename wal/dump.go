@@ -72,7 +72,7 @@ func dumpSegment(fs vfs.FS, dir string, number uint64, yield func(Raw, error) bo
 	return err
 }
 
-// dumpBatch yields the records and flaws of a batch in offset order.
+// dumpBatch yields the records and the damaged ranges of a batch, in offset order.
 func dumpBatch(f vfs.File, name string, b foundBatch, yield func(Raw, error) bool) error {
 	flaws := b.flaws
 	raw := Raw{File: name, Batch: b.head.seq, Head: b.head.flags&flagHead != 0}

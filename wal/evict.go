@@ -10,9 +10,9 @@ import (
 // has an index file, the file offsets of its entries are dropped from memory (evicted). Read loads
 // them from the index file when it needs them.
 
-// evictable lists the entry locations that can be dropped from memory once a segment has an index
-// file. Locations are dropped in pages of pageSize consecutive entries. Each element is the record
-// header of a page's first entry.
+// evictable lists the pages of the in-memory index that can be freed once a segment has an index
+// file. A page holds the locations of pageSize consecutive entries. Each page is represented by the
+// record header of its first entry.
 type evictable []recordHead
 
 func (e *evictable) add(r foundRecord) {
@@ -90,8 +90,9 @@ func (c *locationCache) use(key windowKey) *window {
 var errIncompleteScan = errors.New("the segment is damaged")
 
 // fill loads the window's locations from the segment's index file. If the index file is lost, fill
-// scans the segment instead. The scan fails on any damage: a damaged record could be the newest
-// version of an entry, and Read would then return an older version.
+// scans the segment instead. The scan fails if it finds any damage. It cannot skip a damaged
+// record, because that record could be the newest version of an entry, and Read would then return
+// an older version.
 func (w *window) fill(opt *Options, seg *segment) error {
 	w.locations = make([]location, windowSize)
 	add := func(r foundRecord) {

@@ -131,8 +131,9 @@ func TestEntryLocationsOfCompleteSegmentsAreEvictedFromMemory(t *testing.T) {
 		m.extend(0, 1000)
 	}
 	for _, when := range []string{"after appending", "after Open"} {
-		// Only these index pages may stay in memory: one page at each segment boundary, and at most
-		// 11 pages for the last segment.
+		// The entry locations are kept in pages. A page may stay in memory only if its entries span
+		// two segments (one page per segment), or if they are in the last segment (at most 11
+		// pages).
 		if resident, all := m.residentPages(); resident > len(m.appender.segments)+11 {
 			t.Errorf("%s, %d of %d pages are in memory", when, resident, all)
 		}

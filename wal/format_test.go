@@ -74,7 +74,7 @@ func TestFileFormatMatchesGoldenFile(t *testing.T) {
 	}
 }
 
-func TestMisplacedHeadersAreRejected(t *testing.T) {
+func TestHeaderIsInvalidAtOtherOffsetOrInOtherSegment(t *testing.T) {
 	id := identity{1, 2, 3}
 	s := makeSeeds(id, 7)
 	var b, r [32]byte

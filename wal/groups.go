@@ -75,8 +75,8 @@ func (x *groups) admitRecovered(r *Record) error {
 	return g.plan(x.call, r.Index, recoverGap)
 }
 
-// note makes a record visible to Read, State and Bounds. It also saves the record's location, given
-// by the parameter at, for the segment's future index file.
+// note adds a record to the in-memory index, which makes it visible to Read, State and Bounds. It
+// also remembers the record's location for the segment's index file, which is written later.
 func (x *groups) note(seg *segment, r *Record, at location) {
 	g := x.byID[r.Group]
 	seg.index.addRecord(r, at)
@@ -114,8 +114,8 @@ func (x *groups) copies(f func(*Record)) {
 	}
 }
 
-// needs reports whether a segment is still needed because it has an entry that is not durably
-// trimmed.
+// needs reports whether a segment must be kept. That is the case if it has an entry that is not
+// trimmed, or if the trim record for that entry's group is not yet durable.
 func (x *groups) needs(seg *segment, durable LSN) bool {
 	for id, newest := range seg.newest {
 		if g := x.byID[id]; newest >= g.trim || g.trimLSN > durable {

@@ -8,9 +8,9 @@ import (
 // location is the disk address of the latest record of an entry. The zero value means that there is
 // no entry.
 //
-// If the field segment is set but the field position is 0, the entry exists, but its offset and
-// length were dropped from memory. They must be read from the segment's index file. No real record
-// has position 0, because the segment header is there.
+// A location with a segment number but with position 0 means that the entry exists, but its offset
+// and length were dropped from memory. They must be read from the segment's index file. No real
+// record has position 0, because the segment header is there.
 type location struct {
 	segment  uint32
 	position uint32 // offset in the file divided by 8
@@ -30,7 +30,8 @@ const (
 	// in the table of entry locations.
 	maxGap = 1 << 20
 	// recoverGap is the largest gap between entry numbers that Open accepts. It is larger than
-	// maxGap, because the entries in a gap may have been trimmed.
+	// maxGap, because trimming can leave a wider gap between the entries on disk than Append would
+	// allow.
 	recoverGap = 1 << 30
 
 	// maxIndex is the largest index of an entry.
@@ -45,9 +46,9 @@ func (s *segment) locationAt(offset int64, length int) location {
 // page holds the locations of consecutive entries.
 type page struct {
 	locations *[pageSize]location // nil if all locations in the page are zero
-	// evictedTo is the number of the segment that holds this page's entries, if their locations
-	// were evicted from memory. It is 0 if nothing was evicted; an entry without a location then
-	// does not exist.
+	// evictedTo is set when the page's locations are dropped from memory. It is the number of the
+	// segment whose index file has those locations. If evictedTo is 0, nothing was dropped, so a
+	// zero location means that the entry does not exist.
 	evictedTo uint32
 }
 
@@ -87,9 +88,9 @@ func newGroupIndex() *groupIndex { return &groupIndex{first: 1} }
 func (g *groupIndex) empty() bool { return g.first > g.last }
 
 // plan checks whether an entry with the given number (index) may be added to the group. The number
-// must not be below the trim point, and must be at most gap away from the group's other entries.
-// Earlier entries of the same Append count as well, although they are not added yet; the parameter
-// call identifies that Append.
+// must not be below the trim point, and must differ by at most gap from the group's range of entry
+// numbers. That range includes the entries that plan has already accepted for the same Append,
+// although they are not added yet. The parameter call is a number that identifies the Append.
 func (g *groupIndex) plan(call, index, gap uint64) error {
 	if g.planCall != call {
 		g.planCall, g.planFirst, g.planLast = call, g.first, g.last

@@ -144,9 +144,10 @@ func (r *recovery) fromIndex(seg *segment) (bool, error) {
 	return true, nil
 }
 
-// requireStates returns an error if Open has missed state records, such as a Paxos promise. Open
-// does not read a segment that has an index file, and index files contain no state records. Open
-// gets them from the copies in the first batch of the next segment, so that batch must exist.
+// requireStates returns an error if Open could not load the state records, such as a Paxos promise.
+// Open skips a segment that has an index file, and index files contain no state records. Open
+// therefore relies on the copies of the state records at the start of the next segment. The error
+// means that those copies are missing.
 func (r *recovery) requireStates() error {
 	if r.indexed == 0 || r.indexed < r.appender.active().number && r.appender.segment(uint32(r.indexed+1)).durable {
 		return nil

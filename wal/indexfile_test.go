@@ -76,7 +76,7 @@ func TestOpenDoesNotScanIndexedSegments(t *testing.T) {
 	}
 }
 
-func TestDamagedIndexIsReplaced(t *testing.T) {
+func TestDamagedIndexFileIsRewritten(t *testing.T) {
 	fs, _ := indexedLog(t, true)
 	for off := range int64(len(content(t, fs, logFile(2, "idx")))) {
 		change(t, fs, logFile(2, "idx"), off, func(p []byte) { p[0] ^= 1 }, 1)
@@ -116,7 +116,7 @@ func TestReadFromIndexedSegmentNeverReturnsDamagedData(t *testing.T) {
 	}
 }
 
-func TestDamagedSegmentGetsNoIndex(t *testing.T) {
+func TestDamagedSegmentGetsNoIndexFile(t *testing.T) {
 	fs, _ := indexedLog(t, false)
 	change(t, fs, logFile(2, "wal"), 4096+32, func(p []byte) { p[0] ^= 1 }, 1)
 	for range 2 {

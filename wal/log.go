@@ -136,8 +136,8 @@ func (l *Log) Bounds(group Group) (first, last uint64) {
 }
 
 // Trimmed returns a group's trim point, which is the index below which TrimBelow has removed all
-// entries. It returns 0 if nothing was trimmed. If the group's first entry is above the trim point,
-// entries have been lost.
+// entries. It returns 0 if nothing was trimmed. A caller can use the trim point to detect lost
+// entries: an entry that is missing at or above that point was not removed by TrimBelow.
 func (l *Log) Trimmed(group Group) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -232,8 +232,9 @@ func TestOpenFailsWhileLocked(t *testing.T) {
 	}
 }
 
-// TestFirstWriteToAPageCoversTheWholePage guards against partial first writes to a page, which make
-// the kernel read the page from disk.
+// TestFirstWriteToAPageCoversTheWholePage checks that the log pads a write to the end of a page of
+// the kernel's page cache. If the first write to a page covered only part of it, the kernel would
+// have to read the page from disk.
 func TestFirstWriteToAPageCoversTheWholePage(t *testing.T) {
 	page := int64(os.Getpagesize())
 	size := 10*page + 1000

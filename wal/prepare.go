@@ -10,8 +10,8 @@ import (
 )
 
 // preparer creates the file of the next segment (the spare segment) in advance and fills it with
-// zeros. An fdatasync of previously written blocks needs no file system journal commit, which
-// nearly doubles the rate of small syncs.
+// zeros. The log then only overwrites existing blocks, so fdatasync needs no file system journal
+// commit. This nearly doubles the rate of small syncs.
 //
 // The zeros are written gradually, at about twice the write rate of the log, because a burst would
 // delay a sync. No zeros are written while each sync writes a lot of data (see bulkSync). Disk
@@ -123,9 +123,9 @@ func createSegment(fs vfs.FS, id identity, name string, number uint64, size int6
 	return f, fs.Rename(temp, name)
 }
 
-// synced is called after each sync, with the log's new end as a byte position across all segments.
-// It wakes the goroutine that prepares the next segment, if enough bytes were written since the
-// last wakeup or if atOnce is set. The caller holds Log.syncMu.
+// synced is called after each sync. It wakes the goroutine that prepares the next segment if atOnce
+// is set, or if the log has grown enough since the last wakeup. The parameter end is the log's new
+// end, as a byte position across all segments. The caller holds Log.syncMu.
 func (p *preparer) synced(end int64, atOnce bool) {
 	p.syncs++
 	if end-p.seen < zeroChunk/2 && !atOnce {
@@ -219,7 +219,8 @@ func (p *preparer) writeZeros() error {
 	return nil
 }
 
-// zero fills the next chunk of the spare segment with zeros. The file remains valid after an error.
+// zero fills the next chunk of the spare segment with zeros, and syncs the file. The segment is
+// still usable if zero fails.
 func (p *preparer) zero() error {
 	if err := p.writeZeros(); err != nil {
 		return err

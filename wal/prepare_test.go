@@ -6,9 +6,9 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// TestSmallFirstSyncIsNotMistakenForBulkLoad covers the rule that the log stops filling new
-// segments with zeros while each sync writes a lot of data. A small first sync after Open must not
-// be mistaken for a large one.
+// TestSmallFirstSyncIsNotMistakenForBulkLoad tests how the log detects a bulk load, in which each
+// sync writes a lot of data. During a bulk load, the log does not fill new segments with zeros. If
+// the first sync after Open is small, it must not count as a bulk load.
 func TestSmallFirstSyncIsNotMistakenForBulkLoad(t *testing.T) {
 	fs := vfs.NewMem()
 	for run, size := range []int{100, 100, 2 * zeroChunk} {

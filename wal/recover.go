@@ -10,10 +10,10 @@ import (
 type Damage struct {
 	CorruptError
 	Length int64 // length of the damaged range, in bytes
-	// Known is true if Open could identify what is damaged: only the payload of the record in the
-	// field Record or, if Record.Kind is 0, only a segment header. For a damaged entry, Read
-	// returns the CorruptError until the entry is appended again. A damaged state record is treated
-	// as missing.
+	// Known is true if Open could identify what is damaged. If Record.Kind is 0, the damage is
+	// limited to a segment header. Otherwise it is limited to the payload of the record that Record
+	// describes. For a damaged entry, Read returns the CorruptError until the entry is appended
+	// again. A damaged state record is treated as missing.
 	//
 	// If Known is false, any record may be missing. The log may then return an outdated version of
 	// an entry or state, because the latest version is lost.
@@ -45,7 +45,8 @@ type recovery struct {
 	// are damage. Otherwise they might come from a torn write.
 	last    *foundBatch
 	lastSeg *segment
-	// lastOff and lastEnd are the start and end offsets, in lastSeg, of the newest applied batch.
+	// lastOff and lastEnd are the start and end offsets, in lastSeg, of the last batch that was
+	// added to the in-memory index.
 	lastOff, lastEnd int64
 
 	// tailSeg is the most recently read segment. The field tail is the offset at which the last
@@ -178,9 +179,10 @@ func (r *recovery) segment(seg *segment) error {
 	return nil
 }
 
-// batch processes the next batch that the scan has found. The log writes a batch only after the
-// previous one is synced, so finding b proves that the previous batch is not a torn write. The
-// previous batch is therefore added to the in-memory index now, and b is held back in its place.
+// batch processes b, the next batch that the scan has found. The log writes a batch only after the
+// previous one is synced, so the existence of b proves that the previous batch is not a torn write.
+// The previous batch is therefore added to the in-memory index now. b itself could still be torn,
+// so it is only saved in r.last.
 func (r *recovery) batch(seg *segment, b *foundBatch) error {
 	if err := r.accept(); err != nil {
 		return err
@@ -199,8 +201,9 @@ func (r *recovery) batch(seg *segment, b *foundBatch) error {
 	return nil
 }
 
-// missing records that batches are missing before batch b. Either the end of the previous segment
-// was lost, or the directory mixes segment files from different points in time.
+// missing reports damage when the sequence number of batch b shows that batches before it are
+// missing. Either the end of the previous segment was lost, or the directory mixes segment files
+// from different points in time.
 func (r *recovery) missing(seg *segment, b *foundBatch) error {
 	at, off := seg, b.off
 	if r.tailSeg != nil && r.tailSeg != seg && b.off == segmentHeader {
@@ -401,10 +404,10 @@ func (r *recovery) cut(seg *segment, off int64, cause string) {
 }
 
 // rewrite writes the last batch of a segment again, byte for byte, so that the caller's next sync
-// makes it durable. The batch's original sync may have failed. Linux then marks the pages as clean
-// although the disk does not have them: reads return the data, but no sync writes it unless the
-// pages are dirtied again. rewrite stops at an unreadable part of the batch, which has already been
-// reported as damage.
+// makes it durable. This is needed because the batch's original sync may have failed. After a
+// failed sync, Linux marks the pages as clean although they are not on disk. Reads return the data,
+// but no sync writes it until the pages are written again. rewrite stops if part of the batch is
+// unreadable; that part has already been reported as damage.
 func rewrite(seg *segment, from, end int64) error {
 	if end <= from {
 		return nil
@@ -428,8 +431,8 @@ func rewrite(seg *segment, from, end int64) error {
 // left data only in the page cache.
 //
 // If the log was not closed cleanly, cleanTail writes zeros over the next maxBatch bytes even if
-// they already read as zeros. An earlier Open might have written those zeros and failed to sync
-// them.
+// they already read as zeros. Those zeros might exist only in the page cache, if an earlier Open
+// wrote them and its sync failed.
 func (r *recovery) cleanTail(seg *segment, clean bool) error {
 	s, err := r.scanner(seg)
 	if err != nil {

@@ -56,7 +56,7 @@ func (l *Log) removeOld() {
 	}
 }
 
-// dropCached drops segments that have become old from the page cache.
+// dropCached tells the operating system to drop old segments from its page cache.
 func (l *Log) dropCached() {
 	for _, seg := range l.segmentsToDrop() {
 		seg.file.DropCache()
@@ -64,7 +64,8 @@ func (l *Log) dropCached() {
 	}
 }
 
-// segmentsToDrop returns the segments to be dropped from the page cache. The caller must release them.
+// segmentsToDrop returns the segments to be dropped from the page cache. It takes a reference to
+// each segment's file, so the caller must call release on each segment.
 func (l *Log) segmentsToDrop() (segs []*segment) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

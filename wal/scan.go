@@ -105,7 +105,8 @@ func (s *scanner) readAround(err error) {
 }
 
 // batches calls yield for each batch, and returns the offset at which the last batch ends. A batch
-// with a damaged header is reported only if a valid batch follows it.
+// with a damaged header is passed to yield only if a valid batch follows it. Otherwise the scan
+// ends before the damaged header.
 func (s *scanner) batches(yield func(foundBatch) error) (end int64, err error) {
 	off := int64(segmentHeader)
 	for off+batchHeader <= s.size {
@@ -276,9 +277,10 @@ func (s *scanner) findRecord(off, end int64) (int64, error) {
 }
 
 // torn reports whether the checksum errors in the last batch come from a torn write. A torn write
-// leaves whole sectors unwritten, and those sectors still hold zeros. The batch header records how
-// many all-zero sectors the batch should have, so a torn batch has more than that. A batch that was
-// written completely and damaged later has the recorded number.
+// leaves whole sectors unwritten, and those sectors still hold zeros. The batch's data can contain
+// zeros too, so the batch header records how many all-zero sectors were written. A torn batch has
+// more all-zero sectors than recorded. A batch that was written completely and damaged later has
+// the recorded number.
 func (s *scanner) torn(b *foundBatch) (bool, error) {
 	blanks, counted := b.head.blanks()
 	for _, f := range b.flaws {
@@ -306,9 +308,9 @@ func (s *scanner) torn(b *foundBatch) (bool, error) {
 	return c.total() > blanks, nil
 }
 
-// lostSector reports whether any sector in the range [off, end) reads as zeros, which suggests a
-// torn write. In a sector that the batch shares with its neighbors, it checks only the batch's own
-// bytes, which are the range [lo, hi).
+// lostSector reports whether any sector that overlaps the range [off, end) reads as zeros, which
+// suggests a torn write. The range [lo, hi) is the extent of the batch being checked. Bytes outside
+// that extent are ignored, because a sector can also hold part of a neighboring batch.
 func (s *scanner) lostSector(off, end, lo, hi int64) (bool, error) {
 	for sector := off / vfs.SectorSize; sector*vfs.SectorSize < min(end, hi); sector++ {
 		a, z := max(sector*vfs.SectorSize, lo), min((sector+1)*vfs.SectorSize, hi)

@@ -104,7 +104,8 @@ func (l *Log) fail(err error) error {
 	return l.failed
 }
 
-// written records that the first pending batch has become durable.
+// written is called when b, the oldest pending batch, has become durable. It calls appender.written
+// with the lock held.
 func (l *Log) written(b *batch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -128,7 +128,7 @@ func TestKubernetes(t *testing.T) {
 	})
 }
 
-// awaitReplicated waits until all members and the backups have the whole log.
+// awaitReplicated waits until the whole log has reached all members and has been backed up.
 func awaitReplicated(t *testing.T) {
 	c := admin(t)
 	defer c.Close()

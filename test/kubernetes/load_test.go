@@ -64,8 +64,8 @@ func (l *load) write() {
 	l.pause, l.last = max(l.pause, time.Since(l.last)), time.Now()
 }
 
-// step runs a subtest, waits until a later write is acknowledged, and checks that no acknowledged
-// write is lost.
+// step runs a subtest, and waits until the load has completed another write after it. It then
+// checks that no acknowledged write is lost.
 func (l *load) step(t *testing.T, name string, do func(*testing.T)) {
 	passed := t.Run(name, func(t *testing.T) {
 		l.mu.Lock()

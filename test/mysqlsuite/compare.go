@@ -85,8 +85,8 @@ func compare(ctx context.Context, suite install.Regression, servers [2]*session,
 
 // judgeRuns returns the verdict on a test that was run twice, because the cluster and the single
 // server gave different output the first time. Each argument holds the cluster's outcome and then
-// the single server's. The difference is excused only if the single server's own output differs
-// between the two runs.
+// the single server's. The verdict is Differs unless the test is nondeterministic, that is, unless
+// the single server's own output differs between the two runs.
 func judgeRuns(first, second [2]outcome) (verdict Verdict, reason string) {
 	deterministic, agreed := first[1].text() == second[1].text(), second[0].text() == second[1].text()
 	difference := firstDifference(first[0].text(), first[1].text())

@@ -51,7 +51,8 @@ func TestResultsFileRoundTrips(t *testing.T) {
 	}
 }
 
-// Whether a test can run on an already running server also depends on the files that it includes.
+// A regression test is skipped if it needs something that an already running server cannot provide.
+// The requirement can be in the test's own file, or in a file that the test includes.
 func TestCasesWithUnmetRequirementsAreSkipped(t *testing.T) {
 	dir := t.TempDir()
 	for file, text := range map[string]string{

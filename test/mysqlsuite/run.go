@@ -18,7 +18,8 @@ import (
 // is skipped.
 const testTimeout = 3 * time.Minute
 
-// skipped is the exit status of mysqltest for a test whose requirements the server does not meet.
+// skipped is the exit status with which mysqltest reports that it skipped a test, because the
+// server does not meet the test's requirements.
 const skipped = 62
 
 // outcome is the result of one run of a test, as the client saw it.

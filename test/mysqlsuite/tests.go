@@ -112,8 +112,8 @@ var (
 	comments = regexp.MustCompile(`(?m)^\s*#.*$`)
 )
 
-// onFailure lists helper scripts that include other files only when a test fails. The search for a
-// test's requirements skips these scripts.
+// onFailure lists helper scripts that include other files only when a test fails. A passing test
+// never runs those other files, so the search for a test's requirements skips these scripts.
 var onFailure = []string{
 	"wait_condition.inc", "wait_condition_or_abort.inc", "wait_until_disconnected.inc", "wait_until_connected_again.inc", "assert.inc",
 	"disable_hypergraph.inc",

@@ -28,7 +28,8 @@ const (
 
 var pad = strings.Repeat(".", padding)
 
-// padded returns the value as it is stored. Only values that a put writes get padding.
+// padded returns a value as it is stored in the cluster. The values of put operations, which begin
+// with "p", are enlarged with padding. Other values are unchanged.
 func padded(value string) string {
 	if strings.HasPrefix(value, "p") {
 		return value + pad
@@ -103,7 +104,8 @@ func (c *client) run(ctx context.Context) {
 	}
 }
 
-// do executes an operation. ok is false if the operation had no effect and returned no result.
+// do executes an operation. ok is false if the operation must be left out of the history, because
+// it had no effect and returned no result.
 func (c *client) do(o op) (a response, ok bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), opTimeout)
 	defer cancel()

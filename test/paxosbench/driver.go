@@ -69,8 +69,8 @@ func run(j job, groups int, do propose, out io.Writer) (result, error) {
 	var wg sync.WaitGroup
 	hists := make([]histogram, j.Proposers)
 	var failed atomic.Int64
-	// All proposers share one value pattern, to save memory. The proposers run in the node's
-	// process, so their memory is included in the measurement.
+	// All proposers copy their values from one shared buffer, to save memory. The proposers run in
+	// the node's process, so their memory counts toward the node's measured memory use.
 	pattern := make([]byte, j.Size)
 	for i, random := 0, rand.New(rand.NewPCG(1, 1)); i < len(pattern); i++ {
 		pattern[i] = byte(random.Uint32())

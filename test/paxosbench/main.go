@@ -107,8 +107,9 @@ func numbers(list string) ([]int, error) {
 	return out, nil
 }
 
-// Each cluster gets the next port range. A range is reused only after all other ranges have been
-// used, so that old connections do not interfere.
+// Each new cluster gets the next range of ports between firstPort and lastPort, wrapping around at
+// the end. This delays the reuse of a port, so that connections left by an earlier cluster do not
+// interfere.
 const (
 	firstPort = 21000
 	lastPort  = 29000

@@ -199,9 +199,9 @@ func (c *cluster) addAndRemove(t *testing.T) {
 	c.healthy(t, 3, "8.4")
 }
 
-// upgradeSeries upgrades the cluster from MySQL 8.4 to a later series. On db2, it removes the old
-// MySQL installation, as a package upgrade would, and follows the manual's procedure for that case.
-// The other members are upgraded online.
+// upgradeSeries upgrades the cluster from MySQL 8.4 to a later series. On db2, it first removes
+// MySQL 8.4, as a package upgrade would, and then follows the manual's procedure for a node that
+// has lost its old MySQL installation. The other members are upgraded online.
 func (c *cluster) upgradeSeries(t *testing.T) {
 	if c.master(t) != c.db1 {
 		c.db1.run(t, "phxsql switchover --to db1")

@@ -29,13 +29,15 @@ func (c *cluster) virtualIP(t *testing.T) {
 	c.db1.run(t, strings.ReplaceAll(blocks(t, "deploy/virtual-ip.md#Virtual IP")[0], "192.0.2.10", ip))
 	read()
 
-	// A rolling restart replaces each node's program, which must keep its capabilities.
+	// A rolling restart makes each node execute its program again. The process must keep its Linux
+	// capabilities.
 	c.db1.run(t, "phxsql rolling-restart")
 	c.healthy(t, 3, "8.4")
 	read()
 	for _, m := range members {
 		m.run(t, "grep -x 'CapEff:.0*3000' /proc/$("+mainPID+")/status") // CAP_NET_ADMIN and CAP_NET_RAW
-		// A child process inherits the ambient capabilities of the thread that starts it.
+		// No thread may have inheritable or ambient capabilities, because a child process such as
+		// mysqld would inherit them from the thread that starts it.
 		m.expectNone(t, "Inh|Amb", "/proc/$("+mainPID+")/task/*/status")
 		m.expectNone(t, "Inh|Prm|Eff|Amb", "/proc/"+mysqldPID+"/status")
 	}

@@ -45,8 +45,8 @@ func onSmallVolume(t *testing.T) (context.Context, *drill.Cluster) {
 // overwrite is an UPDATE that logs 8 MiB: the before and after images of a 4 MiB row.
 const overwrite = "UPDATE shop.cache SET v = REPEAT(RANDOM_BYTES(64), 65536) WHERE id = 1"
 
-// A prepared XA transaction keeps the log from being purged. Writes must be refused before the
-// volume is full. The XA transaction must still be able to commit, even after a restart.
+// The log cannot be purged while an XA transaction is prepared, so the log keeps growing. The node
+// must refuse writes before the volume is full. XA COMMIT must still succeed, even after a restart.
 func TestWritesAreRefusedBeforeUnpurgeableLogFillsDisk(t *testing.T) {
 	ctx, c := onSmallVolume(t)
 	node := c.Nodes[0]
@@ -70,8 +70,8 @@ func TestWritesAreRefusedBeforeUnpurgeableLogFillsDisk(t *testing.T) {
 		fixture.NoError(t, drill.Eventually(ctx, func() error {
 			ps, _ := fixture.ProblemsOf(node)(ctx)
 			reported := slices.ContainsFunc(ps, func(p api.Problem) bool { return p.Name == "writes_refused" })
-			// Once less than 192 MiB is free, send no more writes until the node has reported the
-			// problem writes_refused. This makes the result independent of the write rate.
+			// Once less than 192 MiB is free, pause the writes until the node reports the problem
+			// writes_refused. Otherwise fast writes could fill the volume before the node reacts.
 			if _, free := datadir.Volume(node.Dir()); (reported || free >= 192<<20) && refused() && reported {
 				return nil
 			}

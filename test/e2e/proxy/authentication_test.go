@@ -29,10 +29,10 @@ func login(ctx context.Context, c *drill.Cluster, addr, user, query string, args
 }
 
 // TestClientAuthenticationOnAllPorts checks that host and TLS restrictions of accounts are enforced
-// on every port, and that one CA file verifies all nodes. It also covers a client that uses neither
-// TLS nor the server's public key. With caching_sha2_password, this client can log in only if the
-// server has its password cached. It must still be able to log in after a switchover and after a
-// restart.
+// on every port, and that one CA file verifies all nodes. The test also covers a client that uses
+// neither TLS nor the server's public key. With caching_sha2_password, such a client can log in
+// only if the server has cached the password. The client's login must nevertheless work after a
+// switchover and after a restart.
 func TestClientAuthenticationOnAllPorts(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + fixture.SmallLog})
@@ -63,9 +63,9 @@ func TestClientAuthenticationOnAllPorts(t *testing.T) {
 			}
 		}
 	}
-	// MySQL applies REVOKE GRANT OPTION to a dynamic privilege only when it next reloads the grant
-	// tables. The failing CREATE USER below causes a reload on the master, but not on the
-	// followers.
+	// REVOKE GRANT OPTION takes effect on a dynamic privilege only when MySQL next reloads the
+	// grant tables. The failing CREATE USER below causes a reload on the master, but not on the
+	// followers. The grant option must nevertheless be gone after a switchover.
 	fixture.NoError(t, c.Exec(ctx, "GRANT SELECT, ROLE_ADMIN ON *.* TO near@'127.0.0.%' WITH GRANT OPTION", "REVOKE GRANT OPTION ON *.* FROM near@'127.0.0.%'"))
 	if c.Exec(ctx, "CREATE USER near@'127.0.0.%'") == nil {
 		t.Error("an account was created twice")

@@ -16,8 +16,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestCommonClientProgramsAndToolsWork runs common client programs and tools. A transaction of 200
-// MB must not starve the heartbeats that renew the lease.
+// TestCommonClientProgramsAndToolsWork runs common client programs and tools. It also commits a
+// transaction of 200 MB, which must not block the heartbeats that renew the master's lease.
 func TestCommonClientProgramsAndToolsWork(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
@@ -28,9 +28,9 @@ func TestCommonClientProgramsAndToolsWork(t *testing.T) {
 			t.Errorf("%s reports the port %s", n.RW, port)
 		}
 	}
-	// Lengthen the lease, because CPU contention alone can make a 900 ms lease expire, which would
-	// disconnect the clients. The test still fails if the 200 MB transaction blocks the heartbeats,
-	// because that would last longer than even the 4 s lease.
+	// Lengthen the lease from 900 ms to 4 s. On a busy machine, the short lease can expire, which
+	// would disconnect the clients. The test still detects a 200 MB transaction that blocks the
+	// heartbeats, because they would be blocked for more than 4 s.
 	if _, err := c.Run(ctx, "config", "set", "consensus.lease", "4s"); err != nil {
 		t.Fatal(err)
 	}

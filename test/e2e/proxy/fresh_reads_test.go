@@ -28,9 +28,9 @@ func TestFreshReads(t *testing.T) {
 	noStaleAnswer(fixture.Timeout(t, 5*time.Minute), t, c)
 }
 
-// freshReads checks that reads on a follower see the client's latest write, while it kills the
-// master the given number of times. Each reading connection sets @phxsql_reads = 'fresh' through
-// the driver's connection parameters.
+// freshReads kills the master the given number of times, and checks throughout that reads on a
+// follower see the client's latest write. Each reading connection sets @phxsql_reads = 'fresh'
+// through the driver's connection parameters.
 func freshReads(t *testing.T, c *drill.Cluster, kills int) {
 	t.Helper()
 	ctx := fixture.Timeout(t, time.Duration(kills+3)*time.Minute)

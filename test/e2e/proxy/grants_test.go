@@ -63,7 +63,8 @@ func inOneSession(ctx context.Context, db *sql.DB, statements ...string) error {
 }
 
 // TestGrantsMatchStockServer checks that account statements have the same effect on a cluster as on
-// a stock MySQL server. The cluster has one node, which passes TLS through to its mysqld.
+// a stock MySQL server. The cluster has one node. Its proxy does not terminate TLS, but passes it
+// through to mysqld.
 func TestGrantsMatchStockServer(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: "[engine.options]\nssl_cipher = \"ECDHE-RSA-AES128-GCM-SHA256\"\n"})
@@ -115,9 +116,9 @@ func TestGrantsMatchStockServer(t *testing.T) {
 	})
 }
 
-// accessAfter runs a script of account statements, and returns the queries that a new session of
-// the account u may run immediately afterward. The argument route selects how the script's last
-// statement is sent, for example "text" or "routine"; see revokeRoutes.
+// accessAfter runs a script of account statements, and then opens a new session as the test account
+// "u". It returns the queries that this session is allowed to run. The argument route selects how
+// the script's last statement is sent, for example "text" or "routine"; see revokeRoutes.
 func (s grantServer) accessAfter(ctx context.Context, script, route string) (allowed []string, err error) {
 	statements := strings.Split("DROP USER IF EXISTS u; CREATE USER u; "+script, "; ")
 	last := len(statements) - 1
@@ -165,8 +166,8 @@ func revokePatterns(t *testing.T, ctx context.Context, cluster, stock grantServe
 }
 
 // showGrants checks that SHOW GRANTS returns the same column type and bytes on the cluster as on
-// the stock server. For RELOAD and REPLICATION SLAVE, which the cluster stores under other names,
-// it must also return a warning.
+// the stock server. The cluster stores the privileges RELOAD and REPLICATION SLAVE under other
+// names. If an account has one of them, SHOW GRANTS on the cluster must also return a warning.
 func showGrants(t *testing.T, ctx context.Context, cluster, stock grantServer) {
 	show := func(s grantServer, privilege string) (grants string, warnings int) {
 		err := inOneSession(ctx, s.admin, "DROP USER IF EXISTS é", "CREATE USER é", "GRANT "+privilege+" ON *.* TO é")

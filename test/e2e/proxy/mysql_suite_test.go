@@ -96,8 +96,8 @@ func runSuiteSample(t *testing.T, c *drill.Cluster) {
 		t.Errorf("%d tests ran, not %d", len(results), len(few))
 	}
 	fixture.RequireConverged(t, c)
-	// Check that replication never stopped. The test main.foreign_key_sql_trig runs statements that
-	// stop ordinary MySQL 9.7 replicas.
+	// Check that replication never stopped. This is a risk because the sample includes the
+	// regression test main.foreign_key_sql_trig, whose statements stop ordinary MySQL 9.7 replicas.
 	for _, n := range c.Nodes {
 		if b, err := os.ReadFile(n.Log()); err != nil || strings.Contains(string(b), "replication has stopped") {
 			t.Errorf("node %d could not apply the master's transactions: %v", n.ID, err)

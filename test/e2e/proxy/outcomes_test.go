@@ -93,7 +93,8 @@ func (w *writers) survive(ctx context.Context, c *drill.Cluster, master *drill.N
 		if n == master {
 			continue
 		}
-		// Only the first of the two nodes gets a compressed connection.
+		// Use protocol compression for the clients of one surviving node, but not for those of the
+		// other.
 		compressed := func(cfg *mysql.Config) { _ = cfg.Apply(mysql.EnableCompression(len(idle) == 0)) }
 		db, err := c.Open(n.RW, "known", compressed)
 		if err != nil {
@@ -140,9 +141,10 @@ type idleSession struct {
 	cancel *sql.DB // a pool on another node, for canceling statements
 }
 
-// beginIdle opens a session that stays idle during a failover. Each session gets an account of its
-// own. Two sessions of one account could have the same connection ID, and a KILL with that
-// ambiguous ID would affect neither session.
+// beginIdle opens a session that stays idle during a failover. The test later sends a KILL with the
+// session's connection ID. Each session gets its own account, because two sessions can have the
+// same connection ID. If they also had the same account, the KILL would be ambiguous and would
+// affect neither session.
 func beginIdle(ctx context.Context, t *testing.T, c *drill.Cluster, user string, at, cancel *drill.Node, with drill.Setting) *idleSession {
 	t.Helper()
 	if err := c.Exec(ctx, fmt.Sprintf("CREATE USER IF NOT EXISTS %s IDENTIFIED BY '%s'", user, c.Password)); err != nil {

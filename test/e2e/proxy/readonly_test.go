@@ -22,8 +22,8 @@ var onFollowers = []string{
 }
 
 // Statements on a read-only port must not take any follower out of service, including the follower
-// that becomes the next master. Scheduled events must stay ENABLED or DISABLED across each change
-// of master.
+// that becomes the next master. The test also checks that a change of master preserves the status
+// (ENABLED or DISABLED) of each scheduled event.
 func TestReadOnlyClientsCannotDisruptFollowers(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})

@@ -14,9 +14,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// The member that the setting backup.member names must take the full backup, and verify it in
-// backup.staging_dir. 'phxsql restore --backup ID' must restore that backup alone, without the
-// transactions that were archived after it.
+// The setting backup.member names a member. That member must take the full backup, and verify it in
+// the directory backup.staging_dir. 'phxsql restore --backup ID' must restore only the full backup,
+// without the transactions that were archived after it.
 func TestBackupUsesConfiguredMemberAndStagingDirectory(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

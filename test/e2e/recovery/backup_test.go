@@ -41,7 +41,8 @@ func attachAsStandby(t *testing.T, s *fixture.Backup, n *drill.Node) {
 	}
 }
 
-// restoreTable restores one table, as of the recorded point in time, into the running cluster.
+// restoreTable restores one table into the running cluster, as of the point in time that
+// s.RecordPoint has saved.
 func restoreTable(t *testing.T, s *fixture.Backup) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 3*time.Minute)
@@ -167,7 +168,8 @@ func corruptNewestObject(t *testing.T, store archive.Store, folder string) {
 	}
 }
 
-// growRestored kills the old cluster, and adds a node to the restored cluster with a normal join.
+// growRestored kills the cluster from which the backup was taken. It then adds a node to the
+// restored cluster with a normal join.
 func growRestored(t *testing.T, s *fixture.Backup, first *drill.Node) {
 	t.Helper()
 	for _, n := range s.Cluster.Nodes {
@@ -207,8 +209,8 @@ func growRestored(t *testing.T, s *fixture.Backup, first *drill.Node) {
 	}
 }
 
-// pointInTimeRecovery takes backups while masters are killed, and restores a point in time before
-// the last change.
+// pointInTimeRecovery takes backups while masters are killed. It then records a point in time,
+// makes one more change, and restores the cluster to the recorded point.
 func pointInTimeRecovery(t *testing.T, c *drill.Cluster, target string, kills int, then fixture.AfterRestore) *fixture.Backup {
 	t.Helper()
 	s := fixture.EnableBackups(t, c, target)

@@ -52,7 +52,8 @@ func TestDroppedDatabaseIsRestoredOnAllMembers(t *testing.T) {
 	if got := fixture.TableContent(t, ctx, c, c.Nodes[0].RW, "shop.report"); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	// The log must have been applied with the cluster's time zone and options.
+	// The restore must have replayed the log with the cluster's time zone and server options.
+	// Otherwise these computed values would differ.
 	computed := fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, "SELECT CONCAT(at, ' ', name) FROM shop.computed")
 	if !strings.Contains(computed, "2020-07-01 12:00:00 Juli") {
 		t.Errorf("the computed values are %s", computed)

@@ -9,8 +9,8 @@ import (
 )
 
 // The test changes server options once before the full backup, and twice afterward. A restore must
-// replay each transaction with the options that the master had at the time. The two members and the
-// restored cluster must therefore return the same query results.
+// replay each transaction with the options that the master had at the time. The restored cluster
+// must therefore return the same query results as both members of the original cluster.
 func TestRestoreReplaysTransactionsWithOriginalServerOptions(t *testing.T) {
 	fixture.Parallel(t)
 	old, ctx := fixture.StartWithTimeZones(t, drill.Options{Nodes: 2, Extra: fixture.LongLease}), fixture.Timeout(t, 10*time.Minute)

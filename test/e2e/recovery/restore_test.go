@@ -23,9 +23,10 @@ func awaitValue(t *testing.T, c *drill.Cluster, n *drill.Node, query, want strin
 }
 
 // This test restores an archive that PhxSQL wrote at Git commit a22f06f, with MySQL 9.7. The
-// archive's full backup holds row 1 of shop.t. The archived log adds row 2, row 3 in a committed XA
-// transaction, and row 4 in the prepared XA transaction 'open'. It also creates a scheduled event
-// that deletes row 100 every second.
+// archive's full backup holds row 1 of shop.t. The archived log inserts three more rows: row 2 in
+// an ordinary transaction, row 3 in a committed XA transaction, and row 4 in an XA transaction that
+// is named 'open' and is still prepared. The log also creates a scheduled event that deletes row
+// 100 every second.
 func TestArchiveFromEarlierReleaseIsRestorable(t *testing.T) {
 	fixture.Parallel(t)
 	if !fixture.Engine.Version.AtLeast(9, 7) {
@@ -108,9 +109,9 @@ func restoreRepaired(t *testing.T, s *fixture.Backup) {
 	}
 }
 
-// A prepared XA transaction is stored differently on the master than on a follower. Prepared
-// transactions must nevertheless survive a full backup and a restore, and must reach a member that
-// joins the restored cluster.
+// The master and the followers store a prepared XA transaction differently. A prepared transaction
+// must nevertheless survive a full backup and a restore. A follower that joins the restored cluster
+// must also get the transaction, and commit it on XA COMMIT.
 func TestPreparedXASurvivesRestoreAndJoin(t *testing.T) {
 	testenv.OnlyLong(t)
 	old, ctx := fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease}), fixture.Timeout(t, 10*time.Minute)

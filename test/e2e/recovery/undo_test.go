@@ -53,9 +53,10 @@ func (s undoSession) exec(statements ...string) string {
 	return s.value("SELECT GTID_SUBTRACT(@@global.gtid_executed, '" + before + "')")
 }
 
-// TestUndoInterruptedByFailoverIsAppliedOnce kills the master's mysqld when an undo has written
-// only one of its two tables. The test repeats the undo on the new master, and once more after a
-// switchover.
+// TestUndoInterruptedByFailoverIsAppliedOnce starts an undo that affects two tables, and kills the
+// master's mysqld after the undo has written the first table. Running the undo again on the new
+// master must succeed. A third run, after a switchover, must report that the transactions are
+// already reverted.
 func TestUndoInterruptedByFailoverIsAppliedOnce(t *testing.T) {
 	fixture.Parallel(t)
 	c, ctx := fixture.Start(t, drill.Options{Extra: fixture.LongLease}), fixture.Timeout(t, 4*time.Minute)

@@ -10,14 +10,15 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
-// failureMode is a way in which a node fails and is brought back. To bring the node back, the test
-// does only what an init system would do.
+// failureMode describes how a node fails, and how the test brings it back. The test does only what
+// an init system would do, such as starting the process again.
 type failureMode struct {
 	name string
-	// isolates, if true, means that the node is partitioned before any statement is sent.
+	// isolates is true if the test partitions the node from the others before it sends any
+	// statement.
 	isolates bool
-	// returns, if true, means that the node recovers immediately by itself, so the test does not
-	// restart it.
+	// returns is true if the node recovers immediately by itself, so that the test need not restart
+	// it.
 	returns bool
 	inject  func(ctx context.Context, c *drill.Cluster, n *drill.Node) error
 	revive  func(ctx context.Context, n *drill.Node) error

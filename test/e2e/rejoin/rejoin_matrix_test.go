@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// flush is a named value of the setting engine.strict_flush, which controls how mysqld flushes its
-// own log.
+// flush is one variant of the setting engine.strict_flush, which controls how mysqld flushes its
+// own log. It holds a name for the variant and the line for the configuration file.
 type flush struct{ name, config string }
 
 var flushes = []flush{

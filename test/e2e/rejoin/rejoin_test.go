@@ -127,8 +127,9 @@ func rejoin(t *testing.T, c *drill.Cluster, x cell, number int) outcome {
 		if a.begin() {
 			break
 		}
-		// Some statements were not waiting in their commit, so try again. The partitioned node has
-		// replicated none of the statements, so it rejoins with its data unchanged.
+		// Not all statements had reached their commit when the node failed, so try again. The
+		// abandoned attempt leaves the data unchanged: the node was partitioned, so it has
+		// replicated none of the statements.
 		a.abandon()
 	}
 	began := a.revive()
@@ -211,8 +212,8 @@ func (a *attempt) unreplicated() bool {
 	return a.cell.role == asMaster && a.cell.work.sessions != nil && !a.cell.work.chosen
 }
 
-// launch sends the last statement of every session, and injects the failure while they are in
-// flight.
+// launch sends the last statement of every session, and injects the failure while those statements
+// are in flight.
 func (a *attempt) launch() bool {
 	t, ctx := a.t, a.ctx
 	t.Helper()

@@ -11,16 +11,16 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// session is the script of one client. The statements in the field before run to completion. The
-// statement in the field last is in flight when the node fails.
+// session is the script of one client. The client first runs the statements in session.before to
+// completion. It then sends session.last, which is in flight when the node fails.
 type session struct {
 	before []string
 	last   string
 }
 
 // inFlightWork is the client work that is in progress when a node fails. If the master fails, the
-// work has not reached any other node, unless the field chosen is set. If a follower fails, the
-// master and the other follower complete the work.
+// work normally has not reached any other node; inFlightWork.chosen marks the exceptions. If a
+// follower fails, the master and the other follower complete the work.
 type inFlightWork struct {
 	name     string
 	setup    func(schema string) []string
@@ -97,8 +97,8 @@ var (
 				"CREATE DATABASE "+s+"_c", "DROP DATABASE "+s+"_b", "DROP EVENT "+s+".old")
 		},
 	}
-	// A server executes only one account statement at a time. Each case of the test matrix
-	// therefore runs just one of these statements.
+	// A server executes only one account statement at a time, so several cannot be in flight
+	// together. Each case of the test matrix therefore picks one of the statements below.
 	accountDDL = inFlightWork{
 		name: "a statement about accounts",
 		clean: func(s string) []string {

@@ -9,9 +9,10 @@ import (
 )
 
 // TestNoOpStatementsAreNotReapplied kills a master after it has executed statements that changed
-// nothing. InnoDB has no record of their GTIDs, so the restarted mysqld requests those statements
-// from the replicated log. They must not be executed again: a DROP TABLE IF EXISTS that originally
-// dropped nothing would now drop a table that was created later.
+// nothing. InnoDB has no record of their GTIDs, so the restarted mysqld considers those statements
+// missing, and requests them from the replicated log. mysqld must not execute them again. For
+// example, a DROP TABLE IF EXISTS that originally dropped nothing would now drop a table that was
+// created later.
 func TestNoOpStatementsAreNotReapplied(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})

@@ -12,10 +12,11 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestPreparedXATransactionsSurviveNodeKills prepares XA transactions, and kills nodes before the
-// application resolves them: the followers, the master, the master's mysqld, and all nodes. The
-// application reconnects to the current master, finds the prepared transactions and resolves them.
-// Every node rejoins automatically, and all have the same data.
+// TestPreparedXATransactionsSurviveNodeKills prepares XA transactions, and injects a fault before
+// the application commits them or rolls them back. In turn, the faults kill the followers, the
+// master, only the master's mysqld, and all nodes. After each fault, the application must find its
+// prepared transactions on the current master, and resolve them. Every node must rejoin
+// automatically, with the same data as the others.
 func TestPreparedXATransactionsSurviveNodeKills(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})
@@ -32,8 +33,8 @@ func TestPreparedXATransactionsSurviveNodeKills(t *testing.T) {
 		},
 	}
 	for n, f := range []drill.Fault{killFollowers, drill.KillMaster, drill.KillMasterServer, drill.KillAll} {
-		// id builds XIDs in which a longer name has a lower format ID. The test uses such XIDs
-		// because MySQL's crash recovery handles them incorrectly.
+		// id builds an XID whose format ID decreases as the name gets longer. The test uses this
+		// combination on purpose, because MySQL's crash recovery handles it incorrectly.
 		id := func(name string) string { return fmt.Sprintf("'%s%d','',%d", name, n, 100-10*n-len(name)) }
 		fixture.PrepareXA(t, ctx, c, id("commit"), id("back"), id("open"), id("done"), id("gone"))
 		if err := c.Exec(ctx, "XA COMMIT "+id("done"), "INSERT INTO xa.t (v) VALUES ('between')", "XA ROLLBACK "+id("gone")); err != nil {

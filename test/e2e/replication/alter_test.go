@@ -120,8 +120,9 @@ func TestConcurrentAlter(t *testing.T) {
 	}
 	for _, v := range variants {
 		// A follower may finish the ALTER TABLE before the master does, and only then receive a
-		// write that the master committed before the ALTER TABLE. Unless the two commute, the
-		// follower has to apply the write first, and run the ALTER TABLE again.
+		// write that the master committed before the ALTER TABLE. If the order of the write and the
+		// ALTER TABLE matters (they do not commute), the follower has to discard its result, apply
+		// the write, and run the ALTER TABLE again.
 		r := rig.until(v.inPlace, func(a alterCase) bool { return a.commutes == v.commutes && !a.fails }, v.writes, phaseHeld, nil)
 		blocked := v.writes && (v.inPlace || strings.Contains(strings.Join(r.create, ""), "FOREIGN"))
 		if got, want := r.committedConcurrently(), v.commutes || !blocked; got != want {
@@ -197,10 +198,10 @@ func (g *alterRig) until(inPlace bool, accept func(alterCase) bool, writes bool,
 			rows = g.rows
 		}
 		a := generateAlter(g.random, g.round+1, inPlace, rows)
-		// Inject faults only if the table is named t, to avoid a MySQL 9.7 bug. MySQL encodes the
-		// special characters of the other table names in file names. If an ALTER TABLE is
-		// interrupted while it renames an encoded file, MySQL loses the table until the next
-		// restart.
+		// Inject faults only if the table is named t, to avoid a MySQL 9.7 bug. The other generated
+		// table names have special characters, which MySQL encodes in the names of their files. If
+		// an ALTER TABLE is interrupted while it renames such a file, MySQL cannot find the table
+		// until the next restart.
 		if !accept(a) || fault != nil && a.table != "t" {
 			continue
 		}
@@ -237,9 +238,10 @@ func (g *alterRig) run(a alterCase, writes bool, phase alterPhase, fault func(*a
 	r.must(client.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&r.client))
 	r.concurrent = r.concurrentCommits()
 
-	// Keep a transaction open on the master, so that its metadata lock blocks the ALTER TABLE until
-	// a follower has reached the target phase. A write in that transaction commits before the ALTER
-	// TABLE, but arrives at the follower only after the follower has reached the phase.
+	// Keep a transaction open on the master. Its metadata lock blocks the master's ALTER TABLE
+	// until a follower has reached the target phase. If the transaction writes, the write precedes
+	// the ALTER TABLE in the log, but the follower receives the write only after it has reached the
+	// phase.
 	first := "SELECT 1 FROM alt." + a.table + " LIMIT 0"
 	switch {
 	case writes && a.inPlace && !strings.Contains(fmt.Sprint(a.text, a.session), "SHARED"):
@@ -290,8 +292,9 @@ func (r *alterRound) reach(phase alterPhase, holder *alterSession) (reached bool
 		return reached, end
 	}
 	// An in-place ALTER TABLE can wait for a metadata lock twice: before it starts, and before it
-	// commits. The test needs the second wait, so first wait for the thread state "altering table".
-	// That state can be too brief to observe.
+	// commits. The test looks for the second lock wait, which follows the thread state "altering
+	// table". So wait for that state first, but with a timeout, because the state can be too brief
+	// to observe.
 	if r.inPlace {
 		r.awaitFor(10*time.Second, r.follower, alterChannel+" AND (PROCESSLIST_STATE = 'altering table' OR PROCESSLIST_STATE LIKE 'alter table (%')")
 	}
@@ -350,8 +353,8 @@ func (r *alterRound) awaitFor(longest time.Duration, n *drill.Node, condition st
 }
 
 // startTimeout returns how long the test waits for a follower to start the ALTER TABLE concurrently
-// with the master. A follower might never do so for an in-place ALTER, because the master tells
-// followers only about statements that run long enough.
+// with the master. The timeout is shorter for an in-place ALTER, which a follower might never start
+// concurrently: the master announces only statements that have run long enough.
 func (r *alterRound) startTimeout() time.Duration {
 	if r.inPlace {
 		return 4 * time.Second
@@ -475,9 +478,9 @@ func (r *alterRound) join() error {
 		fixture.AwaitEqualData(r.T, r.c, r.ctx)
 		_, err := r.c.Run(r.ctx, "member", "remove", fmt.Sprint(n.ID))
 		r.must(errors.Join(err, r.c.Forget(n), os.RemoveAll(n.Dir())))
-		// Restart the members, so that the clone's donor can again execute ALTER TABLE statements
-		// concurrently with the master. A donor stops doing so while another node might still be
-		// cloning it.
+		// The new member was cloned from an existing member, the donor. A donor does not execute
+		// ALTER TABLE concurrently with the master while another node might still be cloning it.
+		// Restart the members to lift that restriction.
 		_, err = r.c.Run(r.ctx, "rolling-restart")
 		r.must(err)
 	})

@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// A consistency check that encounters a blocked ALTER TABLE reports the table as not compared. It
-// neither waits for the statement nor rebuilds a member.
+// If a blocked ALTER TABLE keeps a consistency check from reading a table, the check must report
+// the table as not compared. The check must neither wait for the statement nor rebuild a member.
 func TestAuditSkipsTableLockedByConcurrentAlter(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
@@ -35,10 +35,10 @@ func TestAuditSkipsTableLockedByConcurrentAlter(t *testing.T) {
 	rig.checkNoRepairs()
 }
 
-// If an ALTER TABLE can compute different values on different members, the members compare the
-// altered table afterward. A switchover must be refused while a long comparison is running. If the
-// ALTER TABLE needs no comparison, the switchover must not be delayed. The switchover must also not
-// wait for a member that is down; that member is repaired when it returns.
+// Some ALTER TABLE statements can compute different values on different members, so the members
+// compare the altered table afterward. While a long comparison is running, a switchover must be
+// refused. An ALTER TABLE that needs no comparison must not delay a switchover. Neither must a
+// member that is down and cannot take part; that member is repaired when it returns.
 func TestSwitchoverIsRefusedWhileAlteredTableIsCompared(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

@@ -14,10 +14,10 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// An ALTER TABLE adds a column with DEFAULT (WEEK(day)), for which the followers compute other
-// values than the master. A consistency check that is already running must not delay the repair of
-// the followers' rows. After a planned switchover, the table must still have the old master's
-// values.
+// An ALTER TABLE adds a column with DEFAULT (WEEK(day)). The followers compute different values
+// than the master, so their rows need a repair. The repair must not wait for a consistency check
+// that is already running. After a switchover, the table must still have the values that the old
+// master computed.
 func TestAuditWithDDL(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + "[switchover]\ndrain = \"5s\"\n[audit]\nrate = 100\n"})

@@ -18,9 +18,10 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// A consistency check must repair tables that have a descending key or only a secondary key. If a
-// large table without any key differs, the member must be rebuilt. The verification after that
-// rebuild must cover the keyless table too.
+// A consistency check must repair a table whose primary key has a descending column, and a table
+// that has only a unique key. If a large table without any key differs on a member, that member
+// must be rebuilt. The rebuilt member's data is then verified, which must include the table without
+// a key.
 func TestAuditCoversEveryTable(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
@@ -139,7 +140,8 @@ func TestAuditResumesAfterFullRestart(t *testing.T) {
 	}
 }
 
-// A new member that is killed during its verification resumes where it stopped.
+// A new member's data is verified against the other members' data. If the new member is killed
+// meanwhile, the verification must resume where it stopped.
 func TestVerificationOfNewMemberResumesAfterKill(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

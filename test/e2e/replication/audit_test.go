@@ -110,8 +110,8 @@ func requireCleanAudit(t *testing.T, c *drill.Cluster, ctx context.Context) {
 
 // awaitDifferences runs consistency checks until the events of 'phxsql why' report differences on
 // the given number of nodes. Several checks might be needed, because a node can be too busy to take
-// part. The results of these checks alone would not suffice, because the cluster's automatic check
-// of new tables might find the differences first.
+// part. The function reads the events instead of the checks' results, because the cluster also
+// checks new tables automatically. That automatic check might find and repair a difference first.
 func awaitDifferences(t *testing.T, c *drill.Cluster, ctx context.Context, m *drill.Node, nodes int) (found map[paxos.NodeID]events.Event, advice []string) {
 	t.Helper()
 	found = map[paxos.NodeID]events.Event{}

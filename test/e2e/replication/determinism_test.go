@@ -299,10 +299,10 @@ func autoIncrementUnderWrites(t *testing.T, c *drill.Cluster) {
 	membersAgree(t, ctx, c, db, "busy", "SELECT * FROM t ORDER BY id")
 }
 
-// timeZonesDuringGrants checks that commits of time-zone-dependent rows do not deadlock with GRANT
-// and REVOKE in another session. The agent queries mysqld before it acknowledges these commits. A
-// later GRANT holds its locks while it waits for its own semi-sync acknowledgement, so it could
-// block the agent's queries.
+// timeZonesDuringGrants commits rows whose values depend on the time zone, while another session
+// runs GRANT and REVOKE. The two sessions must not deadlock. The risk is that the agent queries
+// mysqld before it acknowledges such a commit. A GRANT that commits next holds its locks until the
+// agent acknowledges it too. If those locks blocked the agent's query, neither commit could finish.
 func timeZonesDuringGrants(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 2*time.Minute)
 	m := fixture.Master(t, c, ctx)
@@ -321,8 +321,9 @@ func timeZonesDuringGrants(t *testing.T, c *drill.Cluster) {
 	}
 }
 
-// variablesBehindGrant commits statements while a GRANT holds the ACL cache lock, so that the master
-// cannot read their session variables. Followers must compute the master's values nevertheless.
+// variablesBehindGrant commits statements while a GRANT holds the ACL cache lock. That lock keeps
+// the master's agent from reading the session variables on which the statements depend. The
+// followers must nevertheless compute the same values as the master.
 func variablesBehindGrant(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 2*time.Minute)
 	m := fixture.Master(t, c, ctx)
@@ -572,9 +573,10 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 		t.Errorf("a reader has opened the table with its own locale: %v", err)
 	}
 
-	// Test a race: the proxy lets an INSERT through, and the INSERT then waits for a table lock.
-	// Meanwhile, an ALTER TABLE adds a generated column that depends on lc_time_names, which the
-	// inserting session has changed. The INSERT must be interrupted.
+	// Test a race. A session with its own value of lc_time_names sends an INSERT. The proxy allows
+	// the INSERT, because the table does not depend on that variable yet. While the INSERT waits
+	// for a table lock, an ALTER TABLE adds a generated column that does depend on lc_time_names.
+	// The INSERT must be interrupted.
 	execAll(t, ctx, conn, "CREATE TABLE late (d DATE)")
 	pool, err := c.Open(c.Nodes[0].RW, "refused", func(c *mysql.Config) { c.Params = map[string]string{"lc_time_names": "'de_DE'"} })
 	if err != nil {
@@ -638,7 +640,8 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 	}
 	checkResultOnMembers(t, ctx, c, "hidden", "SELECT COUNT(*) FROM mysql.user WHERE user = 'root' AND Super_priv = 'Y'", "{0 true}")
 
-	// MySQL does not log a write to mysql.gtid_executed, so the master must revert it.
+	// Insert a false GTID directly into mysql.gtid_executed. MySQL does not log such a write, so it
+	// never reaches the followers. The master must delete the row again.
 	const invented = "3e11fa47-71ca-11e1-9e33-c80aa9429562"
 	conn = sessionOn(t, ctx, db, nil, "unlogged")
 	execAll(t, ctx, conn, fmt.Sprintf("CALL hidden.run(CONVERT(X'%x' USING utf8mb4))",

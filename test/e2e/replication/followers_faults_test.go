@@ -13,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// longestBacklog limits how long the test blocks a follower's replication with LOCK TABLES. The
-// test releases the lock after this time even if the failover has not happened yet, because a
-// statement on the master might be waiting for the followers.
+// longestBacklog limits how long the test blocks a follower's replication with LOCK TABLES. After
+// this time, the test releases the lock even if the failover has not happened yet. Otherwise a
+// statement on the master that waits for the followers could stall the test.
 const longestBacklog = 4 * time.Second
 
 // delayFollowers makes followers lag, as the round's plan specifies. It returns a function that

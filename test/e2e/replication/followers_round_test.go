@@ -78,8 +78,8 @@ func runFollowerRound(t *testing.T, c *followerCluster, p *failoverdiff.Plan, to
 	r.execute("DROP DATABASE IF EXISTS " + p.Schema)
 }
 
-// note counts a failover and logs its duration. If the round uses tables without a key, it also
-// logs how long such a failover is allowed to take.
+// note counts a failover and logs its duration. If the round uses tables without a key, note also
+// logs the target duration for the failover, and counts the failover as slow if it took longer.
 func (s *followerTotals) note(r *followerRound, took, onMaster time.Duration) {
 	next := fixture.Master(r.t, r.Cluster, r.ctx)
 	if next == r.old {
@@ -136,8 +136,8 @@ func (r *followerRound) ports() []*sql.DB {
 }
 
 // compareMembers compares the new master's data with the results that clients recorded. It then
-// compares each other member with the new master. One of those members is the old master, which
-// still has the rows and index entries exactly as it wrote them.
+// compares each other member with the new master. This includes the old master, whose rows and
+// index entries are the originals rather than replicated copies.
 func (r *followerRound) compareMembers() {
 	m := fixture.Master(r.t, r.Cluster, r.ctx)
 	want := r.read(m.RW, r.plan.Scenes)

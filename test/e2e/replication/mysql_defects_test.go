@@ -13,9 +13,11 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// deadlocksInCascades causes a deadlock inside a foreign key cascade. An autocommit statement waits
-// for a lock on the second child row of a parent, and a larger transaction then completes the
-// deadlock. The statement must fail, and leave no change on any member.
+// deadlocksInCascades causes a deadlock inside a foreign key cascade. An autocommit statement
+// cascades to two child rows: it locks the first, and waits for the second, which another
+// transaction has locked. That transaction then requests the first row. It is the larger
+// transaction, so InnoDB chooses the statement as the victim. The statement must fail, and leave no
+// change on any member.
 func deadlocksInCascades(t *testing.T, c *drill.Cluster) {
 	for _, test := range []struct {
 		name, statement string
@@ -62,8 +64,8 @@ func deadlocksInCascades(t *testing.T, c *drill.Cluster) {
 	}
 }
 
-// omittedFullTextRows checks that the master warns exactly when InnoDB omits a row from a FULLTEXT
-// index.
+// omittedFullTextRows checks that the master logs a warning if, and only if, InnoDB omits a row
+// from a FULLTEXT index.
 func omittedFullTextRows(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, time.Minute)
 	m := fixture.Master(t, c, ctx)

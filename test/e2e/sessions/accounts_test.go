@@ -15,7 +15,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// accountFaultCycle lists the faults to inject, one for each batch of sequences.
+// accountFaultCycle lists the faults to inject. The test runs generated sequences of account
+// statements in batches, and each batch gets the next fault in the list.
 const accountFaultCycle = "switchover,mysqld-committed,switchover,kill,switchover,kill-committed,switchover,mysqld"
 
 var (

@@ -17,8 +17,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// checkLimits tests the rules of 'phxsql rule' on every kind of port. A different node is the
-// master afterward.
+// checkLimits tests the rules of 'phxsql rule' on every kind of port. As a side effect, it changes
+// the master.
 func (s *splitting) checkLimits(t *testing.T) {
 	t.Run("refuse", s.refuseRule)
 	t.Run("database", s.databaseRule)
@@ -142,8 +142,8 @@ func (s *splitting) timeoutRule(t *testing.T) {
 	c.requireRuleError(3024, update)
 	c.require(sumQuery, before)
 
-	// An interrupted SLEEP() returns 1 instead of failing, so its statement continues. The INSERT
-	// must not commit that value.
+	// When the rule's timeout interrupts SLEEP(), the function returns 1 instead of failing, so the
+	// INSERT continues with that value. The inserted row must not be committed.
 	const insert = "INSERT INTO split.t VALUES (50, SLEEP(100))"
 	s.addRule(t, "--statement", insert, "--timeout", "200ms")
 	c.requireRuleError(3024, insert)
@@ -237,8 +237,9 @@ func (s *splitting) idleRule(t *testing.T) {
 	}
 }
 
-// concurrencyRule tests a rule that limits concurrency. Each statement tries to take the same
-// user-level lock, which fails only if another of these statements is running at the same time.
+// concurrencyRule tests a rule that allows only one matching statement to run at a time. To detect
+// a violation, each statement tries to take the same user-level lock with GET_LOCK(). That call
+// fails only if two of the statements overlap.
 func (s *splitting) concurrencyRule(t *testing.T) {
 	const query = "SELECT GET_LOCK('only', 0) + SLEEP(0.01) + RELEASE_LOCK('only')"
 	s.addRule(t, "--statement", query, "--concurrency", "1", "--wait", "10s")

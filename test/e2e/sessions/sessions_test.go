@@ -20,14 +20,14 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// sessionFaultCycle lists the faults to inject, one item for each batch of sessions. The default,
-// fixed sample of sessions uses the first four items.
+// sessionFaultCycle lists the faults to inject. The test runs generated sessions in batches, and
+// each batch gets the next item in the list. A default run uses only the first four items.
 const sessionFaultCycle = "switchover,kill-committed,switchover+switchover,mysqld-unread," +
 	"switchover,kill,switchover,mysqld-committed,switchover,switchover+kill-unread,switchover,mysqld+switchover"
 
 // sessionRegressions lists, for each fault, the seeds of generated sessions that have found bugs
-// under that fault. When a batch of sessions begins with one of these faults, the listed sessions
-// are added to the batch.
+// under that fault. These sessions are added to every batch whose first injected fault is that
+// fault.
 var sessionRegressions = map[string][]uint64{
 	"switchover": {108675, 112054, 146521, 154881, 166037, 172003, 174553, 178522, 183942, 184305, 198224, 4591459,
 		4591687, 4593075, 1144893904, 1946651783, 2000002186, 3000206663, 3002101074, 3006201708, 4001406533},

@@ -80,7 +80,7 @@ func requireFollowerReads(t *testing.T, c *drill.Cluster, tester *sessiondiff.Te
 	}
 }
 
-// splitting tests the rules of the splitting port that involve several sessions.
+// splitting holds the cluster for those tests of the splitting port that involve several sessions.
 type splitting struct {
 	*drill.Cluster
 	nodes   drill.Nodes // the master first
@@ -158,9 +158,9 @@ func (s session) require(query, want string) {
 	}
 }
 
-// onFollower calls run repeatedly until one of its queries has executed on a follower, which it
-// detects by an increase of Sort_rows there. One call is not enough, because the proxy may send any
-// query to the master.
+// onFollower calls the function run repeatedly, until a query in it has executed on a follower. An
+// increase of Sort_rows on the followers shows that this has happened. One call might not be
+// enough, because the proxy is free to send any query to the master.
 func (s *splitting) onFollower(t *testing.T, run func()) {
 	t.Helper()
 	testenv.Eventually(t, "a query on a follower", func() bool {
@@ -233,8 +233,8 @@ func (s *splitting) metadataLocks(t *testing.T) {
 	}
 }
 
-// A read-only transaction must keep its snapshot after two kinds of later write: a cascading
-// delete, and a transaction that is split over several log entries.
+// A read-only transaction must keep its snapshot while another session writes. The test covers two
+// kinds of write: a cascading delete, and a transaction that is split over several log entries.
 func (s *splitting) cascades(t *testing.T) {
 	const query = "SELECT COUNT(*) OVER () FROM split.child ORDER BY parent LIMIT 1"
 	s.write(t, "CREATE TABLE split.parent (k INT PRIMARY KEY, b LONGBLOB)", "INSERT INTO split.parent (k) VALUES (1), (2)",
@@ -273,8 +273,8 @@ func (s *splitting) followerLocks(t *testing.T) {
 	reader.require(sumQuery, "0")
 }
 
-// A query must not see any change that another session makes under LOCK TABLES ... WRITE until that
-// session unlocks the table, although each change is committed separately.
+// Another session changes a table under LOCK TABLES ... WRITE, and commits each change separately.
+// A query must see none of these changes until that session unlocks the table.
 func (s *splitting) tableLocks(t *testing.T) {
 	s.write(t, "UPDATE split.t SET n = 0")
 	for _, n := range s.nodes {
@@ -355,9 +355,9 @@ func (s *splitting) revoke(t *testing.T) {
 	}
 }
 
-// An open session must keep the account and the roles with which it logged in. For example, it must
-// not gain the privileges of an account with a more specific host, or of a default role, that is
-// created after its login.
+// An open session must keep the account and the roles with which it logged in. After the login, the
+// test creates an account with the same user name and a more specific host, or gives the user a new
+// default role. The session must not gain the privileges of either.
 func (s *splitting) newIdentity(t *testing.T) {
 	const other = splitUser + "@'127.%'"
 	s.write(t, "CREATE DATABASE hidden", "CREATE TABLE hidden.t (k INT PRIMARY KEY)", "INSERT INTO hidden.t VALUES (1), (2)")

@@ -98,8 +98,8 @@ func refusedUpgrade(t *testing.T, c *drill.Cluster, why string) {
 	}
 }
 
-// masterStaysOld checks that a switchover does not select the only follower that runs a later MySQL
-// series. The parameter first is that follower.
+// masterStaysOld checks that a switchover selects a follower that still runs the old MySQL series.
+// The parameter first is the only upgraded follower, which must not become the master.
 func masterStaysOld(t *testing.T, c *drill.Cluster, first *drill.Node) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 2*time.Minute)

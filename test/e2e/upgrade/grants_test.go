@@ -18,10 +18,10 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// A cluster turns partial_revokes off once all members are upgraded and no partial revoke is left.
-// The test stops a follower's replication, so that the follower later receives that change in one
-// backlog with earlier and later GRANT and REVOKE statements. The follower must end up with the
-// same grants as the master.
+// A cluster turns the MySQL variable partial_revokes off once all members are upgraded and no
+// account has a partial revoke. The test stops a follower's replication before that change. The
+// follower's backlog then contains GRANT and REVOKE statements from both before and after the
+// change. The follower must end up with the same grants as the master.
 func TestGrantsDuringUpgrade(t *testing.T) {
 	if *previousRelease == "" {
 		testenv.RunBy(t, "test-mixed")
