@@ -46,8 +46,9 @@ func fullTextProblems(tables []error) []api.Problem {
 	}}
 }
 
-// minObservedLag is the smallest replication lag for which lagOf uses the agent's own measurement.
-// It is longer than the interval at which the agent polls the server's GTID set.
+// minObservedLag is the threshold below which lagOf ignores the replication lag that the agent has
+// measured. The agent measures by polling the server's GTID set, so the threshold is longer than
+// the polling interval.
 const minObservedLag = 2 * time.Second
 
 // lagOf returns the age of the oldest transaction that a server has not applied. It combines the

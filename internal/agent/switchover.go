@@ -58,8 +58,9 @@ func (s *switchovers) onSwitchover(ctx context.Context, _ paxos.NodeID, req swit
 			return peers.Nothing{}, err
 		}
 		// The switchover was abandoned because the target's rows must first be compared or
-		// repaired, for example after an ALTER TABLE that committed while sessions were being
-		// drained. Wait until this node serves as the master again, and then retry.
+		// repaired. For example, an ALTER TABLE may have committed while sessions were being
+		// drained. This node remains the master, so wait until it serves clients again, and then
+		// retry.
 		for !isMaster(s.loop.Last()) && time.Now().Before(deadline) {
 			if err := retry.Sleep(ctx, 10*time.Millisecond); err != nil {
 				return peers.Nothing{}, err

@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The status shows member 1 as the master at first, then none after 100 ms, and member 2 after 200 ms.
+// In the simulated status, member 1 is the master for the first 100 ms. There is then no master
+// until 200 ms, when member 2 takes over.
 func TestSwitchoverWaitsUntilStatusShowsNewMaster(t *testing.T) {
 	for target, want := range map[paxos.NodeID]time.Duration{0: 200 * time.Millisecond, 1: 0, 2: 200 * time.Millisecond, 3: peers.AnnouncedWithin} {
 		synctest.Test(t, func(t *testing.T) {

@@ -18,8 +18,9 @@ const (
 
 // reloadGrants ensures that promoting this server does not bring back a revoked GRANT OPTION. After
 // REVOKE GRANT OPTION, MySQL can keep the privilege in its cache until the grant tables are
-// reloaded. Any failed account management statement reloads them, but failed statements are not
-// replicated. A follower can therefore still have a GRANT OPTION that is gone on the master.
+// reloaded. A failed account management statement causes such a reload, but only on the master,
+// because failed statements are not replicated. A follower's cache can therefore still hold a GRANT
+// OPTION that is gone on the master.
 func (d *localServer) reloadGrants(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, roleChangeTimeout)
 	defer cancel()

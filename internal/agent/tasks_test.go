@@ -7,9 +7,12 @@ import (
 	"testing/synctest"
 )
 
-// A request to stop leaves the components running, so that the node can transfer leadership. The
-// first component to fail stops all components, and its error becomes the result. A detached
-// component that is blocked must not delay the stop.
+// The test checks three properties:
+//
+//   - Canceling the context leaves the components running, so that the node can transfer
+//     leadership.
+//   - The first component to fail stops all components, and its error becomes the result.
+//   - A blocked component that was started with startDetached does not delay the stop.
 func TestFirstFailingComponentStopsAllOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		parent, requestStop := context.WithCancel(t.Context())

@@ -27,7 +27,8 @@ func (u *undoTester) exec(statements ...string) {
 	}
 }
 
-// last runs statements in one transaction and returns the GTID of the table's last change.
+// last runs the statements in one transaction. It returns the GTID of the last transaction in the
+// log that has changed the given table.
 func (u *undoTester) last(table string, statements ...string) string {
 	u.Helper()
 	u.exec("START TRANSACTION")
@@ -103,8 +104,8 @@ func (u *undoTester) everyType(table string) {
 	if after := u.checksum(table); after != before {
 		u.Errorf("%s is not what it was: %s, %s", table, before, after)
 	}
-	// Preview an undo of the transaction that the first undo has committed. The preview must find
-	// no conflicts, which shows that every column type is compared correctly.
+	// The undo above was committed as a new transaction. Preview an undo of that new transaction.
+	// The preview must find no conflicts, which shows that every column type is compared correctly.
 	back := u.last(table)
 	u.undo(api.UndoRequest{GTIDs: back}, count, 0)
 }

@@ -58,7 +58,8 @@ func newVirtualIP(a *Agent) *virtualip.Keeper {
 	return k
 }
 
-// checkVirtualIP refuses a change of the settings that makes a member's address the virtual IP.
+// checkVirtualIP returns an error if a change of the settings would set the virtual IP to the
+// address of a member.
 func (a *Agent) checkVirtualIP(ctx context.Context, set map[string]string) error {
 	ip, err := netip.ParseAddr(set[config.VirtualIPKey])
 	if err != nil {
@@ -130,8 +131,8 @@ func (a *Agent) listenOn(ctx context.Context, address netip.Addr) (stop func(), 
 	return stop, nil
 }
 
-// certify adds an address to the certificate of the client ports. The zero address removes the
-// added address again.
+// certify adds the virtual IP address to the certificate of the client ports. Passing the zero
+// netip.Addr removes the virtual IP from the certificate.
 func (d *frontend) certify(address netip.Addr) {
 	if d.ports != nil {
 		d.ports.SetVirtualIP(address)

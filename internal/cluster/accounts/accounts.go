@@ -1,6 +1,6 @@
 // Package accounts manages the MySQL accounts in this node's server. Client accounts are changed on
-// the master, and the changes replicate to all members. The passwords of the node's own accounts
-// are rotated through the replicated log.
+// the master, and the changes replicate to all members. The agent has its own accounts, whose
+// passwords every node changes when the replicated log requests a rotation.
 package accounts
 
 import (

@@ -22,7 +22,8 @@ const (
 	// Clients' account statements are blocked during an attempt. After a timeout, the next attempt
 	// resumes the work.
 	conversionTimeout = time.Minute
-	// announcementWait is how long a new cluster waits to learn the releases of its members.
+	// announcementWait is how long CreateFirst waits for the members of a new cluster to announce
+	// which PhxSQL release they run.
 	announcementWait = 3 * time.Second
 	// maxObstacles limits how many obstacles the status lists. An obstacle is a grant or an object
 	// that prevents the conversion of grants.
@@ -39,10 +40,10 @@ type converter struct {
 	pause    time.Time
 }
 
-// step makes one attempt to convert the grants, if an attempt is due. After an attempt that could
-// not finish the conversion, the next is due when the log has advanced, or when the members'
-// support for the conversion has changed. After an error, it is due after grantsRetryDelay. The
-// parameter through is the current log position.
+// step makes one attempt to convert the grants, if an attempt is due. If the previous attempt left
+// the conversion unfinished, a new attempt is due once the log position (through) or the result of
+// Keeper.upgraded has changed. If the previous attempt returned an error, a new attempt is due
+// after grantsRetryDelay.
 func (c *converter) step(ctx context.Context, a *Keeper, through paxos.Instance) {
 	if !a.o.Master() {
 		*c = converter{}

@@ -20,9 +20,9 @@ import (
 
 // The passwords of the agents' accounts are rotated through the log. The leader generates a random
 // nonce and stores it as a setting. Each node derives its passwords from the nonce and its own key,
-// which is not in the log. The log therefore reveals no password. Every node receives the nonce in
-// log order, even if the node was down, or started its log from another node's snapshot. A rotation
-// that is interrupted at any point is simply repeated.
+// which is not in the log. The log therefore reveals no password. Every node receives the nonce
+// with the other settings, even if the node was down during the rotation or was cloned later. A
+// rotation that is interrupted at any point is simply repeated.
 
 // RotationKey is the replicated setting that holds a random nonce. Each node derives the passwords
 // of its agent's MySQL accounts from that nonce.

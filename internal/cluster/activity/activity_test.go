@@ -208,7 +208,8 @@ func TestMemoryUseIsBoundedInWorstCase(t *testing.T) {
 	}
 }
 
-// The counts take only a few records in the cluster's event history.
+// A node must report the session counts of a failover in only a few events, although it samples the
+// counts many times.
 func TestFailoverReportCountsMigratedAndClosedSessions(t *testing.T) {
 	var o sessionOutcomes
 	var stats proxy.PortStats

@@ -46,9 +46,9 @@ func (r *Recorder) Statement(ctx context.Context, req api.StatementQuery) (api.S
 	return res, nil
 }
 
-// choose selects the statement that has the requested default schema; see api.StatementQuery. All
-// statements in the list have the same digest, and the most expensive one is first. The second
-// result lists the other schemas in which the statement has run.
+// choose selects the entry of found that has the requested default schema; see api.StatementQuery.
+// The entries describe one statement digest in different default schemas, with the most expensive
+// entry first. The second result lists the other schemas in which the statement has run.
 func choose(found []api.Statement, schema string) (s api.Statement, otherSchemas []string) {
 	s = found[0]
 	i := slices.IndexFunc(found, func(x api.Statement) bool { return cmp.Or(x.Schema, api.NoSchema) == schema })

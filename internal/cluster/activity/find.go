@@ -28,9 +28,10 @@ func (r *Recorder) FindStatement(ctx context.Context, prefix string) (api.Statem
 // statements of the last few minutes come first, ordered by the time that they took.
 func (r *Recorder) search(ctx context.Context, prefix string) (found []api.Statement, incomplete []string) {
 	for _, res := range statementResolutions {
-		// Search the 10-second, 1-minute and 10-minute statistics. Each interval keeps only its
-		// most expensive statements, so a statement can be listed for 10 seconds but be missing
-		// from the enclosing minute.
+		// Search the statistics at every resolution: 10 seconds, 1 minute and 10 minutes. The
+		// coarsest resolution alone is not enough, because each interval keeps only its most
+		// expensive statements. A statement can appear in a 10-second interval, but not in the
+		// minute that contains that interval.
 		now := time.Now()
 		q := newTopQuery(api.TimeRange{From: now.Add(-res.length), To: now}, now)
 		q.Digest = prefix

@@ -102,7 +102,8 @@ func (h *history) add(now time.Time, members []api.MemberLoad) {
 }
 
 // extend fills the gaps in this member's load history from another member's history. If both
-// histories have values for the same time step, extend keeps the values that cover more members.
+// histories have values for the same time step, extend keeps the version that holds the load of
+// more members.
 func (h *history) extend(other *history, now time.Time) {
 	for i, r := range loadResolutions {
 		all := slices.Concat(h[i], other[i])

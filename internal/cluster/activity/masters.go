@@ -77,8 +77,9 @@ func (r *Recorder) copyMaster(ctx context.Context) {
 	}
 }
 
-// finishedSteps yields the end time of each 10-second interval of the statement statistics. It
-// yields shortly after the interval has ended, when the interval's digests have been sampled.
+// finishedSteps yields the end time of each 10-second interval of the statement statistics. Each
+// value is yielded after a short delay, so that the statistics for that interval have already been
+// read from the server.
 func finishedSteps(ctx context.Context) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {
 		for now := range retry.Every(ctx, digestsEvery) {

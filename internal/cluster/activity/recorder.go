@@ -263,7 +263,8 @@ func (r *Recorder) TopSQL(ctx context.Context, span api.TimeRange) api.TopSQL {
 	return res
 }
 
-// rank adds up the answers of all members to a query. It also describes what is missing.
+// rank sends a query for statement statistics to all members, and adds up their responses. The
+// second result explains any gaps in the statistics, such as a member that did not respond.
 func (r *Recorder) rank(ctx context.Context, q topQuery) (all ranking, incomplete []string) {
 	all = ranking{}
 	replies, err := askServers[topAnswer](ctx, r.o, callTop, q)

@@ -13,9 +13,11 @@ import (
 )
 
 const (
-	// resourcesValidFor is the age at which a measurement counts as unknown.
+	// resourcesValidFor is how long a measurement stays valid. After that, the resource usage is
+	// reported as unknown.
 	resourcesValidFor = 3 * sampleEvery
-	// limitsEvery is the interval at which the limits are read. A container can be resized while it runs.
+	// limitsEvery is the interval at which the CPU and memory limits are read again. The limits can
+	// change, because a container can be resized while it runs.
 	limitsEvery = 30 * time.Second
 )
 

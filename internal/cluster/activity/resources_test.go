@@ -59,7 +59,8 @@ func readReference(t *testing.T, db *sql.DB, pid int) (r reference) {
 	return r
 }
 
-// Values that cannot be measured, for example while mysqld hangs, are reported as unknown.
+// The meter's values must match those that the test reads by other means. Values that cannot be
+// measured, for example while mysqld hangs, must be reported as unknown.
 func TestResourceUsageMatchesIndependentMeasurements(t *testing.T) {
 	testenv.NotShort(t)
 	disk, err := os.MkdirTemp("/var/tmp", "phxsql-") // not TMPDIR, because files on tmpfs cause no disk I/O

@@ -10,13 +10,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestRecentReadsCoverTheLastMinute(t *testing.T) {
+func TestRecentReadCountsIncludeOnlyTheLastMinute(t *testing.T) {
 	var w readWindow
 	start := time.Now()
 	if s := w.observe(start, nil, 0); s != nil {
 		t.Errorf("an unused port reports %+v", s)
 	}
-	// Member 1 serves a read in each of the first 10 samples, and member 2 in each of the first 50.
+	// The test takes 99 samples of the cumulative read counts. Member 1's count grows by one in
+	// each of the first 10 samples, and member 2's count in each of the first 50.
 	const window = uint64(shareWindow / sampleEvery)
 	for i := uint64(1); i < 100; i++ {
 		want := map[paxos.NodeID]uint64{}
@@ -34,7 +35,8 @@ func TestRecentReadsCoverTheLastMinute(t *testing.T) {
 	}
 }
 
-// Only the counts that reachable members report are included.
+// Each member's share of the reads is computed from the counts that the splitting ports report.
+// Counts reported by an unreachable member must be ignored.
 func TestDistributionOfReadsAcrossMembers(t *testing.T) {
 	members := []api.MemberStatus{
 		{ID: 1, Role: "voter", Alive: true, Split: &api.SplitReads{Recent: map[paxos.NodeID]uint64{2: 20, 3: 10, 9: 5}}},

@@ -103,8 +103,8 @@ type digestKey struct{ schema, digest string }
 // statements derives statistics for each time step from the cumulative statement digests of one
 // server.
 type statements struct {
-	// started is the start time of this process. If the server first saw a digest before that time,
-	// an earlier process may already have recorded the digest's executions.
+	// started is the start time of this agent process. If mysqld first saw a digest before that
+	// time, an earlier agent process may already have recorded the digest's executions.
 	started  time.Time
 	last     map[digestKey]reading // nil before the first sample
 	readOnly bool                  // whether the server was read-only at the last sample
@@ -118,10 +118,12 @@ type reading struct {
 	latency histogram
 }
 
-// before returns the counters that must be subtracted from a digest's current counters to get the
-// growth since the last sample. In the first sample, it returns the current counters if mysqld saw
-// the digest before this process started. The growth is then zero, so executions that an earlier
-// process has recorded are not counted twice.
+// before returns the baseline for a digest: the counters to subtract from its current counters.
+// Normally these are the counters of the previous sample.
+//
+// In the agent's first sample, a digest that mysqld saw before the agent started is its own
+// baseline. Its growth is then zero, so executions that an earlier agent process has recorded are
+// not counted twice.
 func (s *statements) before(d sqladmin.Digest) reading {
 	if s.last == nil && !s.started.IsZero() && d.FirstSeen < float64(s.started.UnixMicro())/1e6 {
 		return reading{Digest: d}
@@ -151,9 +153,10 @@ func (s *statements) add(now time.Time, digests []sqladmin.Digest) (full bool) {
 	changed, last, readOnly := totals{}, make(map[digestKey]reading, len(digests)), false
 	for _, d := range digests {
 		before := s.before(d)
-		// Count the statements as run on a read-only server if the server was read-only in this
-		// sample or in the previous one. The first sample after a promotion still includes the
-		// replicated transactions that the server applied just before it became writable.
+		// Treat the server as read-only if it was read-only in this sample or in the previous one.
+		// The previous sample matters after a promotion: the first sample on the new master still
+		// includes statements that the replication applier executed, and identify recognizes those
+		// only on a read-only server.
 		readOnly, d.ReadOnly = readOnly || d.ReadOnly, d.ReadOnly || s.readOnly
 		latency := before.latency
 		if d.Count != before.Count {
@@ -240,8 +243,8 @@ func (s *statements) read(q topQuery, member paxos.NodeID) ([]stats, bool) {
 }
 
 // rankSteps adds up the statement statistics of the given time steps, and returns the most
-// expensive statements. The steps lie within the query's time range, and may be shorter than
-// q.Step. For example, six 10-second steps then make up one minute of the result.
+// expensive statements. The steps lie within the query's time range. Steps shorter than q.Step are
+// combined: if q.Step is one minute, six 10-second steps form one value of the result.
 func rankSteps(steps series[totals], q topQuery, member paxos.NodeID) []stats {
 	all := ranking{}
 	for _, step := range steps {

@@ -52,7 +52,8 @@ type ring struct {
 func loadRing(i int) ring      { return ring{"load", loadResolutions[i], loadStepsPerFile} }
 func statementRing(i int) ring { return ring{"sql", statementResolutions[i], 1} }
 
-// files returns the number of files. The oldest and the newest one can be partly filled.
+// files returns the number of files in the ring. The number allows for the oldest and the newest
+// file being only partly filled.
 func (r ring) files() int { return (r.slots()+r.perFile-1)/r.perFile + 1 }
 
 // period returns the time that one file covers.
@@ -63,7 +64,7 @@ func (r ring) name(file int) string {
 }
 
 // encodeSince encodes the history files that must be rewritten: those that hold time steps at or
-// after the given time. It stores the JSON of each file in the map files, keyed by file name.
+// after the given time. It adds each file's JSON to the given map, keyed by file name.
 func encodeSince[T any](files map[string][]byte, r ring, s series[T], node paxos.NodeID, since time.Time) (err error) {
 	for len(s) > 0 && err == nil {
 		from := s[0].Start.Truncate(r.period())
@@ -199,7 +200,8 @@ func (r *Recorder) Save(ctx context.Context) {
 	}
 }
 
-// save writes the statement statistics from the given time on, and the unsaved load.
+// save writes the history to disk: the statement statistics recorded since the given time, and the
+// load recorded since the previous call.
 func (r *Recorder) save(since, now time.Time) (err error) {
 	files := map[string][]byte{}
 	r.digestsMu.Lock()

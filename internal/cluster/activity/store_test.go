@@ -36,8 +36,9 @@ func executions(r *Recorder, last time.Duration, now time.Time) (n uint64) {
 	return n
 }
 
-// The agent and the server crash independently. A model counts the executions that each sample must
-// record.
+// The test simulates random, independent crashes of the agent and of mysqld. It computes separately
+// how many statement executions the history should hold, and compares that number with the saved
+// history.
 func TestHistorySurvivesCrashesWithoutCountingTwice(t *testing.T) {
 	rng, dir, now := mathrand.New(mathrand.NewPCG(2, 2)), t.TempDir(), start
 	r, load, recorded := restarted(dir, 1, now), history{}, map[time.Time]uint64{}
@@ -153,11 +154,12 @@ func TestDiskUseIsBounded(t *testing.T) {
 	}
 }
 
-func TestPercentilesCoverOnlyTheTimeRange(t *testing.T) {
+func TestLatencyPercentilesCoverOnlyRequestedTimeRange(t *testing.T) {
 	var s statements
 	d, total := sqladmin.Digest{Digest: "abcd", Text: "SELECT ?"}, sqladmin.Latency{}
-	// The latency histogram is cumulative, and is not read in the third time step. The fourth step
-	// therefore has no earlier reading to subtract.
+	// A time step's latencies are the difference between two readings of a cumulative histogram.
+	// The test skips the reading in the third step, so neither the third nor the fourth step has
+	// latencies.
 	for step, c := range []struct {
 		fast, slow uint64
 		measured   bool

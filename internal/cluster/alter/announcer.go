@@ -114,8 +114,8 @@ func stillHeld(locks []sqladmin.TableLock, l sqladmin.TableLock) bool {
 	})
 }
 
-// choose makes the statement that holds the given locks the next statement to announce, unless
-// followers cannot execute that statement.
+// choose selects the statement that holds the given metadata locks as the next one to announce. If
+// followers cannot execute that statement concurrently, choose records it as refused instead.
 func (a *Announcer) choose(ctx context.Context, owned []sqladmin.TableLock) error {
 	statement, undescribed := a.Server.Describe(ctx, owned[0])
 	locks, err := a.Server.Locks(ctx)

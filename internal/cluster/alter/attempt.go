@@ -18,8 +18,8 @@ import (
 
 const (
 	// slowPoll is the normal interval at which a follower checks on its ALTER TABLE. The shorter
-	// fastPoll is used while the statement, or replication behind it, waits for the agent's next
-	// step.
+	// fastPoll is used when the agent must react quickly, because the statement or ordinary
+	// replication is waiting for the agent.
 	slowPoll = 100 * time.Millisecond
 	fastPoll = 10 * time.Millisecond
 )
@@ -61,9 +61,9 @@ func (a *attempt) choose(g gtid.GTID, before *gtid.Set) {
 	}
 }
 
-// observe returns a view in which only the fields commutes, chosen, inOrder and silent are set. It
-// also returns the GTID under which the master committed the ALTER TABLE, or zero if that commit is
-// not in the log yet.
+// observe returns what the log says about the ALTER TABLE, as a partly filled view. Only the fields
+// commutes, chosen, inOrder and silent are set. The second result is the GTID under which the
+// master committed the statement, or zero if that commit is not in the log yet.
 func (a *attempt) observe(executed *gtid.Set) (view, gtid.GTID) {
 	a.f.mu.Lock()
 	defer a.f.mu.Unlock()
@@ -110,8 +110,9 @@ func (a *attempt) cause(err error) error {
 
 // prepare waits until the server has executed every transaction that precedes the master's
 // announcement of the ALTER TABLE in the log. It then returns a new marker: the local GTID under
-// which the statement will commit. If the server already committed the statement before a crash,
-// prepare keeps waiting until the attempt is abandoned, so that the statement does not run twice.
+// which the statement will commit. After a crash, the server may already have committed the
+// statement. To avoid running it twice, prepare then allocates no marker, and waits until the
+// attempt is abandoned.
 func (a *attempt) prepare() (gtid.GTID, error) {
 	for interval := fastPoll; ; interval = min(2*interval, slowPoll) {
 		executed, err := a.f.o.Executed(a.ctx)
@@ -145,8 +146,9 @@ func (a *attempt) hold(src sqladmin.Source) (*sqladmin.HeldAlter, error) {
 	}
 }
 
-// pause sleeps for d while the statement waits to start. It returns an error if the statement
-// should no longer be started.
+// pause sleeps for d before the follower tries again to start the ALTER TABLE. It returns an error
+// if the statement should no longer be started: the master has already committed it, or has stopped
+// announcing it.
 func (a *attempt) pause(d time.Duration) error {
 	if err := retry.Sleep(a.ctx, d); err != nil {
 		return err

@@ -6,9 +6,10 @@ import (
 )
 
 const (
-	// blockLimit is the timeout for a deadlock in which the follower's ALTER TABLE waits for the
-	// applier to execute earlier transactions, while the applier waits for a lock. After this time,
-	// the ALTER TABLE is assumed to hold that lock, and is rolled back.
+	// blockLimit is the timeout for a suspected deadlock. The follower's ALTER TABLE waits for the
+	// applier to execute earlier transactions, while the applier waits for a lock. If the applier
+	// waits for longer than blockLimit, the ALTER TABLE is assumed to hold that lock, and is rolled
+	// back.
 	blockLimit = 2 * time.Second
 	// commitLimit is a deadlock timeout that applies after the ALTER TABLE has been allowed to
 	// commit. If both the ALTER TABLE and replication wait for locks for this long, the ALTER TABLE
@@ -72,8 +73,9 @@ func next(v view) (step, error) {
 	case v.blocked > blockLimit && (!v.commutes || !v.inOrder):
 		return 0, errBlocks
 	case v.blocked > blockLimit+v.running-v.blocked:
-		// Give up on the concurrent ALTER TABLE. It has now blocked replication for longer than its
-		// own work took, so waiting costs more than rolling it back and running it again later.
+		// Give up on the concurrent ALTER TABLE. The statement has finished its work, but cannot
+		// commit yet, and blocks replication while it waits. That wait has now lasted longer than
+		// the work, so it is cheaper to roll the statement back and run it again later.
 		return 0, errAhead
 	}
 	return keepWaiting, nil

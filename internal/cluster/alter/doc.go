@@ -18,9 +18,9 @@
 //  3. The statement commits atomically with a GTID of its own, called the marker. Before the release,
 //     the marker is stored on disk, paired with the master's GTID. A server therefore has the
 //     statement's effects if and only if it has one of the two GTIDs, even after a crash.
-//  4. A marker that is not stored together with a GTID of the master is an errant transaction, and
-//     the member is rebuilt.
+//  4. If the server has committed a marker that is not paired on disk with a GTID of the master,
+//     the marker is an errant transaction, and the member is rebuilt.
 //  5. A marker enters the log, as an empty transaction, only after the master's transaction. A
-//     server is not cloned or backed up until the server has the master's GTID as well. A
-//     clone may precede the marker's entry in the log; see errant.Keeper.Inherit.
+//     server that has the marker is not cloned or backed up until it also has the master's GTID. It
+//     may, however, be cloned before the marker has entered the log; see errant.Keeper.Inherit.
 package alter

@@ -19,8 +19,8 @@ import (
 )
 
 // recentStatements is how many of the latest SQL statements in the log a follower remembers. The
-// master's announcement of an ALTER TABLE can enter the log after the statement has committed. The
-// follower then finds the statement among these, and ignores the announcement.
+// follower uses them to recognize and ignore a late announcement: one that enters the log after the
+// announced ALTER TABLE has already committed.
 const recentStatements = 256
 
 // Options configures a Follower.
@@ -105,9 +105,9 @@ func (f *Follower) newest() *attempt {
 	return f.current
 }
 
-// abandon cancels this follower's execution of the announced ALTER TABLE. An execution that is
-// already running continues if the master's commit of the statement is in the log. The caller holds
-// f.mu.
+// abandon cancels this follower's execution of the announced ALTER TABLE. As an exception, a
+// running execution continues if the log shows that the master has already committed the statement.
+// The caller holds f.mu.
 func (f *Follower) abandon(reason error) {
 	f.dropPending(reason)
 	if f.current != nil && f.current.chosen == (gtid.GTID{}) {
@@ -234,9 +234,10 @@ func (f *Follower) Settle(ctx context.Context) (end func(), err error) {
 }
 
 // Unsettled reports whether the server's data is currently unsafe to clone. A follower commits a
-// concurrent ALTER TABLE under a GTID of its own, the marker. A clone must not contain the marker
-// without the master's GTID, because the recipient would execute the statement again. Cloning is
-// therefore unsafe while such a statement runs, and afterward until the server has both GTIDs.
+// concurrent ALTER TABLE under a GTID of its own, the marker. The server receives the master's GTID
+// for the statement only later. A clone taken in between would lack that GTID, so the recipient
+// would execute the statement again. Cloning is therefore unsafe from the start of such a statement
+// until the server has both GTIDs.
 func (f *Follower) Unsettled(ctx context.Context) bool {
 	if f.o.Server.Alters.Holding() {
 		return true

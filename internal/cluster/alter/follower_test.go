@@ -54,8 +54,10 @@ func TestAlterIsNotRepeatedAfterFollowerCrash(t *testing.T) {
 	})
 }
 
-// In read-only mode, no marker enters the log. That must not block clones and backups.
-func TestDataIsSettledOnceServerHasBothGTIDs(t *testing.T) {
+// A follower commits a concurrent ALTER TABLE under a GTID of its own, the marker. The follower may
+// be cloned or backed up once its server has both the marker and the master's GTID. The marker need
+// not be in the log, because no marker enters the log while the cluster is in read-only mode.
+func TestFollowerCanBeClonedOnceItHasMastersGTIDOfAlter(t *testing.T) {
 	statement, executed := gtidOf(1), &gtid.Set{}
 	f, err := NewFollower(t.Context(), Options{
 		Dir: t.TempDir(), Server: managed.Open(t, mysqld.Config{}),

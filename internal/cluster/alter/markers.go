@@ -18,8 +18,8 @@ const (
 	markersFile = "alter.json"
 	// keptMarkers limits how many statements markersFile remembers. The file maps the master's GTID
 	// of each statement to the follower's own GTID for it (the marker). An entry is needed only
-	// until the master's GTID is durable on the local server, which is certain once the marker of
-	// any later statement has committed. Old entries can therefore be dropped.
+	// until the master's GTID is durable on the local server. That GTID is durable by the time a
+	// later ALTER TABLE has committed, so old entries can be dropped.
 	keptMarkers = 16
 )
 
@@ -60,8 +60,9 @@ func (m *markers) allocate(server gtid.UUID, used *gtid.Set) (gtid.GTID, error) 
 	for used.Contains(marker) {
 		marker.GNO++
 	}
-	// The new marker may still be stored for an earlier statement that was allowed to commit, but
-	// failed. Remove that mapping, and also the oldest mappings beyond keptMarkers.
+	// The new marker may have been allocated before, to a statement whose commit then failed.
+	// Remove the stored mapping for that statement. Also remove the oldest mappings beyond
+	// keptMarkers.
 	return marker, m.update(func(of map[gtid.GTID]gtid.GTID) {
 		maps.DeleteFunc(of, func(_, old gtid.GTID) bool {
 			superseded := old.UUID != marker.UUID && marker.GNO > 1 // a marker with the server's current UUID has committed

@@ -13,8 +13,9 @@ func gtidOf(n int) gtid.GTID {
 }
 
 // A follower commits each concurrent ALTER TABLE under a GTID of its own, called a marker. If the
-// statement fails to commit, its marker may be reused, but must no longer be associated with that
-// statement. Here every third statement fails to commit, and the agent restarts after each one.
+// statement fails to commit, a later statement may reuse the marker. The stored mapping from the
+// failed statement to the marker must then be removed. Here every third statement fails to commit,
+// and the agent restarts after each one.
 func TestGTIDOfFailedAlterIsReusedSafely(t *testing.T) {
 	dir, executed := t.TempDir(), &gtid.Set{}
 	var last gtid.GTID // the newest statement that has committed

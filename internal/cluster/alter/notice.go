@@ -18,8 +18,9 @@ const noticeFormat = 1
 type notice struct {
 	Format int    `json:"format"`
 	ID     string `json:"id"`
-	// Ended means that the statement is no longer running: either it has failed, or it is committed
-	// in the log before this notice. The fields below are then omitted.
+	// Ended means that the statement is no longer running on the master. Either the statement has
+	// failed, or it has committed and its transaction precedes this notice in the log. If Ended is
+	// set, the fields below are omitted.
 	Ended bool `json:"ended,omitempty"`
 
 	Schema string `json:"schema,omitempty"`

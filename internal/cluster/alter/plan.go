@@ -13,8 +13,8 @@ var (
 	// errNotAlter is returned for a statement that takes the same locks as ALTER TABLE, but is of
 	// another type.
 	errNotAlter = errors.New("not an ALTER TABLE, CREATE INDEX or DROP INDEX statement")
-	// errOtherTable is returned if the locked table is not the table being altered, but is related
-	// to that table by a foreign key.
+	// errOtherTable is returned if a metadata lock is not on the table that the statement alters.
+	// ALTER TABLE also locks the tables that are related to its table by a foreign key.
 	errOtherTable = errors.New("the statement does not name the locked table")
 )
 
@@ -56,11 +56,11 @@ func planOf(n notice) (plan, error) {
 	}
 	p := plan{passPreparation: n.InPlace}
 	if n.BlocksWrites {
-		// Decide whether the ALTER TABLE may commit before earlier row changes. On the master, the
-		// statement blocks writes to its own table, so concurrent transactions change only other
-		// tables. Only foreign keys can connect those tables to this one. If foreign key checks are
-		// on, the statement cannot change referenced values, and the order of the commits makes no
-		// difference.
+		// Decide whether the ALTER TABLE may commit before row changes that precede it in the log.
+		// The statement blocks writes to its table on the master, so those row changes are in other
+		// tables. They can depend on the altered table only through foreign keys. With foreign key
+		// checks on, the statement cannot change values that a foreign key references, so the
+		// commit order does not matter.
 		p.commutes = n.Statement.ForeignKeyChecks && !has("foreign", "references", "constraint", "rename")
 	} else {
 		p.commutes = !slices.ContainsFunc(d.Clauses, func(c ddl.Clause) bool { return !keepsRows(c) })

@@ -13,7 +13,7 @@ func noticeOf(text string, inPlace, blocksWrites bool) notice {
 	}}
 }
 
-func TestAlterStatementsAreClassified(t *testing.T) {
+func TestPlanForConcurrentAlterDependsOnStatement(t *testing.T) {
 	const refused, ordered, commutes = "refused", "ordered", "commutes"
 	result := func(n notice) string {
 		switch p, err := planOf(n); {

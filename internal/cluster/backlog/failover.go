@@ -8,9 +8,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// NoticeableLag is the smallest replication lag that counts as a backlog if a member reports only
-// its lag, and not the cause. The value is above one second because MySQL rounds the lag to whole
-// seconds.
+// NoticeableLag is the smallest replication lag that counts as a backlog. It applies to members
+// that report only their lag, and no details of their backlog. The value is above one second
+// because MySQL rounds the lag to whole seconds.
 const NoticeableLag = 2 * time.Second
 
 // Of returns the backlog of a member, or nil if the backlog is negligible. A member that runs an

@@ -18,8 +18,9 @@ const (
 	largeTable = 10_000
 	maxNamed   = 10
 	// keylessPeriod is the minimum pause between two runs of the query that finds tables without a
-	// key. To limit the load on the server, a slow query gets a longer pause: keylessDuty times the
-	// shorter of its last two run times, up to maxKeylessPause.
+	// key. If the query is slow, the pause grows, to limit the load on the server. The pause is
+	// then the shorter of the last two query durations, multiplied by keylessDuty, and at most
+	// maxKeylessPause.
 	keylessPeriod   = 5 * time.Second
 	keylessDuty     = 500
 	maxKeylessPause = time.Minute

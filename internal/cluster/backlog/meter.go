@@ -13,8 +13,8 @@ type sample struct {
 	value uint64
 }
 
-// note adds a sample of the counter. If the counter has decreased, note starts a new measurement,
-// because the counter must have been reset for other work.
+// note adds a sample of the counter. A decrease means that the counter was reset, so note then
+// discards the earlier samples.
 func (m *meter) note(value uint64, now time.Time) {
 	if n := len(m.samples); n > 0 && value < m.samples[n-1].value {
 		m.samples = nil

@@ -177,10 +177,11 @@ func (m *Monitor) readLog(ctx context.Context, s State) (o observation, err erro
 	ctx, cancel := context.WithTimeout(ctx, scanBudget)
 	defer cancel()
 	o = observation{executed: s.Executed.Count(), pending: s.Pending}
-	// The applier counts as stalled if it has made no progress since the previous measurement. At
-	// the first measurement of a backlog, it counts as stalled if only a few transactions are
-	// pending. Measuring starts only after the server has lagged for a while, so the first of those
-	// few transactions must be slow.
+	// The applier counts as stalled if it has made no progress since the previous measurement.
+	//
+	// The first measurement of a backlog has no previous one, but is taken only after the server
+	// has lagged for a while. If only a few transactions are pending even then, the first of them
+	// must be slow, so the applier also counts as stalled.
 	stalled := o.executed == m.executed || m.scanner == nil && o.pending <= fewTransactions
 	m.executed = o.executed
 	if m.scanner == nil {

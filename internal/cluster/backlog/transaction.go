@@ -21,16 +21,21 @@ const (
 	// sampleSize is how many bytes of a transaction are decoded to count its rows. For a larger
 	// transaction, the row count is extrapolated.
 	sampleSize = 64 << 20
-	// These thresholds define a long transaction: one that is expected to take a follower long to
-	// apply. Any transaction larger than largeSize is long. So is one that took at least longTime
-	// on the master, if it is logged as an SQL statement (DDL) or is larger than smallSize. The
-	// duration of a small row-based transaction is ignored, because the master spends most of that
-	// time waiting for the client.
+	// These thresholds define a long transaction: one that a follower is expected to apply slowly.
+	// A transaction is long in these cases:
+	//
+	//   - It is larger than largeSize.
+	//   - It is larger than smallSize, and took at least longTime on the master.
+	//   - It is logged as an SQL statement (DDL), and took at least longTime on the master.
+	//
+	// The duration of a small row-based transaction is ignored, because the master spends most of
+	// that time waiting for the client.
 	largeSize = 8 << 20
 	smallSize = 1 << 20
 	longTime  = 2 * time.Second
-	// maxMasterTime is the longest plausible duration of a transaction on the master. The limit
-	// filters out most of the false durations that SET TIMESTAMP causes.
+	// maxMasterTime is the longest plausible duration of a transaction on the master. Durations are
+	// computed from timestamps in the binary log, which a client can falsify with SET TIMESTAMP.
+	// The limit filters out most of those false durations.
 	maxMasterTime = 72 * time.Hour
 )
 

@@ -46,8 +46,8 @@ type Origin interface {
 
 // Await returns the node ID for a node that is configured with bootstrap.members. If the data
 // directory has no ID yet, Await waits until the node can join or create a cluster, and prepares
-// the directory accordingly. During that wait, Await serves the admin port, and calls listening
-// once the port is open.
+// the directory accordingly. During that wait, Await serves the admin port, and calls the function
+// listening once the port is open.
 func Await(ctx context.Context, cfg config.Config, origin Origin, log *slog.Logger, listening func()) (paxos.NodeID, error) {
 	id, err := datadir.Settle(cfg.Node.DataDir)
 	if err != nil || id != 0 {

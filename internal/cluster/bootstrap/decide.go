@@ -60,8 +60,8 @@ func plan(self api.Discovery, before, now reports) (Plan, api.Problem) {
 
 // obstacle returns the reason why this node must not create a cluster, if there is one. The
 // arguments before and now hold the hosts' responses to two consecutive queries. Every host must
-// have responded to both from the same process, and must have no data. That proves that all hosts
-// were empty at the same instant.
+// have no data, and must not have restarted between the two queries. Together, these conditions
+// prove that all hosts were empty at the same instant.
 func obstacle(self api.Discovery, before, now reports) api.Problem {
 	var used, silent, differing, changed []string
 	var former api.Discovery
@@ -129,10 +129,13 @@ func newID(m *api.Membership, index int) paxos.NodeID {
 	return id
 }
 
-// superseded reports whether a running node must rejoin with a new ID, because its host should
-// still be a member but the cluster refuses the node's current ID. The cluster refuses the ID of a
-// removed member. It also refuses an ID that it admitted with a different Paxos log, such as the
-// log on a disk that has since been lost.
+// superseded reports whether a running node must rejoin with a new ID. That is the case if the
+// node's host is still in the cluster's host list, but the cluster refuses the node's current ID.
+// The cluster refuses an ID in two cases:
+//
+//   - The member with that ID has been removed.
+//   - The ID was admitted with a different Paxos log, such as the log on a disk that has since been
+//     lost.
 func superseded(self api.Discovery, now reports) bool {
 	for _, r := range now.leaders(self.Hosts) {
 		if self.Cluster != "" && r.Cluster != self.Cluster || !slices.Contains(r.Hosts, self.Host) {

@@ -62,7 +62,7 @@ func TestBootstrapPlanDependsOnDiscoveredHosts(t *testing.T) {
 	}
 }
 
-func TestRiskySettingsAreReported(t *testing.T) {
+func TestBootstrapSettingsHarmfulAfterDiskLossAreReported(t *testing.T) {
 	for name, c := range map[string]struct {
 		listed, members string
 		committed       bool
@@ -92,7 +92,7 @@ func TestRiskySettingsAreReported(t *testing.T) {
 	}
 }
 
-func TestNodeKeepsIDThatAnotherClusterRemoved(t *testing.T) {
+func TestNodeIgnoresRemovalOfSameIDInAnotherCluster(t *testing.T) {
 	self := api.Discovery{Host: "a", Hosts: allHosts, ID: 1, Cluster: "X"}
 	for cluster, want := range map[string]bool{"X": true, "Y": false} {
 		now := reports{"b": {Hosts: allHosts, Cluster: cluster, Leader: &api.Membership{Retired: []paxos.NodeID{1}}}}

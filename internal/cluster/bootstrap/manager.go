@@ -102,9 +102,9 @@ func (m *Manager) Discovery() (api.Discovery, error) { return m.report(), m.chec
 
 func (m *Manager) report() api.Discovery {
 	leading := m.o.Leading()
-	// Read the settings before the member list, so that the member list is at least as recent. The
-	// settings list the retired node IDs, which the cluster never admits again. A node that is both
-	// retired and missing from this member list has therefore left for good.
+	// Read the settings before the member list, so that the member list is at least as recent as
+	// the settings. The settings list the retired node IDs, which the cluster never admits again.
+	// With this order, a retired ID that is missing from the member list has left for good.
 	s, _ := m.o.Settings()
 	view := m.o.Group.Leader()
 	_, joining := m.o.PendingJoin.Get()

@@ -248,8 +248,9 @@ func (w *world) fault() {
 			n.partitioned = false
 		}
 	default:
-		// Change the number of hosts. If the new list is committed but the configuration is not
-		// updated, that models an aborted change.
+		// Change the number of hosts to three or five. The simulation also covers an aborted
+		// change, in which the new host list is committed but the nodes' configuration is not
+		// updated.
 		hosts := allHosts[:3+2*w.rng.IntN(2)]
 		if len(hosts) == len(allHosts) && len(w.clusters) > 0 && w.leader(w.clusters[len(w.clusters)-1]) == nil {
 			w.hosts = hosts // add empty nodes while the existing cluster has no quorum
@@ -284,8 +285,8 @@ func (w *world) heal() {
 		w.counts["converged"]++
 		for _, h := range w.hosts {
 			if n := w.node(h); !n.member() || n.disk.joining || len(c.state.Members) != len(w.hosts) {
-				// Exempt a node that chose to join an earlier cluster that has since been lost.
-				// Such a node never joins the newer cluster.
+				// Fail the test, unless the node belongs to an earlier cluster that has since been
+				// lost. Such a node is not expected to join the newer cluster.
 				if n.disk.cluster == c || n.disk.cluster == nil && len(c.state.Members) <= len(w.hosts) {
 					w.t.Fatalf("%s has %+v, and the members are %+v", h, n.disk, c.state.Members)
 				}

@@ -17,14 +17,15 @@ import (
 // columns and rows that must be equal on all members:
 //
 //   - Timestamps and grantors are excluded, because replication writes different values.
-//   - The agents' accounts and root are excluded, because each member changes them locally. So
-//     are the server's reserved accounts, which no client can use and which depend on the
+//   - The agents' accounts and root are excluded, because each member changes them locally. MySQL's
+//     reserved accounts are also excluded, because no client can use them, and they depend on the
 //     version that created the data.
 //   - Each member's server executes account statements independently, and an upgrade changes
 //     grants locally. Only members that run the same version are therefore compared.
 //   - Account comments are excluded.
-//   - Partial revokes are advisory. The effect of a REVOKE depends on the partial revokes
-//     of the revoking account, which the binary log does not identify.
+//   - Partial revokes are advisory: a difference is reported, but causes no repair or rebuild. The
+//     effect of a REVOKE depends on the partial revokes of the revoking account, which the binary
+//     log does not identify.
 //   - Column grants are advisory. A GRANT of one privilege on both a table and its columns is
 //     written to the binary log without the columns, so the other members lack them.
 //   - Routine grants are advisory. When a routine is created or dropped, MySQL grants and revokes
@@ -32,15 +33,15 @@ import (
 //     creator's session, which the other members do not know. No member is authoritative, so the
 //     difference is only reported.
 
-// The names of the comparisons of accounts and privileges. Each name, called a rule, stands for a
-// fixed selection of rows and columns from the grant tables; see the type source. The master sends
-// only the name, and each member looks up what to read.
+// These constants name the rules for comparing accounts and privileges. A rule is a fixed selection
+// of rows and columns from the grant tables; see the type named source. The master sends only the
+// rule's name, and each member looks up what to read.
 const (
 	accountRule = "accounts/1"
 	revokeRule  = "partial_revokes/1"
 	// nonASCII is a prefix for rule names. For example, "accounts/1" compares the grant table rows
-	// that are pure ASCII, and "non_ascii_accounts/1" compares the other rows. The split lets
-	// earlier releases still compare the ASCII rows.
+	// that are pure ASCII, and "non_ascii_accounts/1" compares the other rows. Earlier releases can
+	// compare only the ASCII rows, so the other rows need a separate rule.
 	nonASCII = "non_ascii_"
 )
 

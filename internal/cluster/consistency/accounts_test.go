@@ -73,7 +73,8 @@ func TestAccountsChunkEncoding(t *testing.T) {
 	}
 }
 
-// For any input, differing() must return exactly the names whose checksums differ.
+// For any two lists of named checksums, the function differing must return exactly those names
+// whose checksums differ.
 func TestChecksumComparisonReturnsOnlyDifferingNames(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		draw := func(what string) map[string]uint64 {

@@ -123,7 +123,8 @@ func clauseRisk(c ddl.Clause, mayCopy bool) risk {
 	has := func(words ...string) bool {
 		return slices.ContainsFunc(c.Tokens, func(t sqltext.Token) bool { return t.Is(words...) })
 	}
-	// In ADD (...), a clause starts with the column's name, which can equal a keyword.
+	// Do not look for harmless keywords in a clause that adds a column. In ADD (...), such a clause
+	// starts with the column's name, which could be mistaken for one of those keywords.
 	harmlessOption := c.Op != ddl.AddColumn && c.Tokens.Is(0, harmlessKeywords...)
 	switch {
 	case slices.Contains(harmlessOps, c.Op), harmlessOption:

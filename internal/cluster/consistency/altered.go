@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// alteredAfter is the delay before an altered table is compared, and the first retry interval.
+	// alteredAfter is how long the master waits after DDL before it compares the altered table on
+	// all members. It is also the initial delay before a retry.
 	alteredAfter = time.Second
 	// alteredMemory is how long a follower remembers that a table was altered. After an ALTER
 	// TABLE, the master compares the table on all members. If the master fails before it has
@@ -23,9 +24,9 @@ const (
 	maxAltered = 100_000
 )
 
-// alteredTable tracks one table that DDL has altered, until the table is known to be the same on
-// all members as on the master. Tables with the same normalized name (see foldName) share one
-// alteredTable. Further DDL on the table replaces the alteredTable with a new one.
+// alteredTable represents a table that DDL has altered. It exists until every member's copy of the
+// table is known to match the master's. Tables with the same normalized name (see foldName) share
+// one alteredTable. Further DDL on the table replaces the alteredTable with a new one.
 type alteredTable struct {
 	name  Table
 	began time.Time // start time of the oldest statement that altered the table

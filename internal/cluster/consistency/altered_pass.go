@@ -180,8 +180,8 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	a.altered.update(t, func() bool {
 		wanted, urgent, t.due = without(without(others, t.agreed), c.failed), t.urgent, time.Now().Add(alteredAfter)
 		// Keep tracking the table while some member still has to be compared. After a failed
-		// repair, keep tracking the table for alteredMemberTimeout, so that the member whose repair
-		// failed has time to learn that it must be rebuilt.
+		// repair, also keep tracking it for alteredMemberTimeout. That keeps the member whose
+		// repair failed from becoming the master before it has learned that it must be rebuilt.
 		return len(wanted) > 0 || time.Since(c.failure) < alteredMemberTimeout
 	})
 	wanted = slices.DeleteFunc(wanted, func(n paxos.NodeID) bool { return !a.alive(n) })
@@ -226,10 +226,10 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 }
 
 // step compares the next chunks of an altered table, and reports whether the comparison has
-// advanced. If a member does not take part, the same chunks are normally compared again later.
+// advanced. If a member does not take part, step normally leaves the same chunks for a later call.
 //
-// If at least one follower did take part, the comparison continues without the missing member after
-// alteredMemberTimeout, or at once if skipMissing is set.
+// The comparison continues without the missing member only if at least one follower did take part.
+// It then does so after alteredMemberTimeout, or at once if skipMissing is set.
 func (c *comparison) step(ctx context.Context, skipMissing bool) (status string, progressed bool) {
 	p := c.pass
 	before, rows := p.position, p.res.Rows

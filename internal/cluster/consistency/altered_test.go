@@ -122,7 +122,7 @@ func TestAlteredTablesAreTrackedAcrossRenames(t *testing.T) {
 	}
 }
 
-func TestAlteredTableIsVerifiedPerMember(t *testing.T) {
+func TestVerificationOfAlteredTableIsTrackedPerMember(t *testing.T) {
 	list, now := newAlteredTables(), time.Now()
 	list.retry([]Table{{"s", "t"}}, now)
 	first := list.due(now.Add(alteredAfter))[0]

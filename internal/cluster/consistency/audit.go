@@ -15,11 +15,11 @@
 //
 // Invariants:
 //
-//   - The master is never repaired. If followers outvote the master and no DDL is the cause, no
-//     member is repaired or rebuilt for that table until an operator has decided.
-//   - A member durably leaves service before a repair changes one of its tables. It serves again
-//     after a comparison of the whole table in which nothing differed.
-//   - A repair stores the rows that it removes before it commits.
+//   - The master is never repaired. If followers match each other but not the master, and no DDL is
+//     the cause, no member is repaired or rebuilt for that table until an operator has decided.
+//   - Before a repair changes a table, the member goes out of service and records that on disk. It
+//     returns to service after a comparison of the whole table has found no difference.
+//   - Before a repair commits, it saves a copy of the rows that it removes.
 //   - A chunk selects the same rows on every member, regardless of server settings. If its checksum
 //     cannot be computed, for example after DDL, the result is unknown and is not a difference.
 //   - No metadata lock is held between two queries, and a query ends when a lock request for its
@@ -77,13 +77,13 @@ func descends(key []table.KeyValue) bool {
 // Chunk is the unit of comparison, normally the rows in a key range of a table.
 //
 // If the field Rule is set, the chunk covers accounts, object definitions or secondary index
-// entries instead of rows. For example, the rule "accounts/1" selects accounts and grants. A member
-// compares a chunk with a Rule only if its MySQL version equals the field Engine. For accounts and
+// entries instead of rows. For example, the rule "accounts/1" selects accounts and grants. Only
+// members whose MySQL version equals the field Engine compare such a chunk. For accounts and
 // definitions, the Key field is a placeholder; see noKey.
 //
-// Large is set if the table has too many rows for a normal chunk, but no key by which to divide
-// them. A large chunk is read by one query, in a separate round. It is never repaired, because the
-// repair would pause replication for too long.
+// Large is set if the table has too many rows for a normal chunk, but has no key by which to divide
+// the rows. A large chunk is read by one query, in a separate round. It is never repaired, because
+// the repair would pause replication for too long.
 type Chunk struct {
 	Table
 	table.Range
@@ -129,10 +129,10 @@ type Round struct {
 	// Master is the member that wrote the round to the log. Its rows are authoritative.
 	Master paxos.NodeID `json:"master,omitempty"`
 	Chunks []Chunk      `json:"pieces"`
-	// Executed is the GTID set of all transactions that precede the log entry that announces this
-	// comparison. If that set does not fit into the entry, Executed is empty and Digest identifies
-	// the set. A member of an earlier release then finds itself at the wrong position, and returns
-	// no checksums.
+	// Executed is the GTID set of all transactions that precede this round in the log. If the set
+	// is too large for the log entry, Executed is empty, and Digest identifies the set instead. A
+	// member of an earlier release ignores Digest, so it concludes that it is at the wrong log
+	// position, and returns no checksums.
 	Executed string    `json:"executed"`
 	Digest   SetDigest `json:"digest,omitzero"`
 	// Rate is the maximum number of rows per second that a member reads.
@@ -151,7 +151,8 @@ func (r *Round) Encode() ([]byte, error) {
 	return b, nil
 }
 
-// encodeAt sets the round's log position to the given GTID set, and encodes the round.
+// encodeAt encodes the round for the log position that the given GTID set describes. It includes
+// the whole set if the set fits, and otherwise only a digest of the set.
 func (r *Round) encodeAt(executed *gtid.Set) ([]byte, error) {
 	r.Executed = executed.String()
 	if text, err := r.Encode(); err == nil {
@@ -223,10 +224,10 @@ func (s Sum) Why(p Chunk) string {
 
 // Result is one member's answer to a Round: a Sum for each of the round's chunks.
 //
-// The field Named lets the master tell which account or schema object differs. For Round.Chunks[i],
-// Named[i] holds one checksum per account or object, sorted by name. Named is set only when chunks
-// that differed are compared again (Round.Confirm), and only for chunks whose Rule is set. Lists
-// are omitted once their total size exceeds maxNamesBytes.
+// The master uses the field Named to find out which account or schema object differs. For
+// Round.Chunks[i], Named[i] holds one checksum per account or object, sorted by name. Named is set
+// only when chunks that differed are compared again (Round.Confirm), and only for chunks whose Rule
+// is set. Lists are omitted once their total size exceeds maxNamesBytes.
 type Result struct {
 	Node  paxos.NodeID    `json:"node"`
 	Sums  []Sum           `json:"sums"`

@@ -41,7 +41,8 @@ func TestChecksumComparisonScenarios(t *testing.T) {
 	})
 }
 
-// Followers with the same rows agree with each other even if they run different MySQL versions.
+// Two followers with the same rows must count as agreeing against the master, even if the followers
+// run different MySQL versions.
 func TestFollowersOfDifferentVersionsOutvoteMaster(t *testing.T) {
 	for computed, want := range map[string]bool{"8.4.3/unquoted 02": true, "8.0.40/unquoted 01": true, "8.0.40/unquoted 02": false} {
 		got := Judge(1, []Result{

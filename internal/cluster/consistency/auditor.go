@@ -32,10 +32,10 @@ type Server interface {
 	Database
 	// Repair pauses replication, and calls f with a session that does not write to the binary log.
 	//
-	// Through the callback named promise, f stores recovery statements: SQL that must run even if
-	// the repair is interrupted, such as CREATE TRIGGER for a trigger that the repair drops.
-	// Calling promise with an empty list clears the stored statements. If any are still stored when
-	// f returns, or after the server has stopped, the node executes them.
+	// f can call promise to store SQL statements that must run even if the repair is interrupted.
+	// An example is the CREATE TRIGGER for a trigger that the repair drops. Calling promise with an
+	// empty list clears the stored statements. The node executes any statements that are still
+	// stored when f returns, or when the server restarts.
 	Repair(ctx context.Context, f func(s *sql.Conn, promise func(statements []string) error) error) error
 }
 
@@ -86,12 +86,13 @@ type Options struct {
 	Record func(events.Event)
 	// CommitTime is the present commit latency; 0 if it is unknown.
 	CommitTime func() time.Duration
-	// Checkpoint is the file in which this member stores the position of the latest pass.
+	// Checkpoint is the path of the file that records how far the latest consistency check has
+	// progressed.
 	Checkpoint string
 	// Findings is the path of the file that lists the tables in which this member differs from the
 	// master. The file is in the server's data directory.
 	Findings string
-	// Overwritten is the directory for the rows that repairs remove.
+	// Overwritten is the directory in which a repair saves a copy of the rows that it removes.
 	Overwritten string
 	// Enforce takes the node out of service if its data is known to differ from the master's (see
 	// Eligibility.Differences), and otherwise returns the node to service. A node that is out of

@@ -156,7 +156,8 @@ func (r *reader) sumAll(ctx context.Context, chunks []Chunk, rate int, naming bo
 		}
 		pause := time.Duration(sum.Rows)*time.Second/time.Duration(max(rate, 1)) - time.Since(began)
 		// Do not pause after the last chunk, or after a chunk of accounts, definitions or index
-		// entries. The rate limit still holds, because the master pauses before the next round.
+		// entries. The average rate stays within the limit without these pauses, because the master
+		// waits before it starts the next round.
 		if i == len(chunks)-1 || p.Rule != "" {
 			continue
 		}

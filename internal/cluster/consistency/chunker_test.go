@@ -140,8 +140,8 @@ func TestChunkingCoversEachRowOnceAtLinearCost(t *testing.T) {
 		read := rowsRead(t, conn, func() {
 			eachChunk(t, conn, of, true, size, func(_ *table.Chunker, p Chunk, sum Sum) { chunks, covered = append(chunks, p), covered+sum.Rows })
 		})
-		// Allow six reads per row. A row is read to find a chunk bound and to compute its checksum.
-		// It is read again from a derived table, and up to twice more to be counted.
+		// Allow up to six reads per row. One read finds the chunk's bounds, one computes the
+		// checksum, one comes from a derived table, and up to two count the rows.
 		if covered != rows || len(chunks) < rows/size/2 || read > 6*rows {
 			t.Errorf("(%s: %d chunks cover %d of %d rows, and the server has read %d", shape.columns, len(chunks), covered, rows, read)
 		}
@@ -245,8 +245,9 @@ func largeChunkHasItsOwnRound(t *testing.T, conn *sql.Conn) {
 	}
 }
 
-// roundsFollowTheRate checks how rounds are sized. A round must be decodable at any comparison
-// rate. Its chunks must grow with the rate, and it must hold fewer rows if the rows are long.
+// roundsFollowTheRate checks the size of a round (the chunks that are compared at one log position)
+// for different rate limits. A higher limit must give larger chunks, and long rows must reduce the
+// number of rows in the round. At any limit, the round must be valid for Encode and DecodeRound.
 func roundsFollowTheRate(t *testing.T, conn *sql.Conn) {
 	tablegen.Exec(t, conn, "CREATE TABLE two.wide (i INT PRIMARY KEY) SELECT i, REPEAT('x', 2000) v FROM "+numbers(3), "ANALYZE TABLE two.wide")
 	for _, c := range []struct {

@@ -18,9 +18,9 @@ func noResult(node paxos.NodeID, chunks int, err error) Result {
 	return Result{Node: node, Sums: slices.Repeat([]Sum{{Unknown: fmt.Sprintf("no checksums were returned: %v", err)}}, chunks)}
 }
 
-// unknown returns the indexes in chunks of the chunks to retry: those for which a member returned
-// no checksum. A chunk is not retried for a member whose release or MySQL version cannot compare
-// it.
+// unknown returns the positions, in the slice chunks, of the chunks that must be retried because a
+// member returned no checksum. A missing checksum does not count if the member's release or MySQL
+// version cannot compare the chunk.
 func unknown(chunks []Chunk, results []Result) (at []int) {
 	for i := range chunks {
 		if slices.ContainsFunc(results, func(r Result) bool { return r.Sums[i].Unknown != "" && !r.Sums[i].unsupported() }) {
@@ -53,10 +53,12 @@ func merge(results, later []Result, at []int) {
 	}
 }
 
-// requireCompared prevents a member's new data from counting as verified when a table was skipped.
-// It returns an error if a metadata lock or DDL kept any member from computing a checksum, or if the
-// member with the new data cannot read rows or indexes that another member can read. That member
-// then repeats its request. In other kinds of check, requireCompared returns nil.
+// requireCompared applies only to a check that verifies a member's new data, and returns nil in
+// other checks. It prevents the data from counting as verified although a table was skipped. It
+// returns an error in these cases, and the member then requests the verification again:
+//
+//   - A metadata lock or DDL kept any member from computing a checksum.
+//   - The member with the new data cannot read rows or indexes that another member can read.
 func (p *pass) requireCompared(chunks []Chunk, results []Result) error {
 	if p.verifying == 0 {
 		return nil
@@ -75,9 +77,10 @@ func (p *pass) requireCompared(chunks []Chunk, results []Result) error {
 	return nil
 }
 
-// note sets s.agreed to the members that returned a checksum for every chunk, and adds the rows
-// read to s.rows. The parameter second is true if the results come from comparing differing chunks
-// a second time. In that case, note only removes members from s.agreed.
+// note records the results of a round. It sets s.agreed to the members that returned a checksum for
+// every chunk, whether or not the checksums match. It also adds the number of rows read to s.rows.
+// If second is true, the round has repeated the comparison of chunks that differed, and note can
+// only remove members from s.agreed.
 func (s *stepResult) note(chunks []Chunk, results []Result, second bool) {
 	var present []paxos.NodeID
 	var most uint64

@@ -11,9 +11,9 @@ import (
 
 // definitionRule names the limited comparison of object definitions that earlier releases support;
 // objectRule names the full comparison. The limited comparison covers routines and triggers,
-// without their parameters and SQL modes. If an object's character_set_client is not UTF-8, its
-// comment is omitted, and the whole object is omitted if its routine name or definer has non-ASCII
-// characters.
+// without their parameters and SQL modes. It has two more limits for an object whose
+// character_set_client is not UTF-8. The object's comment is omitted. If the routine name or the
+// definer has non-ASCII characters, the whole object is omitted.
 const definitionRule = "definitions/1"
 
 // definitions lists the system tables that definitionRule compares. In each table, the first two

@@ -29,10 +29,10 @@ func (e *Eligibility) Problem() (api.Problem, bool) {
 	}, true
 }
 
-// resolveDisputes handles the tables in which the followers agreed with each other against this
-// member while it was the master. Once another member is the master, the followers' rows count as
-// correct. resolveDisputes then records that these tables differ on this member, and takes this
-// member out of service to be repaired.
+// resolveDisputes runs on a former master that still has disputed tables: tables in which the
+// followers matched each other, but not this member. Once another member is the master, the
+// followers' rows count as correct. resolveDisputes then records that this member's rows differ in
+// those tables, and takes this member out of service to be repaired.
 func (e *Eligibility) resolveDisputes(ctx context.Context) {
 	list := e.findings.where(disputed)
 	if len(list) == 0 {
@@ -56,9 +56,9 @@ func (p *pass) accepts(t Table) bool {
 	return slices.Contains(p.accept, t.String()) || slices.Contains(p.accept, api.AllTables)
 }
 
-// explained reports whether the master's rows of table t count as correct even if the followers
-// agree with each other and differ from the master. This is the case, for example, if the operator
-// has accepted the master's rows, or if recent DDL accounts for the difference.
+// explained reports whether a difference in table t is attributed to the followers, even if they
+// match each other. The master's rows then count as correct. This is the case, for example, if the
+// operator has accepted the master's rows, or if recent DDL accounts for the difference.
 func (p *pass) explained(t Table) bool {
 	return p.accepts(t) || p.a.altered.explains(t) || slices.Contains(p.explainedTables, t) || slices.Contains(p.explainedTables, allTables)
 }

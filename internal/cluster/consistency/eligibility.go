@@ -36,9 +36,9 @@ type Eligibility struct {
 // Differences describes how this member's data is known to differ from the master's, or returns ""
 // if no difference is known. It does not block.
 //
-// Despite its name, the parameter master must be true if a different member is the master. The
-// result then also includes disputed tables: those in which the followers agreed with each other
-// against this member while this member was the master.
+// The parameter master says whether another member is the master. If so, the result also includes
+// disputed tables. These are tables in which the followers matched each other, but not this member,
+// while this member was the master.
 func (e *Eligibility) Differences(master bool) string {
 	list := e.findings.where(func(f finding) bool { return master || differs(f) })
 	if len(list) == 0 {
@@ -108,9 +108,8 @@ func (e *Eligibility) onDiffers(ctx context.Context, _ paxos.NodeID, req differs
 }
 
 // announce tells each differing member which of its tables differ, so that the member goes out of
-// service. A member may not be told: the call can fail, and a master of an earlier release does not
-// make the call. That is safe, because a member also goes out of service by itself before it
-// repairs a row.
+// service. Safety does not depend on this call, which can fail, and which a master of an earlier
+// release does not make. A member also goes out of service by itself before it repairs a row.
 func (p *pass) announce(ctx context.Context, verdicts []Verdict) {
 	for _, v := range verdicts {
 		var req differsRequest

@@ -147,8 +147,9 @@ func differs(f finding) bool  { return !f.Disputed }
 func disputed(f finding) bool { return f.Disputed }
 
 // renamed keeps track of differing tables across RENAME TABLE. If a table that differs from the
-// master's is renamed, all tables are marked as differing. The new name alone cannot be marked,
-// because only its normalized form is known, for example "gr?e" for "Größe"; see foldName.
+// master's is renamed, all tables are marked as differing. Marking only the renamed table would
+// require its exact new name, but only the normalized name is known, such as "gr?e" for "Größe";
+// see foldName.
 func (f *findings) renamed(list []alteration) {
 	for _, a := range list {
 		if a.from == (Table{}) {

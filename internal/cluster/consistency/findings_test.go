@@ -57,8 +57,9 @@ func TestDataDifferencePersistsUntilRecheckPasses(t *testing.T) {
 	}
 }
 
-// If the followers agree with each other but differ from the master, the difference is only
-// reported. They are repaired if DDL explains the difference, or if an operator accepts it.
+// If the followers match each other but differ from the master, the difference is only reported.
+// The followers are repaired only if DDL explains the difference, or if an operator accepts the
+// master's rows as correct.
 func TestRepairIsWithheldIfFollowersOutvoteMaster(t *testing.T) {
 	items := Table{"s", "items"}
 	chunks := []Chunk{{Table: items}}

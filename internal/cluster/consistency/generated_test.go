@@ -69,7 +69,8 @@ func repairChunks(t *testing.T, conn, master *sql.Conn, chunks []Chunk) bool {
 	return len(res.Repaired) > 0
 }
 
-// A repair fills an empty table, and finds and corrects a single changed value.
+// For each random table, a repair must copy all rows into an empty copy of the table. After a value
+// in the copy has been changed, another repair must find and correct that value.
 func TestRepairOfRandomlyGeneratedTables(t *testing.T) {
 	t.Parallel()
 	conn, master := loggingServer(t)

@@ -16,9 +16,10 @@ import (
 
 // indexRule is the value of Chunk.Rule for chunks that compare the secondary index entries of a
 // range of rows. SQL cannot read the entries of a functional index. Each member therefore computes
-// the key of each row, looks the key up in the index, and reports which rows it has found. A lookup
-// can fail on a healthy server: a key such as DATE(ts) depends on the time zone of the session that
-// wrote the row. A member's results therefore only have to equal the master's.
+// the key of each row, looks the key up in the index, and reports which rows it has found. Even on
+// a healthy server, a lookup can miss a row, because a key such as DATE(ts) depends on the time
+// zone of the session that wrote the row. A member therefore need not find every row, but must find
+// the same rows as the master.
 //
 // The first chunk of a table also compares FULLTEXT parsers, the defaults of TIMESTAMP columns, and
 // the stopword configuration; see layout.details.
@@ -33,8 +34,8 @@ const indexRule = "indexes/1"
 type IndexSum struct {
 	// Searched is a checksum of the index names and the keys that were looked up. Found is a
 	// checksum of the results of those lookups. Two members' Found values are compared only if
-	// their Searched values are equal. Otherwise a differing row, which can be repaired, could be
-	// mistaken for a differing index.
+	// their Searched values are equal. Without this rule, a differing row could be mistaken for a
+	// differing index. A row can be repaired, but a differing index causes a rebuild.
 	Searched uint64 `json:"searched,string"`
 	Found    uint64 `json:"found,string"`
 	// Omitted names an index that could not be searched, with the reason.
@@ -151,7 +152,9 @@ func (p *prober) search(ctx context.Context, x index) (search, error) {
 	var all search
 	for _, hint := range hints {
 		r, err := p.probe(ctx, x, hint, p.clustered)
-		// Retry without the clustered key. The optimizer does not append that key to an index that is too long.
+		// If the lookup by index key and clustered key is not possible, retry with the index key
+		// alone. The optimizer normally treats the clustered key as a suffix of each secondary
+		// index, but not if the index would become too long.
 		if errors.Is(err, errUnsearchable) && len(p.clustered) > 0 {
 			r, err = p.probe(ctx, x, hint, nil)
 		}
@@ -174,10 +177,10 @@ const partitionsPerRow = 8
 // finds also has the same values in the given identity columns. If the table has no clustered key,
 // probe instead counts the matching rows for each distinct key.
 //
-// An index entry can hold a different key than this session computes for the row, for example if
-// the row was written in another time zone. The result must not depend on these entries. InnoDB
-// skips one only if its row has changed since the snapshot, and each member has applied different
-// changes since then.
+// The key in an index entry can differ from the key that this session computes for the row, for
+// example if the row was written in another time zone. InnoDB skips such an entry only if its row
+// has changed since the snapshot. Members have applied different changes since then, so they skip
+// different entries. The result must therefore not depend on these entries.
 func (p *prober) probe(ctx context.Context, x index, hint string, identity []string) (r search, err error) {
 	var selected, hashed, matches, grouped, groups []string
 	filter, parts, counts := p.filter, len(x.parts), len(p.clustered) == 0 && p.whole
@@ -206,8 +209,10 @@ func (p *prober) probe(ctx context.Context, x index, hint string, identity []str
 			parts++
 		}
 	}
-	// For each key, pick one row and count only the rows that are identical to it. This is needed
-	// because the server reads a virtual column from the index instead of recomputing the column.
+	// Without a clustered key, the query counts the rows that have each index key. Restrict the
+	// count to rows that are identical to one chosen row with that key. Matching on a virtual
+	// column alone is unreliable, because the server reads its value from the index instead of
+	// recomputing it.
 	if counts && p.zoned() && slices.ContainsFunc(x.parts, func(k indexPart) bool { return k.column.Virtual }) {
 		alias := column(p.RowChecksum(table.ChecksumCRC32), " = ")
 		grouped = append(grouped, "MIN("+alias+") AS "+alias)
@@ -247,8 +252,8 @@ func (p *prober) through(x index) string {
 }
 
 // requirePlan runs EXPLAIN on a query, and returns errUnsearchable unless every lookup uses the
-// index x. If the parameter parts is positive, the join type of every lookup must also be eq_ref,
-// or ref with at least that many key parts.
+// index x. If the parameter parts is positive, every lookup must also either have the join type
+// eq_ref, or have the join type ref and use at least that many key parts.
 func (p *prober) requirePlan(ctx context.Context, query string, args []any, x index, parts int) error {
 	plan, err := table.Records[map[string]string](ctx, p.s, "EXPLAIN FORMAT = TRADITIONAL "+query, args...)
 	for _, step := range plan {

@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-func TestSecondaryIndexComparison(t *testing.T) {
+func TestCheckComparesSecondaryIndexes(t *testing.T) {
 	t.Parallel()
 	conn, other := loggingServer(t)
 	t.Run("Differences", func(t *testing.T) { differingIndexesAreFound(t, conn) })

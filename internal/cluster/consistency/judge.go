@@ -15,7 +15,7 @@ type Difference struct {
 	Wrong []paxos.NodeID // ascending; never the master
 	Right []paxos.NodeID // ascending; the master and the members that match it
 	// Outvoted is set if two or more followers share a checksum that differs from the master's, and
-	// they are at least as many as the members in Right.
+	// that group is at least as large as the group that matches the master (Right).
 	Outvoted bool
 	// Names lists the accounts or objects that differ. It is set only if a member in Wrong and a
 	// member in Right have both reported a checksum for each object.
@@ -59,8 +59,8 @@ func Judge(chunks int, results []Result, master paxos.NodeID) []Difference {
 	return all
 }
 
-// mostAgreeing returns the largest number of checksums that match one of the given checksums.
-// Matching checksums need not be identical, for example if the MySQL versions differ; see Sum.same.
+// mostAgreeing returns the size of the largest group of matching checksums in the list. Checksums
+// can match without being identical, for example if the MySQL versions differ; see Sum.same.
 func mostAgreeing(sums []Sum) (most int) {
 	for _, a := range sums {
 		n := 0

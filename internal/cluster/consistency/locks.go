@@ -187,13 +187,14 @@ func (r *reader) waitsQuery(t Table) (string, []any) {
 // Such a table is named _NAME_gho, or _NAME_del when gh-ost reverts a migration.
 //
 // A consistency check must not read these tables, because even a brief metadata lock can delay
-// gh-ost's RENAME TABLE. gh-ost could then unblock the application's writes before the RENAME TABLE
-// has requested its lock on the original table. The writes would go to the original table just
-// before it is replaced, and would be lost.
+// gh-ost's RENAME TABLE. gh-ost blocks the application's writes during the swap. With a delayed
+// RENAME TABLE, gh-ost could unblock them before that statement has requested its lock on the
+// original table. The writes would go to the original table just before it is replaced, and would
+// be lost.
 func isGhost(t Table) bool { return hasToolSuffix(t, "_gho", "_del") }
 
-// isShadow reports whether a table is the working copy of gh-ost or pt-online-schema-change. These
-// tools alter the copy while it is still empty.
+// isShadow reports whether a table is the temporary copy in which gh-ost or pt-online-schema-change
+// builds an altered table. These tools run ALTER TABLE on the copy before they fill it with rows.
 func isShadow(t Table) bool { return hasToolSuffix(t, "_gho", "_new") }
 
 func hasToolSuffix(t Table, suffixes ...string) bool {

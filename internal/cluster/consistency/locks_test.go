@@ -202,8 +202,9 @@ func lockedTableIsUnknown(t *testing.T, h testDatabase) {
 	}
 }
 
-// swapIsNoticed renames another table to the chunk's table name after the snapshot is taken. It
-// checks that the master does not send rows from that other table.
+// swapIsNoticed replaces a table with another table, by RENAME TABLE, after the snapshot is taken.
+// It checks that the master does not send the replacement's rows as the content of the original
+// table.
 func swapIsNoticed(t *testing.T, h testDatabase) {
 	conn := h.client(t)
 	run(t, conn, "CREATE TABLE live SELECT 1 v")

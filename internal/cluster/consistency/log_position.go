@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// SetDigest identifies a GTID set of any size.
+// SetDigest is a fixed-size fingerprint of a GTID set. It stands for a set that is too large for a
+// log entry.
 type SetDigest struct {
 	Count  uint64 `json:"count"`  // number of transactions
 	SHA256 string `json:"sha256"` // hash of the set's canonical text, in hexadecimal
@@ -41,8 +42,10 @@ func (r *Round) position() (logPosition, error) {
 // errWrongPosition means that a server is not at the round's log position.
 var errWrongPosition = errors.New("the server's GTID set differs from that of the round")
 
-// missing returns how many of the transactions before the position a server's GTID set lacks. If
-// only the digest is known, it fails for a set that is large enough, but has other transactions.
+// missing returns how many transactions a server must still execute to reach the position. The
+// argument is the server's GTID set. If only the digest of the position's GTID set is known,
+// missing compares the numbers of transactions. It then returns errWrongPosition if the server has
+// enough transactions, but its set does not match the digest.
 func (p logPosition) missing(have *gtid.Set) (uint64, error) {
 	switch n := have.Count(); {
 	case p.set != nil:

@@ -6,8 +6,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// Each crash of a master adds a UUID to the cluster's GTID set. A round identifies its position
-// whatever the size of that set, and has the whole set, which earlier releases need, while it fits.
+// Each crash of a master adds a UUID to the cluster's GTID set, so the set can become too large for
+// a log entry. An encoded Round must still identify its log position, by a digest of the set. If
+// the set does fit, the Round must contain all of it, because earlier releases do not understand
+// the digest.
 func TestRoundIdentifiesPositionWithManyUUIDs(t *testing.T) {
 	for uuids, whole := range map[int]bool{1: true, 1000: true, 5000: false} {
 		behind := &gtid.Set{}

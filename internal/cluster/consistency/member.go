@@ -138,8 +138,8 @@ func (m *roundTracker) of(id string) *localRound {
 
 // Hold performs this member's part of a comparison round. The text argument is the log entry that
 // announces the round. Hold is called when the local server has been sent all transactions before
-// that entry, and none after it. Replication stays paused until Hold returns, which it does after
-// taking a snapshot, after repairing rows, or after a failure.
+// that entry, and none after it. Replication stays paused until Hold returns. Hold returns once it
+// has taken a snapshot and made any requested repairs, or when it fails.
 func (a *Auditor) Hold(ctx context.Context, text []byte) {
 	r, err := DecodeRound(text)
 	if err != nil {
@@ -182,9 +182,10 @@ func (a *Auditor) runLocalRound(ctx context.Context, t *localRound, r *Round) {
 		if rec := a.recording.Load(); rec != nil && t.err == nil {
 			rec.add(r, certain)
 		}
-		// Discard the checksums that concurrent DDL may have affected if this round is a repair, or
-		// the second comparison of chunks that differed. A first comparison can keep these
-		// checksums, because a false difference only causes the chunk to be compared again.
+		// Discard the checksums that concurrent DDL may have affected, but only in rounds whose
+		// result is acted on: a repair, or the second comparison of chunks that differed. In a
+		// first comparison, a false difference is harmless, because it only causes the chunk to be
+		// compared again.
 		if r.Confirm || r.Repair {
 			t.res.Sums = certain
 		}

@@ -20,7 +20,7 @@ import (
 //   - Quotes in expressions that the server prints, which depend on sql_quote_show_create.
 
 // objectRule is the value of Chunk.Rule for chunks that compare the definitions of schema objects;
-// see the type source.
+// see the type named source.
 const objectRule = "objects/1"
 
 // objects lists the information_schema tables that objectRule compares. In each table, the first
