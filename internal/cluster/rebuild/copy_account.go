@@ -20,13 +20,14 @@ const (
 	// recipient's timeout for a response. unlockRetryInterval is the interval between attempts.
 	unlockTimeout       = 4 * time.Second
 	unlockRetryInterval = 100 * time.Millisecond
-	// lockAfter is how long the account stays unlocked after a clone. An interrupted clone resumes
-	// automatically within this time.
+	// lockAfter is how long the account stays unlocked after the last clone connection has closed.
+	// The delay lets MySQL reconnect and resume an interrupted clone.
 	lockAfter = 2 * time.Minute
 	// abandonedAfter is how long all connections of a clone may be idle before the donor closes
 	// them. Without this limit, the donor's mysqld would wait for a hung recipient until
-	// wait_timeout, and serve no other clone meanwhile. The limit cannot apply to each connection
-	// separately, because the connection for acknowledgments is idle while files are transferred.
+	// wait_timeout, and serve no other clone meanwhile. One idle connection is not a sign of a hung
+	// recipient: the connection for acknowledgments is idle while the other connections transfer
+	// files.
 	abandonedAfter = 30 * time.Minute
 	// lockCheckInterval is the interval between checks of whether to lock the account.
 	lockCheckInterval = 5 * time.Second

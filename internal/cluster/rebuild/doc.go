@@ -1,10 +1,11 @@
-// Package rebuild recovers a node that cannot catch up from its own log. It either makes the local
-// log restart after the last transaction that the server has executed, or clones another member. It
-// also serves as the donor for other members.
+// Package rebuild recovers a node that cannot catch up from its own log. There are two ways to
+// recover. The node can keep its data, and restart its log after the last transaction that its
+// server has executed. Or it can clone another member. The package also implements the donor's side
+// of a clone.
 //
-// Package decide determines when each of these happens. New data from any source is unverified
-// until all its rows have been compared with the master's; see package consistency. Until then, the
-// replaced data is kept, and the node is restricted:
+// Package decide chooses between the two ways. New data from any source is unverified until all its
+// rows have been compared with the master's; see package consistency. Until then, the replaced data
+// is kept, and the node is restricted:
 //
 //   - It serves no reads, and is not a donor.
 //   - It does not vote, if it is a new member.
@@ -14,6 +15,6 @@
 //
 //   - The node's own data is kept until a complete clone exists next to it.
 //   - Log entries are trimmed only after their summary (journal.Base) is durable.
-//   - All clones from one donor together are limited to copy.rate, and to less while commit latency
-//     is elevated.
+//   - The setting copy.rate limits the combined rate of all clones from one donor. The donor sends
+//     more slowly while commit latency is elevated.
 package rebuild

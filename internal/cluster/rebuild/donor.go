@@ -22,8 +22,10 @@ import (
 const callOffer = "copy_offer"
 
 type offerRequest struct {
-	// Inherits is set if the recipient accepts the donor's harmless errant transactions. A node of
-	// an earlier release does not: it would count as diverged, and clone again.
+	// Inherits is set if the recipient can accept a clone that contains harmless errant
+	// transactions. These have GTIDs that are not in the replicated log, but changed no data. A
+	// recipient that runs an earlier PhxSQL release would treat such a clone as diverged, and would
+	// clone again.
 	Inherits bool `json:"inherits,omitempty"`
 }
 
@@ -43,9 +45,10 @@ type offer struct {
 
 // onOffer reports whether this node can be a donor.
 //
-// A leader that waits for its epoch can be a donor. Otherwise the cluster would have no master for
-// as long as the majority depends on the recipient, which votes but accepts no log entries until it
-// has the clone.
+// A new leader can be a donor while it waits for the log entry that begins its epoch to be chosen.
+// This prevents a deadlock. The recipient votes in elections, but accepts no log entries until it
+// has the clone. If the quorum needs the recipient, the leader therefore cannot become the master
+// before the clone is complete.
 func (s *Rebuilder) onOffer(ctx context.Context, _ paxos.NodeID, req offerRequest) (offer, error) {
 	n, _ := s.o.Node.State()
 	o := offer{Node: s.o.Self, Version: s.o.Version, Admin: s.o.Admin}
@@ -96,8 +99,8 @@ const (
 	maxDonorFailures = 3
 	// masterAfter is how long to wait for an unavailable follower before cloning the master.
 	masterAfter = 30 * time.Second
-	// searchExpiry ends a search for a donor if no attempt has been made for this long. It is
-	// longer than the pause between two attempts.
+	// searchExpiry is the time without an attempt after which a search for a donor counts as ended.
+	// It is longer than the pause between two attempts of the same search.
 	searchExpiry = time.Minute
 	// donorTimeout is how long a donor can be unresponsive before the clone is aborted.
 	donorTimeout      = 15 * time.Second
@@ -108,9 +111,9 @@ const (
 	donorPollInterval = 500 * time.Millisecond
 )
 
-// failed counts one failure against a donor whose clone did not complete. The method refused is for
-// a clone that completed but failed verification. It counts maxDonorFailures failures at once, so
-// that other donors are preferred for a while.
+// failed and refused count failures against a donor. Call failed if a clone did not complete; this
+// counts as one failure. Call refused if a clone completed but failed verification; this counts as
+// maxDonorFailures failures, so that other donors are preferred for a while.
 func (d *donors) failed(id paxos.NodeID, now time.Time)  { d.count(id, 1, now) }
 func (d *donors) refused(id paxos.NodeID, now time.Time) { d.count(id, maxDonorFailures, now) }
 
@@ -187,7 +190,9 @@ func (s *Rebuilder) findDonor(ctx context.Context) (offer, error) {
 	return o, nil
 }
 
-// pendingDonor returns a live follower with data that may soon be available as a donor, or zero.
+// pendingDonor returns a follower that is worth waiting for, as an alternative to cloning the
+// master. The follower must be up, have data, and run the master's MySQL series. The result is zero
+// if there is no such follower.
 func (s *Rebuilder) pendingDonor(master offer, offers []offer, failures map[paxos.NodeID]int) paxos.NodeID {
 	for _, m := range s.o.Group.Leader().Members.List {
 		if m.ID == s.o.Self || m.ID == master.Node || m.Role == paxos.Witness || failures[m.ID] >= maxDonorFailures {

@@ -65,7 +65,8 @@ func TestLeastLaggedFollowerIsPreferredAsDonor(t *testing.T) {
 	}
 }
 
-// flushedFollower is a healthy follower with harmless errant transactions.
+// flushedFollower is a healthy follower with harmless errant transactions: its server has GTIDs
+// that are not in the replicated log, but that changed no data.
 type flushedFollower struct {
 	Node
 	harmless *gtid.Set
@@ -77,7 +78,8 @@ func (flushedFollower) State() (State, bool) {
 func (flushedFollower) Altering(context.Context) bool        { return false }
 func (n flushedFollower) Harmless(context.Context) *gtid.Set { return n.harmless }
 
-// A recipient of an earlier release would take a harmless errant transaction for a divergence.
+// A member with harmless errant transactions refuses to be the donor for a recipient that runs an
+// earlier PhxSQL release. That recipient would treat the cloned data as diverged.
 func TestErrantGTIDsAreNotOfferedToEarlierRelease(t *testing.T) {
 	s := &Rebuilder{o: Options{Node: flushedFollower{harmless: memlog.Set(t, memlog.GTID(1).String())}}}
 	if o, err := s.onOffer(t.Context(), 2, offerRequest{}); err != nil || !strings.Contains(o.Refusal, "not in the log") {

@@ -10,12 +10,12 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// A donor sends at most copy.rate, and less while the master's commit latency is higher than before
-// the clone.
+// The setting copy.rate limits how fast a donor sends. The donor slows down further while the
+// master's commit latency is higher than it was before the clone.
 const (
 	paceInterval = time.Second
-	// paceBurst limits the burst after a pause: a clone may send at once as much data as its rate
-	// limit allows in this duration.
+	// paceBurst limits how much data a clone may send at once after a pause. The limit is the
+	// current transfer rate multiplied by paceBurst.
 	paceBurst = 50 * time.Millisecond
 	// These constants define a clone's transfer rate as fractions of the setting copy.rate. The
 	// rate starts at 1/paceInitial, and grows in steps of 1/paceStep while commits are fast. It

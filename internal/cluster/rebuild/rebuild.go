@@ -32,8 +32,9 @@ type State struct {
 	Intact  bool   // neither the log nor the data needs a rebuild
 	Witness bool   // the node is a witness, or is joining as a witness
 	Runs    bool   // the server is running
-	// AwaitsEpoch is set if the node is a leader whose epoch is not chosen yet, and whose data is
-	// eligible for promotion. Its server still runs as a replica, and has no in-doubt transactions.
+	// AwaitsEpoch is set if the node is a new leader that waits for the log entry that begins its
+	// epoch to be chosen. The node's data must also be eligible for promotion. In this state, the
+	// server still runs as a replica, and has no in-doubt transactions.
 	AwaitsEpoch bool
 	// Executed is the server's executed GTID set, or nil if it is unknown.
 	Executed *gtid.Set
@@ -52,22 +53,25 @@ type Node interface {
 	Altering(ctx context.Context) bool
 	// Harmless returns the server's errant transactions that changed no data; see package errant.
 	Harmless(ctx context.Context) *gtid.Set
-	// Inherit is called before a clone replaces the server's data, with the donor's Harmless.
+	// Inherit tells the node about the donor's harmless errant transactions, which the cloned data
+	// contains. It is called before the clone replaces the server's data.
 	Inherit(harmless *gtid.Set)
 	// State returns the state of the node's data, or false if the state is not known yet.
 	State() (State, bool)
 	// Replaced is called after the server's data has been replaced.
 	Replaced()
-	// Lacks tells the node that all other members have trimmed the entries that it needs next. The
-	// parameter oldest is the first position in their logs.
+	// Lacks tells the node that it cannot catch up from the log, because all other members have
+	// trimmed the next entries that the node needs. The parameter oldest is the first position that
+	// their logs still hold.
 	Lacks(oldest paxos.Instance)
 	// PreferCopy tells the node that cloning is faster than replaying the log. The parameter data
-	// identifies the generation of the data directory. The report is ignored if the directory has
-	// been replaced since.
+	// is the value of State.Data for which the estimate was made. The node ignores the call if its
+	// data has been replaced in the meantime.
 	PreferCopy(data int, reason string)
-	// Verified tells the node that its data matches the master's data, and how that was
-	// established. Refuse tells the node where its data differs. Unverifiable tells the node why
-	// verification is blocked; an empty reason means that verification is running.
+	// These methods report the outcome of comparing the node's data with the master's:
+	//   - Verified: the data matches. The parameter how says how that was established.
+	//   - Refuse: the data differs. The parameter where locates the difference.
+	//   - Unverifiable: the comparison is blocked. An empty reason means that it is running.
 	Verified(data int, how string)
 	Refuse(data int, where string, master paxos.NodeID)
 	Unverifiable(reason string)
@@ -139,5 +143,6 @@ func (s *Rebuilder) Progress() *api.RebuildProgress {
 	return s.replay.status(s.verifier.status(s.clone.status()))
 }
 
-// Through returns a log position at or after every transaction in the latest clone.
+// Through returns a log position that covers the latest clone: no transaction in the cloned data
+// has a later position.
 func (s *Rebuilder) Through() paxos.Instance { return s.clone.throughInstance() }

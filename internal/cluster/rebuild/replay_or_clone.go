@@ -19,10 +19,11 @@ import (
 // the log is complete, or by cloning another member. It replays the log unless cloning would be
 // clearly faster. The estimate uses the bytes to replay and to clone, the donor's transfer rate,
 // and this node's replay rate. A configured replay rate is assumed until the real one has been
-// measured. Verified data is never replaced with a clone just to save time.
+// measured. A node whose data is already verified never clones just to catch up faster.
 
-// callDistance is the peer call that asks a member how many bytes of the log a server has yet to
-// apply. It takes a distanceRequest, and returns a distanceAnswer.
+// callDistance is the peer call that measures a server's backlog. The called member reports how
+// many bytes of its log the caller's server has yet to apply. The call takes a distanceRequest, and
+// returns a distanceAnswer.
 const callDistance = "distance"
 
 type distanceRequest struct {
@@ -52,9 +53,9 @@ const (
 	// rateKnownAfter is how long the replay must run before its measured rate is used.
 	rateKnownAfter = 5 * time.Second
 	// cloneOverhead is the fixed cost of a clone: swapping the data and restarting the server. The
-	// other two constants require a clone to be clearly faster than the replay, because it puts
-	// load on the donor. Cloning is chosen only if replay time > cloneMinSpeedup * clone time +
-	// cloneMinSaving.
+	// other two constants require a clone to be clearly faster than the replay, because a clone
+	// puts load on the donor. Cloning is chosen only if replay time > cloneMinSpeedup * clone time
+	// + cloneMinSaving.
 	cloneOverhead   = 10 * time.Second
 	cloneMinSpeedup = 2
 	cloneMinSaving  = 30 * time.Second
@@ -103,10 +104,10 @@ type replayProgress struct {
 	why       string
 }
 
-// note records the progress of replaying the log into the given data generation (see State.Data).
-// The parameter left is the number of bytes that remain to be applied. The parameter passed is the
-// byte offset reached, and must have the same origin in every call. The result is true if it is
-// time to check again whether cloning would be faster.
+// note records the progress of replaying the log. The parameter data is the value of State.Data,
+// and left is the number of bytes that remain to be applied. The parameter passed is a running
+// count of applied bytes; only its increase between calls matters. The result is true if it is time
+// to check again whether cloning would be faster.
 func (f *replayProgress) note(data int, left, passed int64, now time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -150,8 +151,9 @@ func (f *replayProgress) reset() {
 	f.since = time.Time{}
 }
 
-// status returns a copy of the clone progress c, with the reason for the choice between replay and
-// clone added. If c is nil, status returns the progress of the replay instead.
+// status returns the rebuild progress to display. If a clone is in progress, c describes it, and
+// status returns a copy of c with the reason why cloning was chosen. If c is nil, status returns
+// the progress of the log replay.
 func (f *replayProgress) status(c *api.RebuildProgress) *api.RebuildProgress {
 	f.mu.Lock()
 	defer f.mu.Unlock()

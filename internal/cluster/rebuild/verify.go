@@ -20,8 +20,9 @@ const (
 	verifyInterval = 200 * time.Millisecond
 	// verifyBackoff is the delay after a failed verification round.
 	verifyBackoff = 2 * time.Second
-	// After more than rejectedWithoutBackoff consecutive clones fail verification, the next clone
-	// is delayed by rejectedBackoff. The delay doubles each time, up to rejectedMaxBackoff.
+	// These constants delay the next clone if clones repeatedly fail verification. The first
+	// rejectedWithoutBackoff consecutive failures cause no delay. The next failure causes a delay
+	// of rejectedBackoff, and each further failure doubles it, up to rejectedMaxBackoff.
 	rejectedWithoutBackoff = 2
 	rejectedBackoff        = time.Minute
 	rejectedMaxBackoff     = time.Hour
@@ -62,8 +63,8 @@ func (p *verifier) cursor() *consistency.Cursor {
 	return p.From
 }
 
-// note adds the result of one step of the row comparison with the master to the total progress. It
-// returns that total, and whether it is time to save it to disk.
+// note adds the result of one comparison step to the progress of the verification. It returns the
+// updated progress, and whether that progress is due to be saved to disk.
 func (p *verifier) note(ans consistency.VerifyAnswer) (v verification, store bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -107,9 +108,10 @@ func (p *verifier) done() (rows uint64, skipped []string) {
 	return p.Rows, p.Skipped
 }
 
-// abandonIfObsolete ends a running verification that no longer applies to the node's data, and
-// reports whether it did. That is the case if the data no longer needs verification, for example
-// because the node has become the master, or if a replacement of the data has started.
+// abandonIfObsolete ends a running verification if it is obsolete, and reports whether it did. A
+// verification is obsolete in two cases:
+//   - The data no longer needs verification, for example because the node has become the master.
+//   - The data is being replaced, or has been replaced.
 func (p *verifier) abandonIfObsolete(n State) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

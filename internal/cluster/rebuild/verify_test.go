@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
 )
 
-// A verification resumes at its cursor, but only for the same data generation.
+// A verification resumes where it stopped, unless the node's data has been replaced.
 func TestCloneVerificationResumesAtSavedCursor(t *testing.T) {
 	var p verifier
 	if p.begin(1, verification{}); p.cursor() != nil || p.status(nil) == nil {
@@ -40,7 +40,8 @@ func TestCloneVerificationResumesAtSavedCursor(t *testing.T) {
 	}
 }
 
-// A verification that can no longer finish, for example after a promotion, leaves the status.
+// The node's status stops showing a verification that can no longer finish, for example because the
+// node has been promoted.
 func TestObsoleteVerificationIsAbandoned(t *testing.T) {
 	for n, running := range map[State]bool{
 		{Data: 1, Intact: true, Unverified: true}: true,

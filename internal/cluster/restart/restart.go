@@ -129,8 +129,8 @@ func (r *Restarter) onRestart(ctx context.Context, _ paxos.NodeID, req restartRe
 	return peers.Nothing{}, nil
 }
 
-// isBack reports whether a member has restarted: it is alive, and runs a process other than the one
-// that boot identifies.
+// isBack reports whether a member is up again after a restart. The parameter boot identifies the
+// member's process from before the restart; the member must now run a different process.
 func (r *Restarter) isBack(id paxos.NodeID, boot string) bool {
 	said, alive := r.o.Peers.Alive(id)
 	return alive && said.Boot != boot

@@ -7,8 +7,9 @@ import (
 // Sizes in bytes.
 const (
 	// maxAutoLimit caps the automatic size limit of the log, which is otherwise a quarter of the
-	// volume. The cap bounds how long a member takes to catch up after downtime. That member
-	// replays the log if the entries that it missed still exist, and is cloned otherwise.
+	// volume. The cap bounds the catch-up time after downtime: a returning member replays at most
+	// about this much log. If the entries that it missed have been trimmed, it clones another
+	// member instead.
 	maxAutoLimit = 32 << 30
 	// unknownLimit is the size limit of the log if the size of the volume is unknown.
 	unknownLimit = 8 << 30
@@ -30,9 +31,9 @@ type usage struct {
 // budget is how much space the log may use, given the configuration and the volume.
 type budget struct {
 	limit int64 // size on disk above which entries are purged even if lagging members or readers need them
-	// The field keep is the amount of the log that is always retained. The field history is the
-	// maximum amount that the setting log.keep_for may retain. Both count only the payload bytes of
-	// the log entries, without record overhead.
+	// The field keep is the minimum amount of log to retain. The field history is the maximum
+	// amount to retain because of the time-based setting log.keep_for. Both are in bytes of entry
+	// payload, without record overhead.
 	keep, history int64
 	// urgent means that the log must be purged as often as possible.
 	urgent bool
@@ -71,9 +72,9 @@ func configuredLimit(c config.Log, volume int64) int64 {
 	return limit
 }
 
-// inValues returns how many payload bytes of log entries fit in the given amount of disk space, at
-// the log's current ratio of payload to disk usage. One segment is left out of the disk usage,
-// because the oldest segment may hold mostly purged entries.
+// inValues converts an amount of disk space to the number of payload bytes of log entries that fit
+// in it. It uses the log's current ratio of payload to size on disk. The ratio ignores one segment
+// of that size, because the oldest segment may hold mostly purged entries.
 func (u usage) inValues(disk int64) int64 {
 	if used := u.log - segment; used > u.values {
 		return int64(float64(disk) * float64(u.values) / float64(used))

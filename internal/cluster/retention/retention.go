@@ -121,8 +121,8 @@ func (r *Retention) Extent() (limit int64, since time.Time) {
 // Held returns the log position through which the local server's data is durable.
 func (r *Retention) Held() paxos.Instance { return paxos.Instance(r.durable.Load()) }
 
-// Forget discards the record of how far the server's data is durable (see Held). It is called after
-// that data has been replaced.
+// Forget resets the position that Held returns to zero. Call it after the server's data has been
+// replaced, because that position describes the previous data.
 func (r *Retention) Forget() { r.durable.Store(0) }
 
 // holders lists the members and readers that prevent trimming.
@@ -179,9 +179,9 @@ func (r *Retention) measure() usage {
 	return u
 }
 
-// expired returns the position through which the log is old enough to be trimmed, according to the
-// setting log.keep_for. If the newer entries take more than b.history bytes, the oldest of them
-// count as expired too.
+// expired returns the last log position that the setting log.keep_for allows to be trimmed.
+// Normally, that is the last entry that is older than log.keep_for. However, log.keep_for protects
+// at most the newest b.history bytes, so a younger entry can expire too.
 func (r *Retention) expired(b budget) paxos.Instance {
 	chosen, period := r.o.Group.Chosen(), r.o.Limits().Period()
 	if period == 0 {
@@ -206,8 +206,8 @@ func (r *Retention) publishExtent(b budget) {
 }
 
 // purgeBinlogs limits the total size of the master's own binary logs, because mysqld expires them
-// only by age. Purging is safe: the binary logs duplicate the replicated log, and nothing reads a
-// closed binary log, whose transactions have all been acknowledged.
+// only by age. Purging a closed binary log is safe. All of its transactions have been acknowledged,
+// so they are in the replicated log, and nothing reads the file again.
 func (r *Retention) purgeBinlogs(ctx context.Context, b budget) {
 	size := b.limit / 4
 	if s := r.o.Loop.Last(); s == nil || !s.Serves() || r.o.WAL.Size() <= min(size, b.keep) {
@@ -218,10 +218,10 @@ func (r *Retention) purgeBinlogs(ctx context.Context, b budget) {
 	}
 }
 
-// storeSnapshot saves the state that the journal has derived from the log, so that the node's next
-// start need not read the older part of the log. That start would also skip the cluster events in
-// the older part. The snapshot is therefore saved only after those events have been copied to the
-// events file.
+// storeSnapshot saves the state that the journal has derived from the log. At its next start, the
+// node then reads only the log entries after the snapshot. It would miss any cluster events in the
+// earlier entries, so storeSnapshot saves nothing until those events have been copied to the events
+// file.
 func (r *Retention) storeSnapshot() {
 	s := r.o.Journal.Snapshots.ToStore()
 	if s == r.stored || s.Next()-1 > r.o.Saved() {
@@ -303,14 +303,15 @@ func (r *Retention) trim(u usage, b budget) {
 	r.o.Logger.Info("log trimmed", telemetry.KeyInstance, uint64(base.Next), telemetry.KeyBytes, r.o.WAL.Size())
 }
 
-// shouldWarn reports whether to warn that the log is near its size limit and cannot be trimmed. The
-// parameter was is the previous result. The parameter more is true if some entries are due for
-// removal according to log.keep and log.keep_for. The parameter now is true if some of the due
-// entries can be trimmed now.
+// shouldWarn reports whether to warn that the log is near its size limit and cannot be trimmed. Its
+// boolean parameters are:
+//   - was: the warning is already active.
+//   - more: log.keep and log.keep_for allow some entries to be trimmed.
+//   - now: some of those entries can be trimmed now, because nothing needs them.
 //
 // The warning starts when the log exceeds three quarters of its limit, and members or readers still
-// need all entries that are due. A small trim does not end the warning. It ends when the log is
-// back within three quarters of its limit, or when no entries are due.
+// need all of those entries. A small trim does not end the warning. The warning ends when the log
+// is back within three quarters of its limit, or when the two settings allow no further trimming.
 func shouldWarn(was bool, size, limit int64, more, now bool) bool {
 	return more && size > limit/4*3 && (was || !now)
 }

@@ -11,16 +11,17 @@ import (
 
 // The log can exceed its size limit and fill the disks, because an entry is never purged until its
 // transactions are durable in mysqld on a majority of the voters. To keep a quorum working, the
-// master refuses writes when too many members are about to run out of space. The master must act
-// before the disks are full, because the remedies need disk space too: XA COMMIT, a membership
-// change, and the purge itself.
+// master refuses writes when too many members are about to run out of space. The master must do so
+// before the disks are full, because the operations that resolve the situation also write to disk:
+// XA COMMIT, a membership change, and the purge itself.
 
 // fillsDisk is the name of the problem that a member reports to tell the master that it is running
 // out of disk space.
 const fillsDisk = "log_fills_disk"
 
-// stuckAfter is the time without a purge after which a log counts as stuck. This time is enough for
-// healthy members to flush their data and announce their new durable position.
+// stuckAfter is how long a log that needs purging must go without a purge before it counts as
+// stuck. Within this time, healthy members flush their data and announce their new durable
+// position, which makes a purge possible.
 const stuckAfter = 10 * time.Second
 
 // space tracks whether a log that cannot be purged is about to fill its volume.
@@ -30,8 +31,8 @@ type space struct {
 }
 
 // note updates s.exhausted after an attempt to purge the log. The parameter retained is true if the
-// log has entries that are due for removal, and purged is true if the attempt removed any. Once
-// s.exhausted is set, a purge that frees too little space does not clear it.
+// log has entries that are due for removal, and purged is true if the attempt removed any. A
+// successful purge alone does not clear s.exhausted; it must also free enough space.
 func (s *space) note(now time.Time, u usage, limit int64, retained, purged bool) {
 	if purged || !retained {
 		s.moved = now
@@ -45,9 +46,8 @@ func (s *space) note(now time.Time, u usage, limit int64, retained, purged bool)
 	}
 }
 
-// lackingSpace returns the members that are out of disk space, if the remaining members are too few
-// to commit. If enough members remain, it returns nil and writes continue, because a minority of
-// members with full volumes must not stop the cluster.
+// lackingSpace returns the members whose lack of disk space prevents commits. It returns nil if the
+// other members can still commit, because a minority with full volumes must not stop the cluster.
 func lackingSpace(hs []memberPosition) (ids []paxos.NodeID) {
 	votes, able, engines := 0, 0, 0
 	for _, h := range hs {

@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestDiskCountsAsFullWhenLogCannotBePurged(t *testing.T) {
+func TestNearlyFullDiskIsReportedOnlyIfLogCannotBePurged(t *testing.T) {
 	var s space
 	now := time.Unix(1e9, 0)
 	for _, step := range []struct {

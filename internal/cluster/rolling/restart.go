@@ -25,8 +25,9 @@ const (
 	// is slightly too high often catches up a moment later.
 	switchTries = 5
 	// restartedTries is the number of switchover attempts if the intended new master has just
-	// restarted. A member cannot be elected for one lease duration after its start. The attempts,
-	// one per second, must therefore outlast the longest lease that can be configured.
+	// restarted. A restarted member cannot be elected until one lease duration has passed. The
+	// attempts are one second apart, and together must last longer than the longest configurable
+	// lease.
 	restartedTries = 65
 )
 

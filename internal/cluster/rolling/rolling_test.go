@@ -19,7 +19,8 @@ func healthy() api.Status {
 	}}
 }
 
-// A rolling restart is refused if a member is down, or if the followers lag too much.
+// A rolling restart restarts the master last. It is refused if a member is down, or if the
+// followers lag too much.
 func TestRollingRestartEndsWithMaster(t *testing.T) {
 	st := healthy()
 	todo, err := restartOrder(st)
@@ -48,7 +49,7 @@ func TestRollingRestartEndsWithMaster(t *testing.T) {
 }
 
 // The plan selects the members to restart, or refuses the upgrade before any restart.
-func TestRollingUpgradePlanning(t *testing.T) {
+func TestUpgradePlanSelectsMembersOrRefusesUpgrade(t *testing.T) {
 	st := api.Status{Members: []api.MemberStatus{
 		{ID: 1, Name: "a", State: api.StateMaster, Master: true, Alive: true},
 		{ID: 2, Name: "b", State: api.StateFollower, Alive: true}, {ID: 3, Name: "w", State: api.StateWitness, Alive: true},
@@ -105,7 +106,7 @@ func TestPlainRestartRefusesNewMySQLSeries(t *testing.T) {
 	}
 }
 
-func TestUnneededUpgradeReportsRunningVersions(t *testing.T) {
+func TestUpgradeReportsRunningVersionsIfAllAreUpToDate(t *testing.T) {
 	engines := []api.MemberEngine{{Member: 1}, {Member: 2, Running: "8.4.2", Next: "8.4.2"}, {Member: 3, Running: "8.4.3", Next: "8.4.3"}}
 	for first, want := range map[string]string{"": "all members already run MySQL 8.4.2 or 8.4.3,", "3": "3 already runs MySQL 8.4.3,"} {
 		if got := (&Upgrade{First: first}).upToDate(healthy(), engines); !strings.HasPrefix(got, want) {

@@ -40,9 +40,9 @@ func (u *Upgrade) Run(ctx context.Context, c *api.Client) error {
 	r := restarter{Options: u.Options, client: c, only: map[paxos.NodeID]bool{}, series: map[paxos.NodeID]string{}}
 	for _, e := range todo {
 		r.only[e.Member] = true
-		// A member moves to a new MySQL series only after an api.AllowSeries call. Skip the call if
-		// the field Latest is empty: that member runs an older PhxSQL release, which upgrades
-		// without being told to.
+		// A member moves to a new MySQL series only after an api.AllowSeries call. An older PhxSQL
+		// release needs no such call, because it changes the series at any restart. Such a release
+		// leaves e.Latest empty.
 		if e.Latest != "" && install.NewerSeries(e.Next, e.Running) {
 			r.series[e.Member] = install.Series(e.Next)
 		}
@@ -128,8 +128,8 @@ func (u *Upgrade) plan(st api.Status, engines []api.MemberEngine) ([]api.MemberE
 }
 
 // selectLatest sets each member's upgrade target to the latest MySQL series that is installed on
-// its machine. Without --new-series, pending upgrades come first. For example, if any member would
-// move from 8.4.2 to 8.4.3 at its next restart, selectLatest changes nothing.
+// its machine. There is one exception: without --new-series, selectLatest changes nothing if any
+// member's next restart would already change its release, for example from 8.4.2 to 8.4.3.
 func (u *Upgrade) selectLatest(engines []api.MemberEngine) {
 	if !u.NewSeries && slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return e.Next != e.Running }) {
 		return

@@ -31,7 +31,8 @@ type stored struct {
 	By      string    `json:"by,omitempty"`
 }
 
-// The peer calls. The leader answers all but the last.
+// The names of the peer calls for rules. The leader answers the calls that change a rule. Every
+// member answers callCounts.
 const (
 	callAdd    = "rule_add"    // api.RuleRequest -> changed
 	callMode   = "rule_mode"   // api.RuleModeRequest -> changed

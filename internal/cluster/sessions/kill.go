@@ -55,9 +55,10 @@ func (m Members) ExpectKill(ctx context.Context, k proxy.Kill) (all []proxy.Clie
 	return all
 }
 
-// HeldIDs asks the other members which connection IDs their clients know, so that a new master does
-// not give those IDs to new sessions. It implements proxy.Members. A member that runs an earlier
-// PhxSQL release reports no IDs, and avoids reusing the IDs of its own clients by itself.
+// HeldIDs asks the other members for the connection IDs that their clients have been told. A new
+// master must not assign those IDs to new sessions. A member that runs an earlier PhxSQL release
+// reports no IDs; that member itself prevents the reuse of its clients' IDs. HeldIDs implements
+// proxy.Members.
 func (m Members) HeldIDs(ctx context.Context, add func(member uint64, ids []uint32)) {
 	m.Peers.EachAlive(func(id paxos.NodeID) {
 		var ids []uint32

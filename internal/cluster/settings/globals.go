@@ -41,8 +41,8 @@ const (
 // effectPoll is the interval at which SetGlobals checks whether a change is in effect.
 const effectPoll = 10 * time.Millisecond
 
-// variableKeys maps global variables to setting keys. It lists only the variables that are not set by
-// the mysqld option of the same name.
+// variableKeys maps global variables to the keys of the cluster settings that control them. A
+// variable that is not listed is controlled by the mysqld option of the same name.
 var variableKeys = map[string]string{
 	"max_connections": config.MaxConnectionsKey,
 	"event_scheduler": config.RunEventsKey,
@@ -100,8 +100,8 @@ func (sh *Shared) storeGlobals(ctx context.Context, c proxy.GlobalChange) error 
 	return nil
 }
 
-// globalsRequest converts a change of variables to a request, and makes the checks that need no
-// server.
+// globalsRequest converts a SET GLOBAL to a request that changes cluster settings. It performs only
+// the checks that do not query mysqld.
 func (sh *Shared) globalsRequest(now *journal.Settings, c proxy.GlobalChange) (api.SettingsRequest, error) {
 	req := api.SettingsRequest{Set: map[string]string{}, By: c.User + " (SQL)"}
 	enables := isTrue(c.Set[statement.ValidatePassword])
@@ -171,8 +171,9 @@ func persistedVariables(values map[string]string) map[string]string {
 	return variables
 }
 
-// followCollation keeps collation_server and character_set_server consistent. If a request changes
-// one of them, it is extended to change the other too, as a running server would.
+// followCollation keeps collation_server and character_set_server consistent. In MySQL, setting one
+// of these variables also changes the other. If the request changes only one, followCollation
+// therefore adds the matching change of the other.
 func followCollation(req *api.SettingsRequest) {
 	collation, charset := config.OptionKey("collation_server"), config.OptionKey("character_set_server")
 	changes := func(key string) bool { _, set := req.Set[key]; return set || slices.Contains(req.Unset, key) }
@@ -236,10 +237,10 @@ func isTrue(value string) bool {
 	return slices.Contains([]string{"ON", "1", "TRUE"}, strings.ToUpper(value))
 }
 
-// tryOption asks the running server whether SET GLOBAL would accept the new value of an option.
-// Validating the option file in which the value is stored is not enough, because an option file
-// also accepts read-only variables. Without tryOption, SET GLOBAL of a read-only variable would
-// restart the followers instead of failing with ER_INCORRECT_GLOBAL_LOCAL_VAR.
+// tryOption asks the running server whether SET GLOBAL would accept the new value of an option. For
+// example, SET GLOBAL of a read-only variable must fail with ER_INCORRECT_GLOBAL_LOCAL_VAR. A check
+// of the option file alone would accept that variable, and the followers would then restart to
+// apply it.
 func (sh *Shared) tryOption(ctx context.Context, key string, values map[string]string) error {
 	name, isOption := strings.CutPrefix(key, config.OptionKey(""))
 	if !isOption {

@@ -57,8 +57,8 @@ func (k optionKeeper) run(ctx context.Context) {
 		}
 		left, restart := k.applyOptions(ctx)
 		newest := k.effectiveStartup(k.o.Journal.Point())
-		// Restart for new startup options only once the server has no backlog. Older transactions
-		// may need the earlier options; see Shared.NeedsRestart.
+		// Restart the server for new startup options only after it has applied its backlog. The
+		// transactions in the backlog may need the previous options; see Shared.NeedsRestart.
 		outdated := k.loop.Last().View.Engine.Behind == 0 && !maps.Equal(newest, k.o.Server.Options.Running())
 		switch {
 		case !restart && !outdated:
@@ -73,8 +73,9 @@ func (k optionKeeper) run(ctx context.Context) {
 	}
 }
 
-// logNotRecorded logs an error from agree. A refusal is a warning, because it lasts until an
-// operator acts. Other errors are transient.
+// logNotRecorded logs why agree could not store the shared mysqld options in the replicated log. An
+// invalid option is logged as a warning, because an operator must correct it. Other errors are
+// transient, and are logged at the debug level.
 func (k optionKeeper) logNotRecorded(err error) {
 	if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Name == "bad_setting" {
 		k.o.Logger.Warn("changed options in the configuration files are not applied", telemetry.KeyError, err, telemetry.KeyHint,
@@ -129,8 +130,9 @@ func (k optionKeeper) restartDelay() time.Duration {
 	return restartStagger * time.Duration(max(turn, 0)+1)
 }
 
-// agree updates the mysqld options in the replicated log that must be equal on all members, once
-// every member is configured with the same new values. It runs only on the master.
+// agree runs on the master, and maintains the mysqld options that must be equal on all members.
+// When every member's configuration has the same new values, agree stores these values in the
+// replicated log.
 func (k optionKeeper) agree(ctx context.Context) error {
 	all, complete := k.announcedOptions()
 	if all == nil {
@@ -144,8 +146,8 @@ func (k optionKeeper) agree(ctx context.Context) error {
 	if err := k.checkPinned(ctx, now, want, sharedValues(now)); err != nil {
 		return err
 	}
-	// Validate the options first: if they prevent mysqld from starting, they must not reach the
-	// other members.
+	// Validate the options before storing them. All members adopt the stored options, so a bad
+	// option would prevent every mysqld from starting.
 	if err := k.validate(ctx, want, sharedValues(now)); err != nil {
 		return err
 	}

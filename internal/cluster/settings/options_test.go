@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 )
 
-// Options that affect results must not change with a failover, or while the files are changed one
-// member at a time.
+// The mysqld options that affect query results must not change at a failover. Nor may they change
+// while an operator is still editing the members' configuration files one at a time.
 func TestOptionsChangeOnlyWhenAllMembersAgree(t *testing.T) {
 	a, b := config.Common{config.ZoneOption: "UTC"}, config.Common{config.ZoneOption: "UTC", "sql_mode": "ANSI"}
 	for name, tt := range map[string]struct {

@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// A failover pause always expires, even if a clock is wrong or another release has stored the
-// pause.
+// A failover pause always expires. A pause is ignored if its stored value is unreadable, or if it
+// would last longer than maxPause, for example because a clock was wrong.
 func TestFailoverPauseExpires(t *testing.T) {
 	now := time.Date(2026, 12, 22, 12, 0, 0, 0, time.UTC)
 	for text, want := range map[string]bool{

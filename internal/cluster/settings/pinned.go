@@ -13,9 +13,11 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// Every member computes generated columns with its own global values of table.PinnedVariables. A
-// change of these values reaches the members at different times, and does not reach existing
-// sessions or open tables. It is therefore refused while a table depends on the variable.
+// The result of a generated column can depend on variables such as div_precision_increment;
+// table.PinnedVariables lists them. Every member computes the column with its own global value of
+// the variable. A new value would reach the members at different times, and would not reach
+// existing sessions or open tables, so the results could differ. A change of such a variable is
+// therefore refused while a table depends on it.
 
 // pinnedDefaults holds MySQL's default for each of table.PinnedVariables.
 var pinnedDefaults = map[string]string{"div_precision_increment": "4", "block_encryption_mode": "aes-128-ecb", "lc_time_names": "en_US"}
@@ -29,10 +31,12 @@ func pinnedValues(c *config.Config) map[string]string {
 	return values
 }
 
-// checkPinned refuses new common options and cluster settings if they change a variable on which a
-// table depends.
+// checkPinned returns an error if the proposed configuration would change one of
+// table.PinnedVariables while a table depends on that variable. The proposed configuration consists
+// of the shared mysqld options (common) and the cluster settings (values).
 func (sh *Shared) checkPinned(ctx context.Context, now *journal.Settings, common config.Common, values map[string]string) error {
-	// Settings that conflict with the file do not affect the options.
+	// Ignore the errors. They report settings that conflict with this node's configuration file,
+	// and such conflicts do not affect the mysqld options.
 	current, _ := Resolve(*sh.o.File, now)
 	next, _ := sh.o.File.WithCommon(common).Overlay(values)
 	before, after := pinnedValues(&current), pinnedValues(&next)
@@ -53,8 +57,8 @@ func (sh *Shared) checkPinned(ctx context.Context, now *journal.Settings, common
 	return nil
 }
 
-// notePinned calls Options.PinnedChanged if the settings that have just been applied to the server
-// have changed any of table.PinnedVariables.
+// notePinned runs after settings have been applied to the server. It calls Options.PinnedChanged if
+// these settings changed any of table.PinnedVariables.
 func (sh *Shared) notePinned(applied *effective) {
 	if values := pinnedValues(&applied.Config); !maps.Equal(values, *sh.pinned.Load()) {
 		sh.o.PinnedChanged()
@@ -62,9 +66,10 @@ func (sh *Shared) notePinned(applied *effective) {
 	}
 }
 
-// applyPinned applies a change of table.PinnedVariables before a follower receives the transactions
-// at a log position. These transactions may create a table that depends on the new value. The
-// applier adopts that value when it receives the DDL; see relay.Variables.
+// applyPinned brings the global values of table.PinnedVariables up to date on a follower's server.
+// It runs before the server receives the transactions at the given log position, because they may
+// create a table that depends on a new value. The replication applier adopts the new global value
+// when it receives that DDL; see relay.Variables.
 func (sh *Shared) applyPinned(ctx context.Context, at journal.Point) error {
 	if c, _ := Resolve(*sh.o.File, at.Settings); maps.Equal(pinnedValues(&c), *sh.pinned.Load()) {
 		return nil

@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-func TestPinnedVariablesCannotChangeUnderDependentTable(t *testing.T) {
+func TestVariableCannotChangeWhileTableDependsOnIt(t *testing.T) {
 	file := config.Default()
 	sh := &Shared{o: Options{File: &file, Dependent: func(context.Context, string) (string, error) { return "d.t", nil }}}
 	for _, p := range table.PinnedVariables {
@@ -25,7 +25,7 @@ func TestPinnedVariablesCannotChangeUnderDependentTable(t *testing.T) {
 	}
 }
 
-func TestRefusedChangeInFilesIsLoggedAsWarning(t *testing.T) {
+func TestRefusedOptionInConfigFilesIsLoggedAsWarning(t *testing.T) {
 	for failure, warns := range map[error]bool{nil: true, context.DeadlineExceeded: false} {
 		var log strings.Builder
 		k := optionKeeper{Shared: &Shared{o: Options{File: new(config.Default()), Logger: slog.New(slog.NewTextHandler(&log, nil)),

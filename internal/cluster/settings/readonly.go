@@ -13,8 +13,9 @@ import (
 // configuration key: no node's file can set it, and a restored cluster does not inherit it.
 const ReadOnlyKey journal.Key[bool] = "read_only"
 
-// supersededKey records that clients now write to a server outside this cluster instead. The key is
-// ignored once read-only mode has been turned off, even if the mode is turned on again.
+// supersededKey records that a server outside this cluster has taken over the writes. The key
+// applies only to the period of read-only mode in which it was set. It is ignored after that mode
+// has been turned off, even if the mode is later turned on again.
 const supersededKey journal.Key[bool] = "read_only.superseded"
 
 func superseded(s *journal.Settings) bool {
@@ -45,9 +46,9 @@ func (sh *Shared) Supersede(ctx context.Context, by string) error {
 	return err
 }
 
-// ReadOnly reports whether the cluster is in read-only mode. It uses the latest settings from the
-// replicated log, because the cached configuration can lag behind them. A new leader therefore
-// knows the mode as soon as it has read the log up to the start of its own epoch.
+// ReadOnly reports whether the cluster is in read-only mode. It reads the latest settings from the
+// replicated log, and not the cached configuration, which can lag. On a new leader, the result is
+// thus correct as soon as the leader has read all log entries from before its own epoch.
 func (sh *Shared) ReadOnly() bool {
 	s, _ := sh.o.Journal.Settings()
 	return ReadOnlyKey.IsSet(s)

@@ -40,7 +40,8 @@ const leaseKey = "consensus.lease"
 // changeTimeout is how long a change may take to be chosen.
 const changeTimeout = 30 * time.Second
 
-// catchUpTimeout is how long reading the log may delay the start of the server.
+// catchUpTimeout limits how long the start of mysqld waits for this node to read the latest
+// settings from the log.
 const catchUpTimeout = 10 * time.Second
 
 // Group is the replicated log; see host.Group.
@@ -148,9 +149,9 @@ func (sh *Shared) CatchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	chosen := sh.o.Group.Chosen()
-	// Wait until the journal has read the last committed log entry. Poll its position instead of
-	// reading the log here, because reading a damaged entry blocks until another member has sent an
-	// intact copy.
+	// Wait until the journal has read the last committed log entry. Poll the journal's position, so
+	// that the timeout applies. Reading the log directly could block: a read of a damaged entry
+	// waits until another member has sent an intact copy.
 	_ = retry.Until(ctx, effectPoll, func() bool { return sh.o.Journal.Through() >= chosen })
 	sh.reload()
 	sh.pinForStart()

@@ -12,11 +12,12 @@ import (
 )
 
 // The result of a logged transaction can depend on mysqld's startup options (see
-// mysqld.StartupOptions). For example, the log names the time zone only as SYSTEM. Every server
-// must therefore apply a transaction with the option values that the master had when it ran the
-// transaction. These are the configured values, unless the setting RunningKey overrides them. A
-// changed startup option takes effect at the next promotion, during which the new master restarts
-// its server.
+// mysqld.StartupOptions). For example, a binary log event may give its time zone as SYSTEM, which
+// means the zone with which the server was started. Every server must therefore apply a transaction
+// with the option values that the master had when it ran the transaction. The master's values are
+// normally the configured ones; if they differ, the setting RunningKey holds them. A changed
+// startup option takes effect at the next promotion, during which the new master restarts its
+// server.
 
 // RunningKey is the key of the setting that holds the startup options with which the master's
 // mysqld is actually running, if they differ from the configured options. The value is valid until
@@ -26,9 +27,9 @@ const RunningKey journal.Key[mysqld.Startup] = "engine.running"
 // RestartReason is the reason given for restarting a server to change its options.
 const RestartReason = "it must restart with different options"
 
-// Recorded returns the startup options that the master's mysqld ran with at a log position, as
-// stored in the setting RunningKey. It returns false if the master at that position has not stored
-// that setting, in which case the configured options apply.
+// Recorded returns the startup options that the master ran with at the given log position, if that
+// master has stored them in the setting RunningKey. Otherwise it returns false, and the configured
+// options apply.
 func Recorded(at journal.Point) (mysqld.Startup, bool) {
 	if RunningKey.ChangedAt(at.Settings) <= at.Epoch {
 		return nil, false
@@ -59,10 +60,10 @@ func (sh *Shared) awaitsPromotion() bool {
 	return !maps.Equal(sh.effectiveStartup(at), sh.configured(at.Settings))
 }
 
-// keepRunning keeps the followers on the master's current startup options if the settings change c
-// would alter these options. The master's mysqld cannot adopt new startup options without a
-// restart, and the followers must use the same options as the master. keepRunning therefore extends
-// c so that it also stores the current options in RunningKey.
+// keepRunning handles a settings change c that would alter the startup options. The master's mysqld
+// keeps its current startup options until it restarts, and the followers must use the same options
+// as the master. keepRunning therefore extends c so that c also stores the current options in
+// RunningKey.
 func (sh *Shared) keepRunning(c *entry.Change) error {
 	if _, set := c.Set[string(RunningKey)]; set {
 		return nil
@@ -89,17 +90,17 @@ func (sh *Shared) RecordRunning(ctx context.Context) error {
 	return err
 }
 
-// replicaOptions is the state of Shared.NeedsRestart.
+// replicaOptions holds what Shared.NeedsRestart remembers between calls.
 type replicaOptions struct {
 	mu sync.Mutex
 	// The fields epoch and settings cache the last result of NeedsRestart: transactions of this
 	// epoch under these settings need no restart of the server.
 	epoch    paxos.Instance
 	settings *journal.Settings
-	// since is the log position for which mysqld was last restarted to change its startup options,
-	// or 0. Transactions before that position never cause another restart. A restart loses the
-	// prepared XA transactions, which must then be applied again. Restarting with their older
-	// options would cause an endless cycle of restarts.
+	// since is the log position of the transaction that caused the last restart of mysqld with
+	// different startup options, or 0. Transactions before that position never cause another
+	// restart. This rule prevents an endless cycle: a restart loses the prepared XA transactions,
+	// so the server applies them again, and they would demand a restart with the previous options.
 	since     paxos.Instance
 	requested journal.Point // set by PrepareRestart, until the next start
 }
@@ -125,8 +126,9 @@ func (sh *Shared) pinForStart() {
 }
 
 // NeedsRestart reports whether the server's startup options differ from those that the transactions
-// at a log position need. If so, the server must restart before it applies these transactions.
-// Otherwise NeedsRestart applies the dynamic options that they need; see applyPinned.
+// at a log position need. If so, the server must restart before it applies these transactions. If
+// no restart is needed, NeedsRestart also updates the global variables on which these transactions
+// depend; see applyPinned.
 func (sh *Shared) NeedsRestart(ctx context.Context, at journal.Point) (bool, error) {
 	r := &sh.replica
 	r.mu.Lock()
@@ -145,9 +147,9 @@ func (sh *Shared) NeedsRestart(ctx context.Context, at journal.Point) (bool, err
 }
 
 // PrepareRestart prepares a restart of mysqld with the startup options that the transactions at a
-// log position need. The parameter executed is the GTID set of all earlier transactions.
-// PrepareRestart returns once the server has executed them and flushed them to disk. The server can
-// then be killed.
+// log position need. The parameter executed is the GTID set of all transactions before that
+// position. PrepareRestart waits until the server has executed this set and flushed it to disk. The
+// caller can then kill the server without losing transactions.
 func (sh *Shared) PrepareRestart(ctx context.Context, executed string, at journal.Point) error {
 	if executed != "" {
 		if err := sh.o.Server.Replica.AwaitExecuted(ctx, executed); err != nil {

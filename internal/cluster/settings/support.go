@@ -14,7 +14,8 @@ import (
 // could not read the log beyond the entry that holds the change.
 var readsSettings = peers.Capability{Name: "cluster settings", Has: func(an peers.Announcement) bool { return an.Member.SettingsAt != nil }}
 
-// checkSupport rejects a change that a member of an earlier release would ignore.
+// checkSupport rejects a change of settings if a member runs an earlier PhxSQL release that would
+// ignore the change.
 func (sh *Shared) checkSupport(req api.SettingsRequest) error {
 	keys := slices.Sorted(maps.Keys(req.Set))
 	if slices.Contains(req.Unset, leaseKey) {
@@ -65,7 +66,9 @@ func capabilities(key, value string) (all []peers.Capability) {
 		all = append(all, c)
 	}
 	if config.IsOption(key) && !config.IsCommon(key) {
-		// Releases without FileOptions take these options for paths, and ignore them.
+		// A PhxSQL release that does not announce FileOptions assumes that an option is a path if
+		// its name contains "_file" or "_dir". It ignores such a cluster setting, even
+		// innodb_open_files.
 		likePath := key != config.OptionKey("innodb_file_per_table") && (strings.Contains(key, "_file") || strings.Contains(key, "_dir"))
 		all = append(all, peers.Capability{
 			Name: key + " as a cluster setting", DataOnly: true,

@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 )
 
-func TestOptionThatEarlierReleaseIgnoresRequiresSupport(t *testing.T) {
+func TestOptionIsRefusedIfMemberReleaseWouldIgnoreIt(t *testing.T) {
 	earlier, current := peers.Announcement{AnyOption: true}, peers.Announcement{AnyOption: true, FileOptions: true}
 	for name, want := range map[string]bool{
 		"innodb_open_files": true, "open_files_limit": true, "innodb_max_dirty_pages_pct": true,

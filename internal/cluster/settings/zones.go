@@ -88,8 +88,8 @@ func (k *zoneKeeper) fill(ctx context.Context) error {
 }
 
 // update loads the time zone tables, and then records the tzdata release, such as 2026a, in the
-// replicated log. The release is recorded last, so that a failed load is retried. If only the
-// recording fails, the next call does not load the tables again.
+// replicated log. The release is recorded last, so that a failed load is retried. If the load
+// succeeds but the recording fails, the next call retries only the recording.
 func (k *zoneKeeper) update(ctx context.Context, release string, load func() error, change journal.ChangeFunc) error {
 	if k.loaded == "" || k.loaded != release {
 		if err := load(); err != nil {

@@ -102,9 +102,10 @@ func (o *Options) checkZone() error {
 	return nil
 }
 
-// renumberConfig handles a new node that replaces a member on the same machine. It reuses that
-// member's configuration file, and writes the new node ID into it, as well as the zone if one is
-// given. In all other cases it does nothing. The result is true if the file was changed.
+// renumberConfig updates the existing configuration file when a new node replaces a member on the
+// same machine. It writes the new node ID into the file, and also the zone if --zone is given. It
+// does nothing unless the file belongs to the replaced member. The result is true if the file was
+// changed.
 func (s *setup) renumberConfig() (bool, error) {
 	c, err := config.Load(s.Join.Config)
 	if err != nil || s.Join.Replace == 0 || c.Node.ID != paxos.NodeID(s.Join.Replace) {
@@ -134,8 +135,8 @@ func (s *setup) renumberConfig() (bool, error) {
 	return true, nil
 }
 
-// withZone sets node.zone in the text of a configuration. It adds the key if the text lacks it, as
-// the files of earlier releases do.
+// withZone sets node.zone in the text of a configuration file. It adds the key if the key is
+// missing, as in a file that an earlier PhxSQL release has written.
 func withZone(text, zone string) string {
 	if changed, err := config.SetKeys(text, map[string]string{"node.zone": strconv.Quote(zone)}); err == nil {
 		return changed

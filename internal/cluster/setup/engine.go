@@ -18,10 +18,10 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// findSpecifiedEngine finds or downloads MySQL early, so that a failure occurs before setup has
-// written the configuration. A joining node skips this step unless --engine, --series or --tarball
-// is given, because it must first learn the cluster's MySQL series. A joining witness always skips
-// it.
+// findSpecifiedEngine finds or downloads MySQL before setup writes the configuration, so that a
+// failure leaves no configuration behind. A joining node does not know the cluster's MySQL series
+// yet, so it performs this step only if --engine, --series or --tarball is given. A joining witness
+// always skips the step.
 func (s *setup) findSpecifiedEngine(ctx context.Context) error {
 	if s.members == nil && (s.Join.Role == "witness" || s.Engine+s.Series+s.Tarball == "") {
 		return nil

@@ -128,10 +128,10 @@ func (o *Join) redeem(ctx context.Context, cfg config.Config) error {
 	return secretFile.Store(secret)
 }
 
-// registerKey uses the join token to register the node's public key with the cluster, for a node
-// that already has the cluster secret. The cluster requires a registered key if a removed member
-// also knows the secret, because the secret alone then proves nothing. An unusable token is not an
-// error, because the user may be repeating the command with a token that is already used.
+// registerKey uses the join token to register the node's public key with the cluster. It is for a
+// node that already has the cluster secret. The secret alone is not enough if a removed member also
+// knows it; the cluster then requires a registered key. registerKey ignores an unusable token,
+// because the user may be repeating the command after the token has been used.
 func (o *Join) registerKey(ctx context.Context, cfg config.Config) error {
 	text, err := o.readToken()
 	if err != nil {

@@ -33,9 +33,9 @@ func ownerFrom(u *user.User) (Owner, error) {
 }
 
 // ServiceOwner returns the user that runs a node, which is normally the owner of the data
-// directory. If that directory is missing or belongs to root, ServiceOwner returns the user with
-// the same name as the configuration file's group, which setup has assigned. For example, a file
-// that belongs to root:phxsql gives the user phxsql. If there is no such user, the result is root.
+// directory. If that directory is missing or belongs to root, ServiceOwner derives the user from
+// the group that setup has assigned to the configuration file. For example, if the file belongs to
+// root:phxsql, the result is the user phxsql. If no user has the group's name, the result is root.
 func ServiceOwner(configFile, dataDir string) Owner {
 	if o := FileOwner(dataDir); o.uid != 0 {
 		return o

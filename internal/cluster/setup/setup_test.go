@@ -201,7 +201,7 @@ func TestSetupKeepsExistingConfiguration(t *testing.T) {
 	}
 }
 
-func TestReplacementOnSameMachineUsesGivenZone(t *testing.T) {
+func TestSetupUpdatesZoneWhenReplacingMemberOnSameMachine(t *testing.T) {
 	for _, x := range []struct{ line, flag, want string }{
 		{"", "east", "east"},
 		{"zone = \"west\"\n", "east", "east"},

@@ -27,10 +27,11 @@ type keyPart struct {
 // That applies to the primary key, to InnoDB's FTS_DOC_ID_INDEX, and to an index that a foreign key
 // references.
 //
-// A referenced index is required because a foreign key can depend on the primary key columns that
-// InnoDB implicitly appends to it. For example, with PRIMARY KEY (c), KEY (a) can be the parent key
-// for (a, c), but the longer KEY (a, b) cannot. The index in the child table is not required,
-// because any index that begins with the foreign key's columns will do.
+// A longer index cannot always replace an index that a foreign key references, because InnoDB
+// appends the primary key columns to each secondary index. For example, with PRIMARY KEY (c), KEY
+// (a) is stored as (a, c), so a foreign key can reference (a, c). KEY (a, b) cannot serve that
+// foreign key. The child table has no such restriction: any index that begins with the foreign
+// key's columns is sufficient.
 func (x *index) required() bool {
 	return x.name == "PRIMARY" || x.referenced || strings.EqualFold(x.name, "FTS_DOC_ID_INDEX")
 }

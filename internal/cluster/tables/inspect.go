@@ -79,8 +79,8 @@ func list(ctx context.Context, conn *sql.Conn, schema string) ([]catalog.Entry, 
 		return nil, err
 	}
 	if schema != "" {
-		// Look for the name in Go and not in a WHERE clause. The query would fail if the name
-		// contained a character that MySQL does not allow in identifiers.
+		// Compare the schema name in Go instead of in a WHERE clause. Such a query would fail if
+		// the name contained a character that MySQL does not allow in identifiers.
 		schemas, err := table.Values[string](ctx, conn, "SELECT schema_name FROM information_schema.schemata")
 		if err != nil {
 			return nil, fmt.Errorf("list databases: %w", err)
@@ -132,8 +132,8 @@ func (b batch) each(ctx context.Context, query string, into []any, f func(*inspe
 	})
 }
 
-// keep removes from the batch all tables that a query did not return, because they have been
-// dropped or renamed. The parameter seen holds the tables that the query did return.
+// keep removes from the batch all tables that are not in seen, the set of tables that a query has
+// returned. The missing tables have been dropped or renamed since they were listed.
 func (b batch) keep(seen map[*inspected]bool) {
 	maps.DeleteFunc(b.byName, func(_ api.TableName, t *inspected) bool { return !seen[t] })
 }

@@ -1,6 +1,6 @@
 // Package tables reports the largest tables, tables without a key, redundant indexes and
-// AUTO_INCREMENT columns that are running out. It reads the data dictionary and InnoDB's statistics
-// on request. It reads no rows, changes nothing and does not suggest new indexes.
+// AUTO_INCREMENT columns that are running out of values. It reads the data dictionary and InnoDB's
+// statistics on request. It reads no rows, changes nothing and does not suggest new indexes.
 package tables
 
 import (

@@ -102,7 +102,8 @@ func sizesAreCurrent(t *testing.T, s server) {
 	// Fill the cache of information_schema.
 	s.values(t, "SELECT data_length + index_length + table_rows FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name <> 'v'")
 	s.exec(t, "INSERT INTO parts WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 600) SELECT i, REPEAT('x', 1000) FROM n",
-		// Unlike ANALYZE TABLE, this leaves the cache of information_schema as it is.
+		// Change the statistics directly. ANALYZE TABLE would also refresh the cache of
+		// information_schema, which this test needs to be stale.
 		"UPDATE mysql.innodb_table_stats SET n_rows = 7, clustered_index_size = 1000 WHERE table_name = 't' AND database_name = DATABASE()", "FLUSH TABLES t")
 	if got := s.report(t, schema).Largest[0]; got.Table != "t" || *got.Rows != 7 || *got.DataBytes != 1000<<14 {
 		t.Errorf("the largest table is %s with %d rows and %d bytes", got.Table, *got.Rows, *got.DataBytes)

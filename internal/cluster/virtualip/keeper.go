@@ -17,10 +17,11 @@ import (
 const (
 	renewEvery   = 250 * time.Millisecond
 	inspectEvery = 500 * time.Millisecond // how often a member checks that it can hold the address
-	// firstAnnouncements and announceEvery control how often the holder announces the address, by
-	// gratuitous ARP or an IPv6 neighbor advertisement. A packet can be lost, so the holder sends
-	// one at each of its first firstAnnouncements lease renewals. Later it sends one at the
-	// interval announceEvery, and each time also probes whether another machine has the address.
+	// firstAnnouncements and announceEvery control how often the holder announces the virtual IP
+	// address, by gratuitous ARP or an IPv6 neighbor advertisement. An announcement can be lost, so
+	// a new holder sends one at every lease renewal until it has sent firstAnnouncements of them.
+	// Later, it announces the address at the interval announceEvery, and each time also probes
+	// whether another machine has the address.
 	firstAnnouncements = 8
 	announceEvery      = 10 * time.Second
 	// failureBackoff is how long a member waits before it asks for the lease again, after it has
@@ -29,7 +30,8 @@ const (
 	// unroutedLimit is how long the holder keeps the address if it cannot reach the master, but
 	// another member can.
 	unroutedLimit = 3 * time.Second
-	// idleLimit is how long the address must be unused before the leader passes it to a follower.
+	// idleLimit applies if the holder of the virtual IP address is also the leader. Once no client
+	// has used the address for this long, the leader passes the address to a follower.
 	idleLimit = 5 * time.Second
 )
 
@@ -96,10 +98,10 @@ type term struct {
 	holding       bool      // the address has been added
 	announcements int
 	nextProbe     time.Time
-	// The field unrouted is the time at which this node lost its route to the master, while another
-	// member still had one. The field idle is the time since which this node has been the leader
-	// with no client connected to the address. Each field is zero while its condition does not
-	// hold.
+	// These fields record since when a reason to give up the address has existed. Each is zero
+	// while its condition does not hold.
+	//   - unrouted: this node cannot reach the master, but another member can.
+	//   - idle: this node is the leader, and no client is connected to the address.
 	unrouted, idle time.Time
 	nextUseCheck   time.Time
 }
@@ -253,7 +255,8 @@ func (k *Keeper) reasonToResign(v View, now time.Time) string {
 }
 
 // hold adds the virtual IP address to this machine, or renews it, after a majority has granted the
-// lease. The lease counts from asked, the time at which it was requested.
+// lease. The parameter asked is the time at which this node requested the lease; the lease duration
+// is measured from that time.
 func (k *Keeper) hold(ctx context.Context, v View, asked time.Time) {
 	t := k.term
 	t.expires = asked.Add(v.lifetime())
@@ -333,8 +336,9 @@ func (k *Keeper) renew(v View) error {
 // resign gives up the virtual IP address: it removes the address, disconnects the client sessions
 // that use it, and releases the lease.
 //
-// If the lease has merely expired, resign only removes the address. This node may get the address
-// back, so it keeps the sessions until another member has the address.
+// If the reason is that the lease has expired, resign removes the address but keeps the sessions,
+// because this node may get the address back. The sessions are disconnected later if another member
+// acquires the address.
 func (k *Keeper) resign(ctx context.Context, v View, reason string) {
 	t := k.term
 	k.term = nil

@@ -22,7 +22,7 @@ import (
 
 var testAddress = netip.MustParseAddr("192.0.2.10")
 
-// kernelDelay is how long an address outlasts its lifetime in a simulation.
+// kernelDelay is how late the simulated kernel removes an address whose lifetime has expired.
 const kernelDelay = 250 * time.Millisecond
 
 // simulation is a cluster of Keepers on a simulated network, in simulated time.
@@ -255,9 +255,10 @@ func TestVirtualIPMovesWithinTwoSeconds(t *testing.T) {
 	}
 }
 
-// If the holder's last renewal reaches the voters at different times, their grants expire at
-// different times, and one voter refuses the successor's first request for the lease. The successor
-// must then retry promptly, although the failed members never respond to that request.
+// The holder fails after its last lease renewal has reached the voters at different times. The
+// voters' grants therefore expire at different times, and one voter still refuses the successor's
+// first request. The successor must retry promptly, instead of waiting for the failed members to
+// respond.
 func TestVirtualIPMovesPromptlyDespiteStaggeredLeaseExpiry(t *testing.T) {
 	for _, n := range []paxos.NodeID{3, 5} {
 		for lag := 20 * time.Millisecond; lag <= renewEvery; lag += 10 * time.Millisecond {
@@ -272,7 +273,8 @@ func TestVirtualIPMovesPromptlyDespiteStaggeredLeaseExpiry(t *testing.T) {
 	}
 }
 
-// If its holder becomes the leader, the virtual IP moves to a follower only when no client uses it.
+// A failover does not move the virtual IP, even if the member that holds the address becomes the
+// leader. That member passes the address to a follower only once no client uses it.
 func TestVirtualIPStaysInPlaceDuringFailover(t *testing.T) {
 	simulate(t, voters(3), func(s *simulation) {
 		s.expect(3*time.Second, 3)
@@ -336,7 +338,8 @@ func TestNodeClosesSessionsAfterLosingVirtualIP(t *testing.T) {
 	})
 }
 
-// A learner can hold the virtual IP, but does not count toward the quorum.
+// The vote of a witness counts toward the quorum for the virtual IP. The vote of a learner does
+// not, although a learner can hold the address.
 func TestWitnessCountsTowardQuorumForVirtualIP(t *testing.T) {
 	simulate(t, []paxos.Role{paxos.Voter, paxos.Voter, paxos.Witness, paxos.Learner}, func(s *simulation) {
 		s.expect(3*time.Second, 2)
@@ -370,7 +373,8 @@ func TestAddressConflictsAndMisconfigurationAreReported(t *testing.T) {
 	})
 }
 
-// In this test, the network probes for a duplicate address get no replies.
+// This test disables the network probe that detects a duplicate address. The lease alone must keep
+// two machines from having the address at the same time.
 func TestLeaseAlonePreventsDuplicateVirtualIP(t *testing.T) {
 	for seed := range uint64(20) {
 		n, chance := 3+2*int(seed%2), mathrand.New(mathrand.NewPCG(seed, 0))

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// stagger is the delay between two candidates' requests for the lease. The candidates make
-	// their requests in the order of View.candidates.
+	// stagger is the delay between the lease requests of successive candidates for the virtual IP
+	// address. The candidates take turns in the order of View.candidates.
 	stagger = 150 * time.Millisecond
 	// minCallTimeout is the minimum time that a member waits for a vote. The timeout is a third of
 	// the requested lease duration if that is longer.
@@ -56,8 +56,8 @@ func (k *Keeper) ask(ctx context.Context, v View, r Request) bool {
 }
 
 // askAwaiting sends a lease request to all reachable members, and reports whether a majority of the
-// voters has granted it. After the first refusal by a voter, it waits only for the members for
-// which the callback awaited returns true.
+// voters has granted it. Once a voter has refused, askAwaiting no longer waits for every response.
+// It then waits for a member only if awaited(id) is true.
 func (k *Keeper) askAwaiting(ctx context.Context, v View, r Request, awaited func(paxos.NodeID) bool) bool {
 	k.seq++
 	r.Boot, r.Seq, r.Address = k.o.Boot, k.seq, k.address
@@ -131,9 +131,10 @@ func (k *Keeper) turn(v View) time.Time {
 // campaign requests the lease on the virtual IP address, and reports whether a majority has granted
 // it.
 //
-// After a failure, it releases the votes that it received, and delays its next attempt by a random
-// time, so that two candidates do not keep splitting the votes. The delay is shorter than stagger,
-// so a candidate that merely asked too early retries before the next candidate's turn.
+// After a failure, campaign releases the votes that it received, and delays the next attempt by a
+// random time, so that two candidates do not keep splitting the votes. The delay is shorter than
+// stagger. If this node asked just before the previous lease expired, it thus retries before the
+// next candidate's turn.
 //
 // A failed attempt must end quickly, because this node has voted for itself and refuses other
 // candidates meanwhile. Waiting for every member could be slow, because a crashed member still

@@ -65,7 +65,8 @@ func (k *Keeper) setOwner(owner net.HardwareAddr, grace time.Duration) bool {
 	return is
 }
 
-// noteMismatch records a request for an address other than this node's. The caller holds mu.
+// noteMismatch records that another member has requested the lease for a virtual IP address that
+// differs from the one configured on this node. The caller holds mu.
 func (k *Keeper) noteMismatch(from paxos.NodeID, address netip.Addr, now time.Time) {
 	f := &k.faults
 	if now.Sub(f.otherAt) > conflictGrace {
@@ -110,9 +111,10 @@ func (k *Keeper) vacant() bool {
 	return !configured.IsZero() && time.Since(configured) > conflictGrace && time.Since(k.voter.heldUntil) > conflictGrace
 }
 
-// Problems returns this node's problems with the virtual IP address. A node outside the address's
-// subnet cannot hold the address, but may be at a remote site on purpose. As long as another member
-// holds the address, that case is returned in notices, for information only.
+// Problems returns this node's problems with the virtual IP address. The notices are for
+// information only. A node outside the address's subnet gets a notice instead of a problem while
+// another member holds the address. Such a node cannot hold the address, but may be at a remote
+// site on purpose.
 func (k *Keeper) Problems() (problems, notices []api.Problem) {
 	address := k.o.Address()
 	k.mu.Lock()

@@ -24,15 +24,15 @@ type View struct {
 	Stopping bool
 }
 
-// expiryMargin is how much longer the lease lasts at the voters than the address's lifetime in the
-// holder's kernel. The margin is needed because the kernel removes an expired address slightly
-// late.
+// expiryMargin is added to the lifetime of the virtual IP address to give the duration of the lease
+// that the voters grant. The kernel removes an expired address slightly late, and the lease must
+// last until the address is gone.
 const expiryMargin = 300 * time.Millisecond
 
 // lifetime returns how long the kernel keeps the address without a renewal. The result is the
-// duration of the leader's lease, rounded up because the kernel counts whole seconds. A cluster
-// that is configured with a longer lease to tolerate pauses thus also keeps its address during
-// those pauses.
+// duration of the leader's lease, rounded up because the kernel counts whole seconds. If an
+// operator lengthens the leader's lease so that it survives pauses of a node, the address thus
+// survives these pauses too.
 func (v View) lifetime() time.Duration {
 	return max(time.Second, (v.Lease + time.Second - 1).Truncate(time.Second))
 }
@@ -40,8 +40,8 @@ func (v View) lifetime() time.Duration {
 func (v View) grant() time.Duration { return v.lifetime() + expiryMargin }
 
 // candidates returns the reachable members that have data, in order of preference for holding the
-// virtual IP address. Members that are least likely to become the master come first, because client
-// sessions survive the loss of the master only if the address is on another machine.
+// virtual IP address. The members that are least likely to become the master come first. If the
+// master held the address, a failure of its machine would also disconnect the clients.
 func (v View) candidates() []paxos.NodeID {
 	list := slices.DeleteFunc(slices.Clone(v.Members.List), func(m paxos.Member) bool { return m.Role == paxos.Witness || !v.Reaches(m.ID) })
 	class := func(m paxos.Member) int {

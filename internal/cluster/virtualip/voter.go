@@ -49,8 +49,8 @@ type voter struct {
 	latest    map[paxos.NodeID]Request // the latest request of each sender
 }
 
-// vote handles a request for the address that this member has configured, and reports whether it
-// is granted.
+// vote handles a request for the lease on the virtual IP address, and reports whether the request
+// is granted. The request must be for the address that is configured on this member.
 func (v *voter) vote(from paxos.NodeID, r Request, now time.Time) bool {
 	if last := v.latest[from]; last.Boot == r.Boot && last.Seq >= r.Seq {
 		return false // refuse an out-of-order request: a delayed renewal must not undo a later release

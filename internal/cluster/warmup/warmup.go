@@ -2,8 +2,8 @@
 //
 // Replication brings only modified pages into a follower's buffer pool, but a new master should
 // also serve the previous master's reads at full speed. The master therefore periodically lists its
-// cached pages, and each voter loads the local pages that hold the same keys. Loading a wrong page
-// only wastes one disk read.
+// cached pages, and each voter loads those pages of its own tables that hold the same keys. Loading
+// a wrong page only wastes one disk read.
 //
 // Every server also keeps a list of pages that it loads after a restart. Nothing in this package
 // affects data, and a failure only delays the next attempt.
@@ -26,11 +26,11 @@ const (
 	// restFactor is the length of the pause after a refresh, as a multiple of the time that the
 	// refresh took. It bounds the overhead, whatever the buffer pool size and disk speed.
 	restFactor = 20
-	// fillingPercent is the growth at which a follower's buffer pool counts as still filling up. If
-	// loading the master's list of cached pages grows the pool by more than this percentage, the
-	// follower skips the pause before the next load. The master may be filling its own pool too, so
-	// its next list may have more pages. The extra load is cheap, because pages that are already
-	// cached are not read again.
+	// fillingPercent is the threshold above which a follower's buffer pool counts as still filling
+	// up. After the follower has loaded the pages that the master lists, it normally pauses. It
+	// skips the pause if the load has grown the pool by more than this percentage, because the
+	// master's pool may be filling up too, and the master's next list may have more pages. The
+	// extra load is cheap, because pages that are already cached are not read again.
 	fillingPercent = 1
 )
 
@@ -104,9 +104,9 @@ func (w *Warmer) refresh(ctx context.Context) error {
 }
 
 // save lists the pages in the local buffer pool, and publishes a snapshot for the followers. The
-// snapshot includes only pages that were also cached at the previous call. If the data is larger
-// than the buffer pool, many pages are cached only briefly, and loading them would only keep the
-// followers' disks busy.
+// snapshot includes only pages that were also cached at the previous call. This filter omits pages
+// that are cached only briefly, which are common if the data is larger than the buffer pool.
+// Loading such pages would only keep the followers' disks busy.
 func (w *Warmer) save(ctx context.Context) error {
 	turnover, err := w.o.Pool.PagesLoaded(ctx)
 	if err != nil || w.settled && turnover == w.turnover {

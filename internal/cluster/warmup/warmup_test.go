@@ -69,7 +69,8 @@ func (p *fakePool) Load(ctx context.Context, set sqladmin.WorkingSet) error {
 	return retry.Sleep(ctx, p.loadTime)
 }
 
-// warmer returns a follower's Warmer, or a master's if ask is nil.
+// warmer returns a Warmer for a follower that queries the master by calling ask. If ask is nil, it
+// returns a Warmer for the master.
 func warmer(pool *fakePool, ask func(Request) Chunk) *Warmer {
 	return New(Options{
 		Pool: pool, Running: func() bool { return true }, Candidate: func() bool { return ask != nil }, Logger: slog.New(slog.DiscardHandler),
@@ -84,7 +85,7 @@ func largeSet(seed byte) sqladmin.PageSet {
 	return sqladmin.PageSet{"shop/orders": bitmap}
 }
 
-func TestFollowersWarmBufferPoolWithinTimeBudget(t *testing.T) {
+func TestFollowersLoadMasterPagesAndPauseAfterSlowLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source, fast, slow, disabled := &fakePool{}, &fakePool{}, &fakePool{loadTime: time.Minute}, &fakePool{unavailable: true}
 		source.set(sqladmin.PageSet{"shop/orders": {1}})

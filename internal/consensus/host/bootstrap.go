@@ -15,17 +15,18 @@ import (
 var ErrAlreadyBootstrapped = errors.New("this member already belongs to a group")
 
 // Bootstrap creates a Paxos group by writing its first membership into this member's log. The
-// member must be running and have no membership yet. It then stands for election, and gets the
-// membership chosen. Call Bootstrap on one member only. Bootstrap resets the values set by
-// SetCandidacy, so call SetCandidacy again afterward.
+// member must be running and have no membership yet. After the call, the member stands for
+// election, and its membership entry becomes chosen. Call Bootstrap on one member only. Bootstrap
+// resets the values set by SetCandidacy, so call SetCandidacy again afterward.
 func (g *Group) Bootstrap(ctx context.Context, ms paxos.Members) error {
 	refused, err := runInTurn(ctx, g, "bootstrap", func(*paxos.Core) error { return g.bootstrap(ms) })
 	return cmp.Or(err, refused)
 }
 
-// Install tells the member that the application has restored a snapshot, so that the log continues
-// after the last instance that the snapshot covers. The restored state must be durable before the
-// call. Install resets the values set by SetCandidacy, so call SetCandidacy again afterward.
+// Install tells the member that the application has restored a snapshot that covers the log up to
+// the instance through. The member's log then continues after that instance. The restored state
+// must be durable before the call. Install resets the values set by SetCandidacy, so call
+// SetCandidacy again afterward.
 func (g *Group) Install(ctx context.Context, through paxos.Instance, ms paxos.Members) error {
 	refused, err := runInTurn(ctx, g, "install snapshot in", func(*paxos.Core) error { return g.install(through, ms) })
 	return cmp.Or(err, refused)

@@ -36,8 +36,9 @@ func (s chanSender) wait(t *testing.T, match func(paxos.Message) bool) paxos.Mes
 }
 
 // TestLeaseGrantIsNotBackdated tests a race. Just after the event loop has read the clock, the test
-// delivers a heartbeat and advances the clock by ten seconds. The lease granted for that heartbeat
-// must not start at the earlier clock reading.
+// delivers a heartbeat and advances the clock by ten seconds. The member grants a lease in response
+// to the heartbeat. That lease must be measured from the new time, or it would expire ten seconds
+// early.
 func TestLeaseGrantIsNotBackdated(t *testing.T) {
 	t.Parallel()
 	l, err := wal.Open(wal.Options{FS: vfs.NewMem(), Dir: "/log", Inline: true})

@@ -27,17 +27,19 @@ type coalescer struct {
 	// fastest lists the voters that get new entries at once. Together with the leader, they form a
 	// majority. It is guarded by Group.turnMu.
 	fastest []paxos.NodeID
-	// reading lists the members that have been sent a MsgReadAt since their last MsgAccept. A read
-	// on one of these members may be waiting for the next MsgAccept to announce the newest chosen
-	// instance, so that message must not be delayed. The list is guarded by Group.turnMu.
+	// reading lists the members that may have a read waiting for the next MsgAccept, which
+	// announces the newest chosen instance. That message must not be delayed. A member is added
+	// when the leader sends it a read index (MsgReadAt), and is removed at the next MsgAccept. The
+	// list is guarded by Group.turnMu.
 	reading []paxos.NodeID
 }
 
 func (c *coalescer) active(now paxos.Time) bool { return int64(now) < c.until.Load() }
 
 // choose selects the voters whose messages are not delayed: those that have accepted the most
-// entries. If a selected voter becomes slow or fails, another voter overtakes it despite the
-// delays, and is selected instead.
+// entries. The selection corrects itself if a selected voter becomes slow or fails. The other
+// voters still receive their delayed messages, so one of them soon has more entries, and is
+// selected instead.
 func (c *coalescer) choose(members paxos.Members, progress []Progress) {
 	progress = slices.DeleteFunc(progress, func(p Progress) bool {
 		return !slices.ContainsFunc(members.List, func(m paxos.Member) bool { return m.ID == p.ID && m.Votes() })

@@ -9,8 +9,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// No proposal may wait for a delayed message while the fastest follower works. When that follower
-// fails, the other follower must take its place after a single delay.
+// The leader sends new entries to the fastest follower at once, and delays those for the other
+// follower. Proposals must therefore never wait for a delayed message. When the fastest follower
+// fails, the leader must switch to the other follower after a single delay.
 func TestMessageBatchingDoesNotDelayProposals(t *testing.T) {
 	net, nodes := startThree(t, onDisk(t))
 	leader := waitLeader(t, nodes...)
@@ -75,7 +76,7 @@ func TestMessageBatchingDoesNotDelayProposals(t *testing.T) {
 	proposeSingly()
 }
 
-func TestMessageBatchingExemptsFastestMajority(t *testing.T) {
+func TestMessagesToFastestMajorityAreNotDelayed(t *testing.T) {
 	members := voters(6)
 	members.List[2].Role, members.List[5].Role = paxos.Witness, paxos.Learner
 	var c coalescer

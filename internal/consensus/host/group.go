@@ -138,9 +138,9 @@ func (g *Group) propose(p proposal, waitForDisk bool) error {
 	return nil
 }
 
-// ProposeMembers proposes ms as the new membership. The change waits until all earlier proposals
-// are chosen. It then works like a compare-and-swap: the change is dropped unless the current
-// membership still equals the parameter was.
+// ProposeMembers proposes ms as the new membership. The first argument is the expected current
+// membership, as in a compare-and-swap. The change waits until all earlier proposals are chosen,
+// and is dropped if the membership then differs from the expected one.
 func (g *Group) ProposeMembers(was, ms paxos.Members) error {
 	if err := ms.Check(); err != nil {
 		return fmt.Errorf("propose membership: %w", err)
@@ -168,10 +168,11 @@ func (g *Group) SetCandidacy(able bool, delay time.Duration) {
 	g.command(paxos.Event{Kind: paxos.EventCandidacy, Able: able, Delay: delay})
 }
 
-// SetLease sets the duration of the leases that this member grants from now until the process
-// exits. To change the duration for the whole group, call SetLease on every member. The members may
-// use different durations meanwhile, because each tells the leader how long its own grant lasts.
-// All members must run a release that sends this duration (see paxos.Config.Lease).
+// SetLease sets the duration of the leases that this member grants to the leader. The new duration
+// lasts until the process exits. To change the duration for the whole group, call SetLease on every
+// member. It is safe for the members to use different durations temporarily, because each member
+// tells the leader how long its own grant lasts. All members must run a release that sends this
+// duration (see paxos.Config.Lease).
 func (g *Group) SetLease(d time.Duration) error {
 	if err := g.cfg.CheckLease(d); err != nil {
 		return fmt.Errorf("set lease of group %d: %w", g.id, err)
@@ -308,8 +309,9 @@ func (g *Group) stepProposals(now paxos.Time) bool {
 }
 
 // publish makes the leadership, the lease and the chosen entries in out visible to other
-// goroutines. It must run before out.Messages are sent. A MsgHandover tells another member that
-// this member has given up its lease, so LeaseValid must already return false by then.
+// goroutines. It must run before out.Messages are sent, because they may include a MsgHandover.
+// That message tells another member that this member has given up its lease, so LeaseValid must
+// return false before the message is sent.
 func (g *Group) publish(out *replica.Output) {
 	g.lease.Store(int64(out.Lease))
 	g.barred.Store(int64(g.rep.Core().BarredUntil())) // fetch the core each time, because Install replaces it
@@ -446,8 +448,8 @@ func (g *Group) ElectableIn() time.Duration {
 func (g *Group) Status(ctx context.Context) (Status, error) {
 	return runInTurn(ctx, g, "read status of", func(c *paxos.Core) Status {
 		return Status{
-			// Build the View from the core, because the published View predates this turn of the
-			// event loop.
+			// Build the View from the Paxos core. The View that Group.Leader returns does not yet
+			// include the changes made in this turn of the event loop.
 			View:   View{Leadership: c.Leadership(), Members: c.Members(), Integrity: g.rep.Integrity()},
 			Chosen: c.Chosen(), LeaderChosen: c.Heard(), OldestAvailable: c.Lacking(), Promised: c.Promised(),
 			Lease: g.LeaseRemaining(), LeaseDuration: c.LeaseLength(), First: g.First(), Progress: c.Progress(),

@@ -8,8 +8,8 @@
 // The input of a group is processed in turns. A turn is one iteration of the event loop, run either
 // by the group's goroutine or by the goroutine that delivered the input (see runTurns). Turns
 // continue while the syncer waits for the disk: they answer heartbeats, send proposals and collect
-// records for the next sync. A batch is therefore whatever was queued during the previous sync;
-// nothing is delayed to fill it.
+// records for the next sync. Each sync therefore covers the records that were queued during the
+// previous sync. The syncer never waits for more records.
 package host
 
 import (

@@ -88,7 +88,7 @@ func (p port) Send(to paxos.NodeID, group paxos.Group, msgs []paxos.Message) {
 	}
 }
 
-// SendLater has no timer, so that a test decides when the messages are sent.
+// SendLater only queues the messages, and starts no timer. The test decides when they are sent.
 func (p port) SendLater(to paxos.NodeID, _ paxos.Group, msgs []paxos.Message) {
 	p.net.mu.Lock()
 	defer p.net.mu.Unlock()
@@ -427,7 +427,7 @@ func jitter(t testing.TB, id paxos.NodeID) func(int64) int64 {
 	return rand.New(rand.NewPCG(testenv.Seed(t, 1), uint64(id))).Int64N
 }
 
-// A reader that sees a ready leader must also see all entries of earlier terms as chosen.
+// Once a new leader reports Ready, Group.Chosen must include all entries of earlier leaders.
 func TestNewLeaderIsReadyOnlyAfterEarlierEntriesAreChosen(t *testing.T) {
 	_, nodes := startThree(t, onDisk(t))
 	leader := waitLeader(t, nodes...)
@@ -435,7 +435,8 @@ func TestNewLeaderIsReadyOnlyAfterEarlierEntriesAreChosen(t *testing.T) {
 	if err := next.WaitChosen(t.Context(), leader.group.Chosen()); err != nil {
 		t.Fatal(err)
 	}
-	// While the cache is locked, the next leader blocks just before it advances Chosen.
+	// Lock the entry cache of the next leader. That member then blocks when it updates the cache,
+	// just before it advances Group.Chosen.
 	next.recent.mu.RLock()
 	defer next.recent.mu.RUnlock()
 	for next.recent.mu.TryRLock() { // fails once a writer waits

@@ -10,10 +10,10 @@ import (
 // defaultKeep is the default for Options.KeepBytes.
 const defaultKeep = 16 << 20
 
-// memory is the budget for the chosen entries that all groups of a host cache. While the total is
-// below the limit, groups are unrestricted, so a single busy group may use the whole budget. Above
-// the limit, each group that holds more than an equal share shrinks its cache to that share in its
-// next turn of the event loop.
+// memory is the memory budget that all groups of a host share for their caches of chosen entries.
+// While the total is below the limit, a cache can grow freely, so a single busy group may use the
+// whole budget. Above the limit, each group may keep only an equal share. A group that holds more
+// shrinks its cache in its next turn of the event loop.
 type memory struct {
 	limit  int64
 	used   atomic.Int64

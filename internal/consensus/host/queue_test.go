@@ -7,8 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestQueueMatchesModel compares the queue with a plain slice.
-func TestQueueMatchesModel(t *testing.T) {
+// TestProposalQueueBehavesLikePlainSlice compares the queue with a plain slice.
+func TestProposalQueueBehavesLikePlainSlice(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var q proposals
 		var want []int // data lengths, which identify the proposals

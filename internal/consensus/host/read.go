@@ -105,9 +105,9 @@ func (r *reads) answer(answers []paxos.ReadIndex) (more bool) {
 	return more
 }
 
-// stepReads requests a read index if any callers are waiting. It reads the clock again, because the
-// callers may have arrived after this turn of the event loop began, and the lease may have expired
-// in between.
+// stepReads requests a read index if any callers are waiting. It reads the clock again instead of
+// using the time at which this turn of the event loop began. A caller may have arrived since then,
+// after the lease expired, and must not be served under that lease.
 func (g *Group) stepReads(now paxos.Time) {
 	if token, ok := g.reads.due(now, paxos.Time(g.cfg.Heartbeat)); ok {
 		g.rep.Step(g.host.opt.Clock(), paxos.Event{Kind: paxos.EventReadIndex, Token: token})

@@ -148,9 +148,9 @@ func TestReadIndexRechecksLeaseExpiry(t *testing.T) {
 	wg.Go(func() { grantAll(h, out, &stop) })
 	defer func() { h.Close(); close(out); wg.Wait() }()
 	g.SetCandidacy(true, 0)
-	// Advance the clock until the member is the leader and serves a read. This can take several
-	// steps: a tick before SetCandidacy took effect may have postponed the campaign, and a lease
-	// may have expired meanwhile.
+	// Advance the clock until the member is the leader and serves a read. One clock step may not be
+	// enough. The member may have postponed its election, if its timer fired before SetCandidacy
+	// took effect. Its lease may also expire before the read is served.
 	answer := make(chan error, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)

@@ -72,8 +72,8 @@ func startRepairCluster(t *testing.T) *repairCluster {
 	for k := range 20 {
 		r.at = append(r.at, proposeTo(t, lead, r.value(k)))
 	}
-	// Keep proposing until the third member's log marks the 20 values as chosen. A member stores
-	// its newest chosen instance only after a delay, usually together with later entries.
+	// Keep proposing until the third member has recorded on disk that the 20 values are chosen. A
+	// member writes that record with a delay, usually together with later entries.
 	for noted := paxos.Instance(0); noted < r.at[19]; {
 		r.last = proposeTo(t, lead, []byte("another"))
 		if err := r.nodes[2].group.WaitChosen(t.Context(), r.last); err != nil {

@@ -3,8 +3,9 @@ package host
 // A turn is one iteration of a group's event loop, and processes all pending input. Turns of a
 // group never overlap, but they do not always run in the same goroutine. If no turn is running, the
 // goroutine that delivers input runs the turn itself (runTurns). This saves the latency and CPU
-// cost of waking a goroutine for each message, sync and proposal. The group's own goroutine runs
-// the turn if the caller uses wake instead, or has already run maxInline turns in a row.
+// cost of waking a goroutine for each message, sync and proposal. Each group also has its own
+// goroutine. That goroutine runs the turn if the delivering goroutine calls wake instead of
+// runTurns, or has already run maxInline turns in a row.
 
 // maxInline limits how many consecutive turns of the event loop one caller runs in its own
 // goroutine.

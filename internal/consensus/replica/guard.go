@@ -18,12 +18,13 @@ import (
 //
 //   - Each member remembers a mark for every other member: the latest state known to have been on
 //     that member's disk. A member whose own state is behind the mark that a peer holds for it has
-//     lost state. It abstains from voting until it learns a membership that the other members chose
-//     after the loss.
+//     lost state. That member stops voting. It resumes when the other members have chosen a
+//     membership entry that acknowledges the loss; see proposeRecovery.
 //   - Members compare their histories (checksums of the chosen entries). Two members whose
 //     histories differ ignore each other from then on.
 //   - After a start or a new connection, a member sends the peer a report, and ignores the peer
-//     until it answers. Both checks therefore precede any vote between the two members.
+//     until the peer answers. The two members therefore complete both checks before they exchange
+//     any vote.
 
 const (
 	// reportEvery is the interval at which the guard sends reports to peers and saves its changed
@@ -33,10 +34,11 @@ const (
 	// peer that has not answered yet. Until the peer answers, the member ignores all other messages
 	// from the peer.
 	askEvery = 20 * time.Millisecond
-	// maxStarts limits how many start IDs a member remembers. A member numbers the starts of its
-	// process, and gives each start a random ID, which it reports to its peers. For example, if a
-	// peer knows a different ID for start 7 than the member does, the member has run start 7 twice,
-	// so its disk has reverted. Only the latest maxStarts starts can be checked this way.
+	// maxStarts limits how many of its process starts a member remembers. Each start has a sequence
+	// number and a random ID, and the member reports both to its peers. The IDs reveal a disk that
+	// has reverted to an earlier state. For example, if a peer and the member have different IDs
+	// for start 7, the member has used the number 7 twice. Only the latest maxStarts starts can be
+	// checked this way.
 	maxStarts = 64
 	// maxReplay limits how many log entries are read at startup to update the running checksum of
 	// the chosen entries. If the saved checksum lags by more entries, it is discarded, and a new
@@ -60,8 +62,8 @@ type Conflict struct {
 }
 
 // mark summarizes how far a member's durable state has advanced: its latest process start, its
-// promised ballot and the end of its log. Peers remember the mark in order to detect data loss,
-// because its values go back only if the member's disk has lost data.
+// promised ballot and the end of its log. These values decrease only if the member's disk has lost
+// data. Peers remember the mark in order to detect such a loss.
 type mark struct {
 	recovered paxos.Instance // instance at which the member last resumed voting after a loss of state; all earlier marks are obsolete
 	start     uint64         // sequence number of the member's latest start; 0 if unknown
@@ -115,8 +117,8 @@ type guard struct {
 
 	started bool // true once the ID of the current process start has been added to startIDs
 	// token is the random ID of this member's request to resume voting after a loss of durable
-	// state; see proposeRecovery. It is kept only in memory, because restoring a disk snapshot
-	// could bring back an old token.
+	// state; see proposeRecovery. It is never written to disk, because restoring a disk snapshot
+	// could then bring back the token of an earlier loss.
 	token uint64
 
 	durable    mark // this member's state on disk; only this mark may be reported to peers
@@ -236,8 +238,8 @@ func (g *guard) admit(now paxos.Time, m *paxos.Message) bool {
 		return false
 	}
 	// Remember the vote or promise that the peer has made durable, in order to notice if the peer
-	// later loses it. Skip a peer that runs no guard (m.Guarded is false): that peer could never
-	// ask to resume voting after a detected loss.
+	// later loses it. Skip a peer that does not take part in these checks (m.Guarded is false).
+	// After a detected loss, a member must ask to resume voting, and such a peer cannot ask.
 	if m.Guarded && m.Reject == paxos.RejectNone && (m.Kind == paxos.MsgAccepted || m.Kind == paxos.MsgPromise) {
 		was := p.mark
 		p.mark.raise(m.Ballot, m.Through)
@@ -303,9 +305,9 @@ func (g *guard) add(e *paxos.Entry) {
 
 // compare looks for a difference between the chosen entries of this member and of a peer, given the
 // peer's running checksum h. It returns an instance at or before which the entries differ, or 0 if
-// it finds no difference. Besides the running checksums, it compares the checksum of the peer's
-// last entry with that of the local entry at the same instance, if the local entry is chosen and
-// readable.
+// it finds no difference. It first compares the two running checksums. It then compares the
+// checksum of a single entry, the last one that h covers, if that entry is also chosen and readable
+// on this member.
 func (g *guard) compare(h *history) paxos.Instance {
 	if i := g.history.conflict(h); i != 0 || h.tail == 0 || h.through > g.r.core.Chosen() {
 		return i
