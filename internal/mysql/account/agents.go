@@ -23,10 +23,10 @@ type Agents struct {
 	files      Files
 
 	twoPasswords atomic.Bool // true while the server accepts both the old and the new passwords; see Rotate
-	// copies is non-nil while other nodes may clone this server through the account CopyUser.
-	// During that time, the server does not apply transactions in batches (see package batch),
-	// because a member with an earlier PhxSQL release cannot recover the full GTID set from a clone
-	// that contains a batch. The field points to the function that resumes batching.
+	// copies holds the function that resumes batched apply (see package batch). It is non-nil while
+	// other nodes may clone this server through the account CopyUser. Batched apply is suspended
+	// during that time, because a member with an earlier PhxSQL release cannot recover the full
+	// GTID set from a clone that contains a batch.
 	copies atomic.Pointer[func()]
 
 	mu     sync.Mutex
@@ -79,8 +79,9 @@ func (a *Agents) Password() string {
 //
 // Nothing is written to the binary log. On a replica, Rotate must clear super_read_only briefly,
 // while read_only stays set. A client that manages to write during that time can never commit,
-// because no semi-sync acknowledgement arrives. The waiting commit blocks SET GLOBAL
-// super_read_only = ON. Rotate then kills the server, and the next start rolls the write back.
+// because no semi-sync acknowledgement arrives. The waiting commit keeps Rotate from turning
+// super_read_only back on. In that case, Rotate kills the server, and the next start rolls the
+// write back.
 //
 // The caller must ensure two conditions, so that no such write can commit. The agent must not be
 // connected to the server as its semi-sync replica, and the server must not be promoted or demoted
@@ -166,10 +167,11 @@ func (a *Agents) AllowCopies(ctx context.Context, on bool) error {
 	})
 }
 
-// setLocked locks or unlocks CopyUser by updating mysql.user directly. It is used only while a
-// client holds the backup lock (LOCK INSTANCE FOR BACKUP), which blocks ALTER USER but not cloning.
-// ALTER USER is preferred, because a direct update requires FLUSH PRIVILEGES. That statement clears
-// the authentication cache, which forces all clients to do a full authentication again.
+// setLocked locks or unlocks CopyUser by updating mysql.user directly. It is the fallback for ALTER
+// USER, which is blocked while a client holds the backup lock (LOCK INSTANCE FOR BACKUP). Cloning
+// still works under that lock. The drawback of a direct update is that it requires FLUSH
+// PRIVILEGES, which clears the authentication cache and forces all clients to do a full
+// authentication again.
 func setLocked(ctx context.Context, conn *sql.Conn, locked bool) error {
 	flag := "N"
 	if locked {
@@ -254,8 +256,8 @@ func (a *Agents) addPasswords(ctx context.Context, conn *sql.Conn, secret string
 		{sqladmin.AgentUser, old, secret}, {sqladmin.CopyUser, copySecret(old), copySecret(secret)},
 	} {
 		if a.accepts(ctx, change.user, change.after) == nil {
-			// An interrupted rotation has already set the new password. Setting it again would
-			// discard the old password.
+			// An interrupted rotation has already set the new password. Do not set it again: RETAIN
+			// CURRENT PASSWORD would then retain the new password, and discard the old one.
 			continue
 		}
 		err := sqladmin.ExecOn(ctx, conn, "set a new password", fmt.Sprintf(

@@ -107,9 +107,9 @@ func TestAgentPasswordRotation(t *testing.T) {
 	}
 }
 
-// The agent accounts can be changed while a replica is replicating. The change briefly turns off
-// super_read_only, which cannot be turned back on while the applier waits for a lock. The change is
-// therefore rejected during such a wait.
+// The agent accounts can be changed while a replica is replicating, except while its applier waits
+// for a lock. A change briefly turns off super_read_only, and could not turn it back on during such
+// a wait. The change must therefore be rejected with ErrBusy.
 func TestAccountChangeRejectedWhileApplierWaitsForLock(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)
@@ -154,8 +154,9 @@ func TestAccountChangeRejectedWhileApplierWaitsForLock(t *testing.T) {
 	}
 }
 
-// While a client holds the backup lock, cloning can still be enabled. The server is not killed if
-// an account change is blocked by a client's lock, or if the caller cancels the change.
+// An account change can be blocked by a client's lock, or canceled by the caller. Neither case may
+// kill the server. The test also checks that the clone account can be unlocked while a client holds
+// the backup lock.
 func TestServerIsNotKilledWhenClientBlocksAccountChange(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})

@@ -47,8 +47,8 @@ func NewClients(server *sqladmin.Admin) *Clients { return &Clients{server.Client
 // Create creates a client account with GRANT OPTION and every privilege that does not endanger the
 // cluster. The account's host is '%', because the server sees all clients on its Unix socket. The
 // account stays locked until it has all its privileges. If a locked account with this name exists,
-// Create takes it to be left over from an interrupted call, and completes it. If Create returns
-// ErrUserExists, nothing was changed.
+// Create assumes that an earlier call was interrupted, and finishes setting up that account. If
+// Create returns ErrUserExists, nothing was changed.
 //
 // The statements are written to the binary log. Call Create only on the master, while the agent is
 // connected to the server as its semi-sync replica.
@@ -106,8 +106,8 @@ func (a *Clients) complete(ctx context.Context, name, password string) error {
 	return a.server.Exec(ctx, "unlock user", "ALTER USER ?@'%' IDENTIFIED BY ? ACCOUNT UNLOCK", name, password)
 }
 
-// createDefiner creates root@'%' as a locked account. Views and routines in dumps often name this
-// account as their definer, because many containerized MySQL servers have it.
+// createDefiner creates root@'%' as a locked account, so that dumps that name it as a DEFINER can
+// be loaded. Such dumps are common, because many containerized MySQL servers have this account.
 func (a *Clients) createDefiner(ctx context.Context) error {
 	err := a.server.Exec(ctx, "create a definer", "CREATE USER IF NOT EXISTS 'root'@'%' IDENTIFIED BY ? ACCOUNT LOCK", rand.Text())
 	if err != nil {

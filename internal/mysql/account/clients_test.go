@@ -140,8 +140,8 @@ func settableVariables(t *testing.T, db *sql.DB) {
 	}
 }
 
-// A restart removes all grants and changes to the agent accounts, whether they were made on this
-// server or on the server from which its data was cloned.
+// A restart recreates the agent accounts, which undoes any grants and other changes to them. This
+// includes changes that arrived with data cloned from another server.
 func TestStartRecreatesAgentAccounts(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})

@@ -18,9 +18,9 @@ import (
 //
 // partial_revokes changes the effect of GRANT and REVOKE, so every server must apply a statement
 // with the value that the master had. The value therefore depends only on the position in the
-// replicated log. It is ON at the beginning of every log. It is OFF from the ALTER USER ...
-// ATTRIBUTE statement with which Clients.Convert records the conversion. Two mechanisms give
-// followers, restores and standby clusters the right value:
+// replicated log. It is ON at the beginning of every log. Clients.Convert records the conversion in
+// the log with an ALTER USER ... ATTRIBUTE statement, and the value is OFF from that statement on.
+// Two mechanisms give followers, restores and standby clusters the right value:
 //
 //   - At its start, a server derives the value from its data; see startMode.
 //   - The agent turns the variable off on a replica just before it sends that statement; see
@@ -68,9 +68,9 @@ type Conversion struct {
 //
 // The parameter upgraded reports whether all members support the conversion. If they do not, or if
 // a grant or stored program prevents it (see Conversion.Obstacles), Convert leaves partial_revokes
-// on. Even then, Convert removes stale grants. Earlier PhxSQL releases expand a grant on a pattern,
-// such as `app%`, into a grant on each matching schema. If a client has since revoked the grant on
-// the pattern, Convert revokes the expanded grants too.
+// on. Even then, Convert revokes leftover grants of the following kind. Earlier PhxSQL releases
+// expand a grant on a pattern, such as `app%`, into a grant on each matching schema. Those grants
+// are left over if a client has since revoked the grant on the pattern.
 func (a *Clients) Convert(ctx context.Context, upgraded bool) (Conversion, error) {
 	conn, err := a.server.DB().Conn(ctx)
 	if err != nil {
@@ -120,16 +120,17 @@ func convertLocked(ctx context.Context, conn *sql.Conn) (Conversion, error) {
 			return Conversion{}, err
 		}
 	}
-	// Ignore cancellation, so that both statements run. The first is replicated, and makes the
-	// followers turn partial_revokes off. The second does the same on this server, which would
-	// otherwise keep the variable on. The statements end at the latest when the server stops.
+	// Ignore cancellation, so that both statements run. The first statement is replicated, and
+	// makes the followers turn partial_revokes off. The second statement turns the variable off on
+	// this server. Without it, this server would differ from its followers. The call cannot hang
+	// forever, because the statements fail when the server stops.
 	if err := execAll(context.WithoutCancel(ctx), conn, []string{recordStage(stageSwitched), "SET GLOBAL partial_revokes = OFF"}); err != nil {
 		return Conversion{}, err
 	}
 	if g, err = readGrantTables(ctx, conn); err != nil {
 		return Conversion{}, err
 	}
-	// The last statement also clears the server's cache of schema privileges.
+	// The statement that records stageDone also clears the server's cache of schema privileges.
 	err = execAll(ctx, conn, append(g.cleanUp(), recordStage(stageDone)))
 	return Conversion{Done: err == nil}, err
 }

@@ -13,8 +13,8 @@ import (
 )
 
 // candidatesQuery lists the clients' views and stored programs that might change the mysql schema,
-// judging by the words in their definitions. It includes the scheduled events in the mysql schema
-// itself, which are the only objects that clients can create there.
+// because their definitions contain "mysql" or "install". It also lists all scheduled events in the
+// mysql schema itself; events are the only objects that clients can create there.
 const candidatesQuery = `SELECT kind, db, name FROM (
 	SELECT 'EVENT' kind, event_schema db, event_name name, CONCAT(event_schema, ' ', event_definition) body FROM information_schema.events
 	UNION ALL SELECT 'TRIGGER', trigger_schema, trigger_name, action_statement FROM information_schema.triggers WHERE trigger_schema <> 'sys'
@@ -24,10 +24,10 @@ const candidatesQuery = `SELECT kind, db, name FROM (
 		WHERE table_schema NOT IN ('mysql', 'sys') AND is_updatable = 'YES'
 	) o WHERE LOWER(body) LIKE '%mysql%' OR LOWER(body) LIKE '%install%' ORDER BY 1, 2, 3`
 
-// systemWriters describes the views and stored programs that can change the mysql schema. While
-// partial_revokes is on, the server denies such a change. After the variable has been turned off,
-// the server would execute the change. The master would then refuse to replicate it, which would
-// cause a failover.
+// systemWriters describes the views and stored programs that can change the mysql schema. Such
+// objects prevent the conversion (see Clients.Convert). While partial_revokes is on, the server
+// denies their changes. With the variable off, the server would execute them. The master's agent
+// would then refuse to replicate the change, which would cause a failover.
 func systemWriters(ctx context.Context, conn *sql.Conn) (found []string, err error) {
 	candidates, err := table.Strings(ctx, conn, candidatesQuery)
 	if err != nil {

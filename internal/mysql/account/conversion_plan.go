@@ -33,9 +33,9 @@ func expansionKey(pattern, schema string) string {
 	return fmt.Sprintf("k%x", sum[:8])
 }
 
-// noted reads one kind of entry from the account attribute phxsql_patterns. The kind is the first
-// letter of the keys: "p", "o" or "r"; see patternAttribute. The result maps each schema or pattern
-// to the entry's value.
+// noted returns the entries of the account attribute phxsql_patterns whose keys begin with the
+// letter kind: "p", "o" or "r"; see patternAttribute. The rest of each key encodes a schema name or
+// pattern. The result maps that name or pattern to the entry's value.
 func (e *grantee) noted(kind string) map[string]privileges {
 	all := map[string]privileges{}
 	for key, value := range e.notes {
@@ -113,10 +113,11 @@ func isSystemSchema(name string) bool {
 	return name == "mysql" || name == "sys" || name == "performance_schema"
 }
 
-// completeRevokes returns the statements that revoke grants that PhxSQL has derived from a grant
-// that a client has since revoked. There are two kinds of derived grants. Earlier releases expand a
-// grant on `app%` into grants on app1, app2 and so on. An interrupted Clients.Convert leaves a
-// grant on `my\_app` next to the grant on `my_app`.
+// completeRevokes returns the statements that revoke leftover grants. PhxSQL derives some grants
+// from a client's grant, and they are left over if the client revokes the original. There are two
+// kinds of derived grants. Earlier releases expand a grant on `app%` into grants on app1, app2 and
+// so on. Clients.Convert copies a grant on `my_app` to `my\_app`, and both remain if Convert is
+// interrupted.
 func (g *grantTables) completeRevokes() (statements []string) {
 	for _, e := range g.grantees {
 		recorded, own, changes := e.noted("p"), e.noted("o"), map[string]privileges{}
@@ -145,10 +146,10 @@ func (g *grantTables) completeRevokes() (statements []string) {
 }
 
 // liftRestrictions returns the statements that remove the partial revokes on the mysql schema,
-// which earlier releases create to protect that schema. To remove a partial revoke, a statement
-// grants the account's global privileges again; this has no other effect. If the argument is true,
-// the statements also cover accounts that have no partial revoke on this server, because they may
-// have one on another member.
+// which earlier releases create to protect that schema. Each statement grants global privileges
+// that the account already has, so its only effect is to remove the partial revoke. If everywhere
+// is true, the statements also cover accounts that have no partial revoke on this server, because
+// they may have one on another member.
 func (g *grantTables) liftRestrictions(everywhere bool) (statements []string) {
 	for _, e := range g.grantees {
 		held := slices.DeleteFunc(e.global.names(), func(p string) bool { return !slices.Contains(rewrite.SystemWrites, p) })
@@ -189,10 +190,11 @@ func (g *grantTables) obstacles() (found []string) {
 }
 
 // wouldGain reports whether turning partial_revokes off would give the grantee new privileges on a
-// schema, through its grant on a matching pattern. For example, a client may have granted SELECT on
-// `joe%`, and then revoked it on joe2 alone; the pattern would give that access back. A pattern
-// that matches a system schema, such as `my%` for mysql, also adds privileges, because earlier
-// releases never extended wildcard grants to system schemas.
+// schema. With the variable off, the server applies a grant on a pattern to every matching schema.
+// For example, a client may have granted SELECT on `joe%`, and then revoked it on joe2 alone; the
+// grant on `joe%` would restore the access to joe2. A pattern that matches a system schema, such as
+// `my%` for mysql, also adds privileges, because earlier releases never applied patterns to system
+// schemas.
 func (e *grantee) wouldGain(pattern, schema string) bool {
 	switch held := e.grants[schema]; {
 	case e.grants[pattern]&^held&^e.global == 0:
@@ -203,9 +205,9 @@ func (e *grantee) wouldGain(pattern, schema string) bool {
 	return isSystemSchema(schema) || e.notes[expansionKey(pattern, schema)] != nil
 }
 
-// isExpansion reports whether a grant on a schema is redundant, because it merely repeats the
-// grantee's wildcard grants that match the schema. All of those grants must have the same
-// privileges, because the server may choose any one of them.
+// isExpansion reports whether a grant on a schema is redundant, because the grantee gets the same
+// privileges from its grants on patterns. If several patterns match the schema, each must give
+// exactly those privileges, because the server may use any one of them.
 func (g *grantTables) isExpansion(e *grantee, schema string) bool {
 	patterns, _ := g.matching(e.grants, schema)
 	return len(patterns) > 0 && !isSystemSchema(schema) && e.notes[noteKey("o", schema)] == nil &&
@@ -219,8 +221,9 @@ func (g *grantTables) isExpansion(e *grantee, schema string) bool {
 // character, such as my_app, to the escaped name my\_app. Without partial_revokes, the server would
 // read the original name as a pattern.
 func (g *grantTables) prepare() (statements []string) {
-	// While roles are active, a grant that names a schema exactly overrides the pattern grants of
-	// the account and of its other roles.
+	// hidden marks the schemas on which a grant on a pattern might have no effect. While roles are
+	// active, a grant that names the schema exactly overrides the pattern grants of the account and
+	// of its other roles.
 	hidden := map[string]bool{}
 	for _, e := range g.grantees {
 		for _, schema := range g.literals(e) {

@@ -105,8 +105,9 @@ func TestTurningOffPartialRevokesPreservesAccess(t *testing.T) {
 	convert(true, Conversion{Obstacles: writers})
 	exec("DROP EVENT other.e", "DROP PROCEDURE other.p", "DROP TRIGGER other.g", "DROP VIEW other.v")
 
-	// Simulate a master that fails just before it turns partial_revokes off. A client then revokes
-	// a grant that the interrupted conversion has already copied.
+	// Simulate a master that fails during the conversion, just before it turns partial_revokes off.
+	// The conversion has already copied grants to escaped schema names, such as my_app to my\_app.
+	// A client then revokes one of the original grants.
 	g, err := readGrantTables(sqltest.Context(t), s.DB())
 	if err != nil {
 		t.Fatal(err)

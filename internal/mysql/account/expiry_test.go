@@ -8,7 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// A password policy that locks out an ordinary account does not affect the agent's accounts.
+// default_password_lifetime makes the passwords of ordinary accounts expire. It must not affect the
+// agent's accounts.
 func TestAgentPasswordsDoNotExpire(t *testing.T) {
 	var cfg sqltest.Config
 	cfg.Options = map[string]string{"default_password_lifetime": "90"}

@@ -33,10 +33,10 @@ func initScript(secret string) string {
 }
 
 // agentAccounts returns statements that drop and recreate the agent accounts. This removes any
-// extra privileges that were granted to these accounts, even in data cloned from another node. It
-// also removes any grant of an agent account as a role. The agent accounts have the SYSTEM_USER
-// privilege. An account without that privilege therefore cannot alter an agent account, use it as a
-// role, or name it as the definer of a routine.
+// extra privileges that were granted to these accounts, even in data cloned from another node. If
+// an agent account was granted to another account as a role, that grant is removed too. The agent
+// accounts have the SYSTEM_USER privilege. An account without that privilege therefore cannot alter
+// an agent account, use it as a role, or name it as the definer of a routine.
 func agentAccounts(secret string) []string {
 	by := " IDENTIFIED WITH caching_sha2_password BY '" // the password is hexadecimal, so it needs no escaping
 	return []string{
@@ -54,9 +54,9 @@ func agentAccounts(secret string) []string {
 // root@localhost as their definer. The statements take effect only once; afterward root is an
 // ordinary account.
 //
-// The statements also give root a partial revoke on the mysql schema. Every cluster begins with
-// partial_revokes=ON and with this revoke. A new data directory must begin in the same way, because
-// it may replay the replicated log from the beginning; see Clients.Convert.
+// The statements also give root a partial revoke on the mysql schema. A new server may replay the
+// replicated log from the beginning, so it must start in the state in which every cluster starts:
+// with partial_revokes=ON and with this revoke. Clients.Convert later removes both.
 func rootAsDefiner() []string {
 	const root = "'root'@'localhost'"
 	lines := []string{"SET @phxsql_root = (SELECT COUNT(*) FROM mysql.global_grants WHERE user = 'root' AND host = 'localhost' AND priv = 'SYSTEM_USER')"}

@@ -15,17 +15,18 @@ const (
 	// behindAfter is how long a batch may stay uncommitted before the applier is considered to be
 	// lagging.
 	behindAfter = 500 * time.Millisecond
-	// urgentFor is how long transactions are still sent without a batching delay after a caller has
-	// stopped waiting for the replica (see Ledger.AddWaiter).
+	// urgentFor is how long the effect of Ledger.AddWaiter lasts after the caller has stopped
+	// waiting. During that time, transactions are still sent without a batching delay.
 	urgentFor = 100 * time.Millisecond
-	// maxIdle limits how long the applier stays idle while large batches wait for a pause to end
-	// (see Ledger.Pause).
+	// maxIdle limits how long Ledger.Pause can leave the applier without work. After this time, the
+	// transactions of a waiting batch are sent one by one.
 	maxIdle = 500 * time.Millisecond
-	// minHeld and maxSplit decide what happens to a batch while Ledger.Pause has disabled batching.
-	// A batch of fewer than minHeld transactions is always split, that is, its transactions are
-	// sent one by one. Larger batches occur only on a follower with a backlog. They are split too,
-	// until maxSplit of their transactions have been sent; that keeps the applier busy for about as
-	// long as a pause lasts. Any further large batch waits for the pause to end.
+	// minHeld and maxSplit decide whether a batch waits or is split while Ledger.Pause has disabled
+	// batching. Splitting means that the batch's transactions are sent one by one. A batch of fewer
+	// than minHeld transactions is always split. Larger batches occur only on a follower with a
+	// backlog. They are split until they have supplied maxSplit transactions in total, which keeps
+	// the applier busy for about as long as a pause lasts. After that, large batches wait for the
+	// pause to end.
 	minHeld, maxSplit = 64, 1024
 )
 
@@ -60,8 +61,9 @@ type pending struct {
 // complete GTID set can therefore be recovered from Table.
 type Ledger struct {
 	// reading prevents the Executed method from returning a GTID set with gaps. Executed first
-	// queries the server's gtid_executed, and then adds the GTIDs of the batches in this ledger. It
-	// holds a read lock during both steps, so that no batch is forgotten between them.
+	// queries the server's gtid_executed, and then adds the GTIDs of the batches in this ledger. If
+	// a batch left the ledger between these steps, both steps could miss its GTIDs. Executed
+	// therefore holds a read lock throughout.
 	reading sync.RWMutex
 
 	mu      sync.Mutex
@@ -176,7 +178,7 @@ func (l *Ledger) Executed(query func() (*gtid.Set, error)) (all, missing *gtid.S
 }
 
 // Stored tells the ledger that the given GTID set has been added to the server's gtid_executed. The
-// set must be a result of the Executed method.
+// batches in that set are then no longer pending. The set must be a result of the Executed method.
 func (l *Ledger) Stored(executed *gtid.Set) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -241,10 +243,10 @@ func (l *Ledger) Suspend() (resume func()) {
 	return l.increment(&l.suspended)
 }
 
-// Pause disables batching until resume is called, which should be within a fraction of a second.
-// Large batches wait meanwhile, because applying a backlog one transaction at a time could take
-// many seconds. If overlapping pauses leave the applier idle for maxIdle, the waiting transactions
-// are sent one by one anyway.
+// Pause is like Suspend, but for a fraction of a second. It disables batching until resume is
+// called. Meanwhile, large batches wait instead of being split, because applying a backlog one
+// transaction at a time could take many seconds; see minHeld for the details. If overlapping pauses
+// leave the applier idle for maxIdle, the waiting batches are split anyway.
 func (l *Ledger) Pause() (resume func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -268,9 +270,9 @@ func (l *Ledger) increment(counter *int) (undo func()) {
 }
 
 // Fail records that the replica's applier has stopped with an error. An error in a batch does not
-// show which of its transactions has failed. Batching is therefore disabled until the applier has
-// executed the transactions of all pending batches, so that the next error identifies the
-// transaction.
+// show which of its transactions has failed. Fail therefore disables batching, so that the
+// transactions of the pending batches are sent again one by one. If the error recurs, it identifies
+// the transaction. Batching resumes once all of those transactions have been executed.
 func (l *Ledger) Fail() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -317,10 +319,9 @@ func (l *Ledger) AddWaiter() (done func()) {
 
 func (l *Ledger) urgent() bool { return l.waiters > 0 || time.Now().Before(l.urgentUntil) }
 
-// WaiterArrived tells the sender of transactions when to stop collecting them for a batch. It
-// returns nil if they should be sent to the replica now. Otherwise it returns a channel that is
-// closed by the next call of AddWaiter, that is, when another goroutine begins to wait for the
-// replica.
+// WaiterArrived tells a caller that is collecting transactions for a batch when to stop collecting
+// and send them to the replica. A nil result means now. Otherwise the result is a channel that is
+// closed when another goroutine begins to wait for the replica; see AddWaiter.
 func (l *Ledger) WaiterArrived() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
