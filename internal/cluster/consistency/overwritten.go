@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// maxOverwritten limits the total size of the files of overwritten rows. At the limit, files
-	// older than keepOverwritten are deleted. If this frees too little space, the repair fails and
-	// the member is rebuilt instead. No rows are lost, because a rebuild keeps the whole old data
-	// directory.
+	// maxOverwritten limits the total size of the files in which repairs save the rows that they
+	// overwrite. At the limit, files older than keepOverwritten are deleted. If this frees too
+	// little space, the repair fails and the member is rebuilt instead. The member's rows are still
+	// not lost, because the rebuild keeps the whole old data directory.
 	maxOverwritten  = 1 << 30
 	keepOverwritten = 30 * 24 * time.Hour
 )
@@ -49,7 +49,7 @@ func (o *overwritten) file() string {
 	return o.path
 }
 
-// finish ends the current file and returns its path, or "".
+// finish returns the path of the current file, or "". The next write starts a new file.
 func (o *overwritten) finish() (path string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

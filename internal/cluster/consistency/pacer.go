@@ -40,8 +40,8 @@ type pacer struct {
 	stepped  time.Time // the end of the latest step
 }
 
-// adapt raises or lowers the rate. It is called once per paceEvery with the commit latency, which
-// is 0 if there were no commits.
+// adapt raises or lowers the comparison rate. It is called at intervals of paceEvery. The parameter
+// commit is the recent commit latency, or 0 if there were no commits.
 func (p *pacer) adapt(now time.Time, commit time.Duration, lagging bool, maxRate int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -103,8 +103,8 @@ func (p *pacer) rates(c config.Audit) (rate, verifyRate int) {
 
 // watchPace reports commit latency and replication lag to the pacer until ctx ends.
 func (a *Auditor) watchPace(ctx context.Context) {
-	// Ignore a member that is far behind. It takes no part in rounds, so the check cannot be the
-	// cause of its lag.
+	// Ignore a member that is far behind. That member takes no part in the comparisons, so the
+	// consistency check cannot be the cause of its lag.
 	lags := func(id paxos.NodeID) bool {
 		an, alive := a.o.Peers.Alive(id)
 		lag := time.Duration(an.Member.LagSeconds)

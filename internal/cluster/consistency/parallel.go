@@ -10,10 +10,11 @@ import (
 )
 
 const (
-	// readerRate is about the rows per second that one session is expected to read.
+	// readerRate is the approximate number of rows that one session reads per second.
 	readerRate = 125_000
-	// maxReaders limits the sessions that read one round, so that they fit in the agent's
-	// connection pool. Each reader can need a second connection to watch for lock waits.
+	// maxReaders limits how many sessions read the rows of one comparison round in parallel, so
+	// that the sessions fit in the agent's connection pool. Each session can need a second
+	// connection to watch for lock waits.
 	maxReaders = 4
 )
 

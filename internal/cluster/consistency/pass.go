@@ -20,14 +20,15 @@ const (
 	// roundTime is the target duration of one comparison round. Members keep a snapshot open for
 	// the whole round, so this is also the target lifetime of those snapshots.
 	roundTime = 2 * time.Second
-	// passFailures is the number of consecutive failed rounds after which a pass is aborted.
+	// passFailures is the number of consecutive failed comparison rounds after which a consistency
+	// check is aborted.
 	passFailures = 20
 	passPause    = 500 * time.Millisecond
 	// maxPause limits the rate-limiting pause between two steps of a check. The pause grows with
 	// the number of rows read, so after a large chunk it could otherwise last hours.
 	maxPause = 100 * time.Second
-	// manyTables is a threshold for the number of tables. Above it, the comparison of table
-	// definitions uses the longer timeout of a large chunk.
+	// If there are more than manyTables tables, comparing their definitions can take a long time.
+	// That comparison then gets the same extended timeout as a large chunk of rows.
 	manyTables = 20_000
 )
 
@@ -212,8 +213,8 @@ func (p *pass) step(ctx context.Context) error {
 	first, _ := p.current()
 	defer func() { p.a.claims.update(p, first, p.pause(began), time.Now()) }()
 	c := &roundBuilder{pass: p, maxWork: p.a.pacer.beginStep(), extended: p.a.prepareRound(ctx, request{}, p.verifying).extended()}
-	// Skip the indexes when comparing tables after DDL. In that case, only the row values are in
-	// doubt, and a switchover may be waiting for the result.
+	// Skip the indexes if the tables are being compared because DDL has altered them. Only the row
+	// values are in doubt then, and a switchover may be waiting for the result.
 	c.indexes = !p.noRetry || p.rechecks != 0
 	defer func() { p.a.pacer.endStep(began, time.Now(), c.work) }()
 	before := p.position
@@ -368,7 +369,8 @@ func (p *pass) compareOnce(ctx context.Context, chunks []Chunk, check bool) ([]D
 	return Judge(len(chunks), results, p.a.o.Self), nil
 }
 
-// roundWithRetries runs a round until it succeeds or the pass is given up.
+// roundWithRetries repeats a comparison round until the round succeeds, or until pass.failed aborts
+// the check.
 func (p *pass) roundWithRetries(ctx context.Context, r Round) ([]Result, error) {
 	for {
 		results, err := p.round(ctx, r)
@@ -402,14 +404,16 @@ func (p *pass) failed(ctx context.Context, err error) error {
 }
 
 // leads reports whether this node may continue to run the check. The node must have been the leader
-// without interruption since the check began, and must be the master. To verify new data or recheck
-// a differing table, State.IsReference is sufficient in place of being the master.
+// without interruption since the check began. It must normally be the master too. There is one
+// exception: a node with State.IsReference set may verify a member's new data, or compare a
+// member's differing table again.
 func (p *pass) leads() bool {
 	s := p.a.o.State()
 	return p.a.o.Membership.Leadership().Term == p.leader.Term && (s.Master || s.IsReference && (p.verifying != 0 || p.rechecks != 0))
 }
 
-// advise reports an advisory difference: a difference for which no member is repaired or rebuilt.
+// advise reports a difference to the operator as a warning only. No member is repaired or rebuilt
+// because of it.
 func (p *pass) advise(chunk Chunk, d *Difference) {
 	what := fmt.Sprintf("%v of nodes %v differs from that of nodes %v: %s", chunk.Table, d.Wrong, d.Right, d.Place(chunk))
 	p.res.Advice = append(p.res.Advice, what)

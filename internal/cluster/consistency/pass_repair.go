@@ -21,10 +21,11 @@ import (
 )
 
 const (
-	// repairChunksPerRound limits the chunks of a repair round, during which replication is paused.
+	// repairChunksPerRound limits how many chunks a member repairs in one round. The member's
+	// replication is paused for the whole round.
 	repairChunksPerRound = 20
-	// repairTries is the number of consecutive rounds without progress after which a repair is
-	// postponed.
+	// repairTries is how many consecutive attempts at a repair may make no progress. After that,
+	// the repair is postponed.
 	repairTries = 4
 	// splitFactor is the number of parts into which a chunk that is too large to repair is split.
 	splitFactor = 16
@@ -76,9 +77,9 @@ func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 	return nil
 }
 
-// postpone records which members must repair chunks of the given batch later. A member's repair of
-// a chunk is postponed in two cases: the member has asked for a retry (Repaired.Later), or the
-// member's copy of the table differs and the member missed the last repair round.
+// postpone records which members must repair chunks of the given batch later. This applies to a
+// member that has asked for a retry (Repaired.Later). It also applies to a member that took no part
+// in the last attempt at the repair, if that member is known to differ in the chunk's table.
 func (p *pass) postpone(batch []Chunk, results []Result, by map[paxos.NodeID]*Verdict, why string) {
 	for node, v := range by {
 		at := slices.IndexFunc(results, func(r Result) bool { return r.Node == node })
@@ -170,7 +171,8 @@ func split(ctx context.Context, s Session, chunk Chunk, n int) (parts []Chunk, e
 	return parts, err
 }
 
-// split divides a chunk. It returns the chunk itself if the table is locked.
+// split divides a chunk into about splitFactor parts. If the table is locked, it returns the chunk
+// undivided.
 func (p *pass) split(ctx context.Context, chunk Chunk) (parts []Chunk, err error) {
 	err = p.session.read(ctx, chunk.Table, func() (err error) {
 		parts, err = split(ctx, p.session, chunk, splitFactor)
@@ -198,7 +200,8 @@ func (v *Verdict) add(o Verdict) {
 	}
 }
 
-// repair performs this member's part of a repair round, while its replication is paused.
+// repair runs on a member whose rows differ. It copies the master's rows for the chunks in r. The
+// member's replication is paused meanwhile.
 func (a *Auditor) repair(ctx context.Context, r *Round, at logPosition) (res Result, err error) {
 	began := time.Now()
 	if err := at.await(ctx, a.o.Server); err != nil {

@@ -40,7 +40,8 @@ func TestCheckResultListsSkippedAccountsAndWarnings(t *testing.T) {
 	}
 }
 
-// The row count of a pass excludes the chunks that compare accounts and object definitions.
+// The number of compared rows that a consistency check reports excludes accounts and object
+// definitions.
 func TestRowCountExcludesAccountTables(t *testing.T) {
 	p := pass{a: &Auditor{o: Options{Self: 1}}}
 	p.count([]Chunk{{Rule: "accounts/1"}, {}}, []Result{
@@ -51,7 +52,8 @@ func TestRowCountExcludesAccountTables(t *testing.T) {
 	}
 }
 
-// A pass resumes after a key, or at the next table if the cursor's table was dropped.
+// An interrupted check resumes after the saved key value. If the saved table has been dropped, the
+// check resumes at the next table.
 func TestCheckResumesAtSavedCursor(t *testing.T) {
 	one := "1"
 	table := func(name string) Table { return Table{Schema: "s", Name: name} }
@@ -84,7 +86,7 @@ func TestOnlyChunksWithUnknownChecksumAreRetried(t *testing.T) {
 	if (&pass{verifying: 2}).requireCompared(chunks, results) == nil {
 		t.Error("new data count as verified although a table was locked")
 	}
-	// The table has grown by the next round, which node 3 misses.
+	// The chunk is compared again. By then the table has grown, and node 3 does not take part.
 	merge(results, []Result{{Node: 2, Sums: []Sum{{Rows: 1}}}, {Node: 1, Sums: []Sum{{Rows: 1}}}}, at)
 	var step stepResult
 	step.note(chunks, results, false)
@@ -93,7 +95,8 @@ func TestOnlyChunksWithUnknownChecksumAreRetried(t *testing.T) {
 	}
 }
 
-// A round starts only once, and fails if the log does not reach its position.
+// A member waits for a limited time until its log reaches the position of a comparison. After the
+// timeout, the comparison fails and can no longer start.
 func TestComparisonTimesOutWaitingForLogPosition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var m roundTracker
@@ -105,14 +108,14 @@ func TestComparisonTimesOutWaitingForLogPosition(t *testing.T) {
 	})
 }
 
-func TestAbsentMemberIsReported(t *testing.T) {
+func TestMemberThatMissedComparisonsIsReported(t *testing.T) {
 	p := pass{rounds: 1, nodes: map[paxos.NodeID]int{1: 1, 2: 1}}
 	if p.noteMembers([]paxos.NodeID{1, 2, 3}); !p.res.Incomplete || p.remark() != "not compared: node 3: it did not take part in the check" {
 		t.Errorf("got %+v", p.res)
 	}
 }
 
-func TestEventTellsMinorOmissionsFromUncomparedRows(t *testing.T) {
+func TestCheckEventReportsWhetherAllRowsWereCompared(t *testing.T) {
 	p := pass{nodes: map[paxos.NodeID]int{}}
 	p.res.Advice = []string{"a grant differs"}
 	p.skip("definitions: a member runs an earlier release")
@@ -151,8 +154,9 @@ func TestRowsThatWereNotComparedAreReported(t *testing.T) {
 	}
 }
 
-// New data is not verified while its node cannot read a table that the master can read. Comparisons
-// that a healthy node may never be able to make do not block the verification.
+// Verification of a node's new data fails if the node cannot read a table that the master can read.
+// Verification continues if the node is only unable to make a certain kind of comparison, for
+// example because it runs another MySQL version.
 func TestUnreadableTableBlocksVerificationOfNewData(t *testing.T) {
 	const missing = "Error 1812 (HY000): Tablespace is missing for table `shop`.`t`."
 	for _, c := range []struct {

@@ -14,13 +14,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The master sends a checkpoint of its pass to all members, and each member stores the checkpoint
-// on disk. After a change of master, the pass resumes from the newest checkpoint. Losing a
-// checkpoint is harmless: some rows are just compared again.
+// During a consistency check, the master sends a checkpoint of its progress to all members, and
+// each member stores the checkpoint on disk. After a change of master, the check resumes from the
+// newest checkpoint. Losing a checkpoint is harmless: some rows are just compared again.
 
 const (
 	checkpointEvery = 5 * time.Second
-	// checkpointAge is the age at which a checkpoint is ignored.
+	// checkpointAge is the maximum age of a checkpoint. An older checkpoint is ignored.
 	checkpointAge = 24 * time.Hour
 	// checkpointSkipped limits how many reasons for skipped tables a checkpoint stores.
 	checkpointSkipped = 20
@@ -73,7 +73,8 @@ func (a *Auditor) exchange(ctx context.Context, method string, req any) (newest 
 	return newest
 }
 
-// interrupted returns the checkpoint of the latest pass, or nil if that pass cannot be resumed.
+// interrupted returns the checkpoint of the latest consistency check, or nil if that check cannot
+// be resumed.
 func (a *Auditor) interrupted(ctx context.Context) *checkpoint {
 	if c := a.exchange(ctx, callCheckpoint, peers.Nothing{}); c.From != nil && time.Since(c.At) < checkpointAge {
 		return &c
@@ -84,9 +85,9 @@ func (a *Auditor) interrupted(ctx context.Context) *checkpoint {
 // checkpoint returns the table and key at which an interrupted check can resume, and whether it is
 // safe to store this checkpoint.
 //
-// Storing is unsafe while the check has found, but not yet reported, a member that needs a rebuild
-// or a further repair. A resumed check would start after the differing rows, and would never report
-// the member.
+// Storing is unsafe if the check has found a member that needs a rebuild or a further repair, and
+// has not reported that member yet. A resumed check would start after the differing rows, and would
+// never report the member.
 func (p *pass) checkpoint() (checkpoint, bool) {
 	c := checkpoint{At: time.Now(), Rounds: p.rounds, Nodes: p.nodes, Result: api.AuditResult{
 		Rows: p.res.Rows, Incomplete: p.res.Incomplete, Skipped: p.res.Skipped[:min(len(p.res.Skipped), checkpointSkipped)],
@@ -120,7 +121,7 @@ func (p *pass) progress(total int64) *api.AuditProgress {
 	return s
 }
 
-// tableRows is the fixed cost of comparing a table, expressed as a number of rows.
+// tableRows is the overhead of comparing one table. It counts as much as reading this many rows.
 const tableRows = 1000
 
 // TimeLeft estimates the remaining time of a comparison from its progress so far. It returns 0 if

@@ -26,9 +26,9 @@ import (
 // A cluster that replicates from an external server has no master. The leader then verifies new
 // data, and the full check follows once the leader serves as the master.
 
-// verifyRetries is how many times the master retries a failed round while it handles one request to
-// verify new data. In a full check, it also limits the retries of a chunk whose checksum is
-// unknown.
+// verifyRetries is the number of retries in two situations. While the master verifies a member's
+// new data, it retries a failed comparison this many times per request. The master also reads a
+// chunk again this many times if a member could not compute the chunk's checksum.
 const verifyRetries = 3
 
 // verifyLimit returns the timeout for one request to verify part of a member's new data. The
@@ -41,8 +41,8 @@ func verifyLimit(from *Cursor) time.Duration { return 2 * roundLimit(from == nil
 // rows.
 type VerifyRequest struct {
 	From *Cursor `json:"from,omitempty"` // where to continue; nil starts at the beginning
-	// Recheck, if set, names a table that has differed before. The master then compares that table
-	// again, instead of verifying the member's new data; see the type recheck.
+	// Recheck, if set, names a table in which the member has differed from the master. The request
+	// is then to compare only that table again, and not to verify new data; see the type recheck.
 	Recheck *Table `json:"recheck,omitempty"`
 }
 
@@ -63,7 +63,8 @@ type VerifyAnswer struct {
 	// differed and were repaired.
 	Missing  bool `json:"missing,omitempty"`
 	Repaired bool `json:"repaired,omitempty"`
-	// Extended is true if the master's release supports cursors over descending keys.
+	// Extended is true if the master's release can correctly resume a comparison in the middle of a
+	// table whose key has a descending column.
 	Extended bool `json:"extended,omitempty"`
 }
 
@@ -142,9 +143,9 @@ func (a *Auditor) onProve(ctx context.Context, from paxos.NodeID, req VerifyRequ
 	return ans, nil
 }
 
-// listReuse determines how long the master caches the list of tables. A list that took one second
-// to read is cached for listReuse seconds. Without the cache, each step in verifying a member's
-// data would list all tables, and the total time would be quadratic in the number of tables.
+// listReuse is a factor: the master caches the list of tables for listReuse times as long as the
+// list took to read. Without the cache, each step in verifying a member's data would list all
+// tables, and the total time would be quadratic in the number of tables.
 const listReuse = 20
 
 // tableList is a recent list of all tables. It is never changed.

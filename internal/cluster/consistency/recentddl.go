@@ -8,10 +8,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
-// recentDDL tracks the DDL that was logged during a round. A snapshot does not protect against DDL:
-// after RENAME TABLE or an instant ALTER TABLE, a query can succeed but return different rows or
-// columns. No DDL is missed, because each statement is in the log before any server commits it.
-// recentDDL is safe for concurrent use.
+// recentDDL tracks the DDL that was logged during a comparison round. The round reads from an
+// InnoDB snapshot, but a snapshot does not hide the effects of DDL: after RENAME TABLE or an
+// instant ALTER TABLE, a query can succeed but return different rows or columns. No DDL is missed,
+// because each statement is in the log before any server commits it. recentDDL is safe for
+// concurrent use.
 type recentDDL struct{ tracker ddl.Tracker }
 
 // add records a statement if it can change an existing table, its indexes, or which table a name

@@ -23,12 +23,13 @@ import (
 const (
 	recheckPoll     = 50 * time.Millisecond
 	recheckRetryMax = 2 * time.Second
-	// claimGrace is how long a table stays reserved for a comparison whose next step is overdue.
-	// Meanwhile, other members' requests to compare that table again must wait; see the type
-	// claims.
+	// claimGrace is how long a table stays reserved for a comparison after the next step of that
+	// comparison was due. While the table is reserved, requests of other members to compare it must
+	// wait; see the type claims.
 	claimGrace = 3 * time.Second
 	// failedReportDelay is how long a check of all tables waits before it reports that a member
-	// needs a rebuild. The delay lets the check find further differences of that member first.
+	// needs a rebuild. During the delay, the check can find further rows in which that member
+	// differs.
 	failedReportDelay = 30 * time.Second
 )
 
@@ -114,8 +115,9 @@ func (e *Eligibility) recheckStep(ctx context.Context, r *recheck) (done bool, e
 }
 
 // rechecked is called when a table that differed from the master's has been compared again and now
-// matches. It deletes the record f of that difference, unless a new difference was recorded in the
-// meantime. If no differing table remains, the member returns to service.
+// matches. The parameter f describes the earlier difference. rechecked forgets f, unless a new
+// difference has been found in the same table meanwhile. If no differing table remains, the member
+// returns to service.
 func (e *Eligibility) rechecked(f finding) {
 	same := func(now finding) bool { return now.Table == f.Table && now.version == f.version }
 	if len(e.findings.remove(same)) == 0 || len(e.findings.where(differs)) > 0 {
@@ -130,8 +132,8 @@ func (e *Eligibility) rechecked(f finding) {
 	_ = e.a.o.Enforce(e.a.running) // fails only if the node is stopping
 }
 
-// recheckStep runs on the master. The member named by from has asked for a table that differed to
-// be compared again, and recheckStep compares the next part of that table.
+// recheckStep runs on the master, and compares the next part of a table that differed earlier. The
+// parameter from is the member that has requested the comparison.
 func (p *pass) recheckStep(ctx context.Context, from paxos.NodeID, req VerifyRequest) (VerifyAnswer, error) {
 	a, ans := p.a, VerifyAnswer{Extended: true}
 	_, p.rate = a.pacer.rates(a.o.Settings())
@@ -213,8 +215,9 @@ func (p *pass) exists(ctx context.Context, t Table) (bool, error) {
 // claims keeps the master from comparing the same table twice at the same time. It is safe for
 // concurrent use.
 //
-// A recheck is a member's request to compare one of its differing tables again. It waits while
-// another comparison holds a claim on that table or member:
+// A member can request a recheck, which compares one of its differing tables again. The recheck
+// must wait while another comparison has claimed (reserved) the table or the member. Claims are
+// made in three cases:
 //
 //   - A comparison that has found differences claims its current table.
 //   - A comparison claims each member that it is about to report for a rebuild.

@@ -67,9 +67,9 @@ var ErrDiffered = errors.New("rows of this member differed from the master")
 // Record runs a consistency check and returns this member's checksums. If the timeout expires, it
 // returns the checksums recorded so far.
 //
-// If the data is too large to check within the timeout, successive calls still cover different
-// tables. On a cluster of that size, a check is nearly always in progress already, and the
-// recording starts at the table that this check has reached.
+// Record does not always start at the first table. If a check is already in progress, the recording
+// starts at the table that this check has reached. That is nearly always the case if the data is
+// too large to check within the timeout, so successive calls cover different tables.
 func (a *Auditor) Record(ctx context.Context, timeout time.Duration) (*Recording, error) {
 	r := &Recording{rounds: map[string]recorded{}}
 	a.recording.Store(r)

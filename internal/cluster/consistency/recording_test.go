@@ -27,8 +27,8 @@ func TestChecksumsAreRecordedOnlyFromFirstComparison(t *testing.T) {
 	}
 }
 
-// Differences are reported, except in advisory chunks and in chunks whose recorded checksum is
-// unknown.
+// A difference from a recorded checksum is reported, with two exceptions: the chunk's differences
+// are only warnings (Chunk.Advisory), or its checksum could not be computed during the recording.
 func TestDifferencesFromRecordedChecksumsAreReported(t *testing.T) {
 	orders, users := Chunk{Table: Table{"shop", "orders"}}, Chunk{Table: Table{"shop", "users"}}
 	grants := Chunk{Table: Table{"mysql", "procs_priv"}, Rule: accountRule}

@@ -17,7 +17,8 @@ import (
 
 // RepairSettings is the statement that prepares a session for a repair. It turns off foreign key
 // checks, so that writing the master's rows triggers no cascades. It also sets short lock timeouts,
-// because replication is paused during a repair. Execute the statement named Settings first.
+// because replication is paused during a repair. The session must first execute the statement in
+// the constant Settings.
 const RepairSettings = `SET SESSION foreign_key_checks = OFF, unique_checks = ON, innodb_lock_wait_timeout = 1, lock_wait_timeout = 1,
 	sql_safe_updates = OFF, transaction_isolation = 'READ-COMMITTED'`
 
@@ -34,8 +35,9 @@ type Master interface {
 // done by the deadline are postponed.
 //
 // An error means that the session is lost and its open transaction is rolled back. The caller must
-// then execute the recovery statements that Repair last stored with Safeguards.StoreRecovery. If the
-// error is errTimeout (the repair took too long), the returned Result is still valid.
+// then execute the statements that Repair last passed to Safeguards.StoreRecovery, which for
+// example recreate dropped triggers. If the error is errTimeout (the repair took too long), the
+// returned Result is still valid.
 func Repair(ctx context.Context, s Session, chunks []Chunk, from Master, until time.Time, guards Safeguards) (Result, error) {
 	res := Result{Sums: make([]Sum, len(chunks)), Repaired: map[int]Repaired{}}
 	var lost error
@@ -104,7 +106,8 @@ func (r *repair) run(ctx context.Context) (Sum, Repaired, error) {
 	}
 	switch {
 	case own.Sum.Unknown+master.Sum.Unknown == tooManyRows:
-		// Exactly one member has too many rows, so the chunk differs, and a retry would fail again.
+		// Either this member or the master has too many rows in the chunk, but not both. The chunk
+		// therefore differs, and must be split: a retry would hit the same limit.
 		return own.Sum, Repaired{Later: tooManyRows, Large: true}, nil
 	case own.Sum.Unknown != "" || master.Sum.Unknown != "":
 		return own.Sum, Repaired{Later: cmp.Or(own.Sum.Unknown, master.Sum.Unknown)}, nil
@@ -125,8 +128,9 @@ func (r *repair) run(ctx context.Context) (Sum, Repaired, error) {
 	return r.outcome(own.Sum, err)
 }
 
-// outcome converts an error into the chunk's result. It returns the error itself if the session is
-// lost.
+// outcome converts the error from repairing a chunk into a result: the repair is either postponed
+// or has failed. If the error means that the database connection is lost, outcome returns the error
+// instead.
 func (r *repair) outcome(own Sum, err error) (Sum, Repaired, error) {
 	var refused *mysql.MySQLError
 	switch {
@@ -314,8 +318,8 @@ func (r *repair) remove(ctx context.Context, own map[uint64]int, surplusOnly boo
 
 // insert writes the master's rows that are missing locally. It returns a map from each row checksum
 // to the number of local rows that now have that checksum. If a local row conflicts with a new row
-// on a unique key, the local row is replaced. This is correct because the master has the new row,
-// and so cannot also have the conflicting one.
+// on a unique key, the local row is replaced. That local row must be wrong: the master has the new
+// row, so the unique key rules out that the master also has the local row.
 func (r *repair) insert(ctx context.Context, own map[uint64]int, groups []table.Group) (map[uint64]int, error) {
 	for _, g := range groups {
 		var missing []table.Row

@@ -17,7 +17,8 @@ type Safeguards struct {
 	Begin func(Table) error
 	// Keep durably stores SQL text that describes what is about to be overwritten.
 	Keep func(statements []byte) error
-	// StoreRecovery stores recovery statements; see Server.Repair.
+	// StoreRecovery stores the statements that must be executed if the repair is interrupted, such
+	// as those that recreate dropped triggers; see Server.Repair.
 	StoreRecovery func(statements []string) error
 }
 
@@ -70,10 +71,10 @@ func (r *repair) comment(text string) []byte {
 	return []byte("\n-- " + strings.NewReplacer("\n", " ", "\r", " ").Replace(line) + "\n")
 }
 
-// conflicts returns filters that select the rows outside the chunk that REPLACE would remove. These
-// rows cannot be identified if a unique index covers a prefix, an expression or a virtual column.
-// In that case, the returned verb is INSERT instead of REPLACE, so that a conflict makes the repair
-// fail.
+// conflicts returns filters that select the local rows outside the chunk that share a unique key
+// value with one of the given rows. REPLACE would remove those local rows. These rows cannot be
+// identified if a unique index covers a prefix, an expression or a virtual column. In that case,
+// the returned verb is INSERT instead of REPLACE, so that a conflict makes the repair fail.
 func (r *repair) conflicts(ctx context.Context, rows []table.Row) (filters []table.Filter, verb table.Verb, err error) {
 	if verb = table.Replace; r.chunk.After == nil && r.chunk.Through == nil {
 		return nil, verb, nil

@@ -83,7 +83,7 @@ func TestRepairSavesRemovedRows(t *testing.T) {
 	}
 }
 
-func TestSavedRowsAreEvictedOnlyAfterExpiry(t *testing.T) {
+func TestFilesOfOverwrittenRowsAreDeletedOnlyAfterExpiry(t *testing.T) {
 	kept := overwritten{dir: t.TempDir(), limit: 3000}
 	rows := make([]byte, 2000)
 	if err := kept.keep(rows); err != nil {

@@ -255,7 +255,8 @@ func TestFailedRepairChangesNothing(t *testing.T) {
 		t.Errorf("%v after the lock is released: %+v", chunks[1].Table, res.Repaired[1])
 	}
 
-	// The follower has missed a large DELETE. The chunk must be split, and not retried as it is.
+	// The follower has missed a large DELETE, so it has too many rows to repair at once. The repair
+	// must ask for the chunk to be split.
 	run(t, conn, "CREATE TABLE one.emptied (id INT PRIMARY KEY)")
 	run(t, conn, "CREATE TABLE two.emptied (id INT PRIMARY KEY)")
 	run(t, conn, fmt.Sprint("INSERT INTO two.emptied WITH RECURSIVE n AS (SELECT 0 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 899) ",

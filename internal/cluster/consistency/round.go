@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// holdCommits is how long the master may block commits while it fixes the log position of one
-	// comparison round.
+	// holdCommits is how long the master may block commits at the start of a comparison round,
+	// while it appends the round to the log and takes its snapshot.
 	holdCommits = 2 * time.Second
 	// prepareLimit is the timeout for members to confirm their participation.
 	prepareLimit = 3 * time.Second
@@ -125,9 +125,11 @@ func (p participants) toRead(chunks []Chunk) (members []paxos.NodeID, checksum t
 }
 
 // prepareRound tells the other live members that store data to expect a comparison round in the
-// replicated log, and returns the members that can take part. If the parameter only is a node ID,
-// just that member is asked. If req has no round ID, no comparison follows: the members end the
-// previous round, and report which features they support.
+// replicated log, and returns the members that can take part.
+//
+// If the parameter named "only" is not 0, prepareRound contacts just that member. A request without
+// a round ID announces no comparison. It makes the members end the previous round and report which
+// features they support.
 func (a *Auditor) prepareRound(ctx context.Context, req request, only paxos.NodeID) participants {
 	able := participants{ready: map[paxos.NodeID]ready{}}
 	req.Verify = only != 0
@@ -186,7 +188,7 @@ type request struct {
 	// checksums would not be independent evidence, because a clone has the same errors as its
 	// donor.
 	Verify bool `json:"prove,omitempty"`
-	// Large announces a round with a large chunk.
+	// Large is true if the round has a large chunk, which can take a long time to read.
 	Large bool `json:"large,omitempty"`
 }
 
@@ -197,10 +199,10 @@ type ready struct {
 	Checksum table.Checksum `json:"checksum,omitempty"`
 	// Extended means that the member can read every kind of chunk; see Chunk.extended.
 	Extended bool `json:"extended,omitempty"`
-	// Explained lists the tables in which this member differs and the master's rows are known to be
-	// correct, for example because DDL caused the difference. The list lets a repair continue after
-	// a change of master. The new master would otherwise not know the cause, and would wait for an
-	// operator if the followers agreed with each other against it.
+	// Explained lists the tables in which this member's rows are known to be the wrong ones, for
+	// example because DDL caused the difference. A new master needs the list to continue the
+	// repair. If the followers agree with each other but differ from the master, and the cause is
+	// unknown, the master waits for an operator instead of repairing them.
 	Explained []Table `json:"explained,omitempty"`
 }
 

@@ -17,8 +17,9 @@ const (
 	// boundsAttempts is how many times the master tries to find the bounds of a chunk while the
 	// table is locked. After that, the master skips the rest of the table.
 	boundsAttempts = 10
-	// maxChunkRows limits the number of rows per chunk. At a high comparison rate, a round must
-	// cover more rows with at most MaxChunks chunks, so the chunks grow up to this limit.
+	// maxChunkRows limits the number of rows per chunk. A higher comparison rate needs more rows
+	// per round, but a round has at most MaxChunks chunks. The chunks therefore grow with the rate,
+	// up to this limit.
 	maxChunkRows = 10 * ChunkRows
 	// Reading a row costs one unit of work, plus one unit for every rowBytes bytes of the row. The
 	// work per chunk is limited to maxChunkWork, so a chunk of long rows has fewer than ChunkRows
@@ -111,7 +112,8 @@ func (c *roundBuilder) indexChunk(p Chunk) (Chunk, bool) {
 	return p, true
 }
 
-// roundRows is the number of rows after which a round is full.
+// roundRows returns how many rows one comparison round should cover at the given rate, in rows per
+// second.
 func roundRows(rate int) int { return max(1, rate*int(roundTime/time.Second)) }
 
 // nextChunk returns the chunk at the cursor, and its estimated number of rows. The number is 0 if

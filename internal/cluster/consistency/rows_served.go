@@ -17,8 +17,9 @@ type rowsRequest struct {
 	// JSONTypes is true if the requesting member's release can decode JSON values with type
 	// information. Otherwise the master sends them as plain text.
 	JSONTypes bool `json:"json_types,omitempty"`
-	// From is the byte offset in the encoded rows or checksums at which the answer starts. The
-	// master reads the rows from its snapshot when From is 0.
+	// From is the byte offset in the encoded rows or checksums at which the answer starts. A long
+	// answer is fetched in several parts. The master queries its server only for the first part,
+	// when From is 0.
 	From int `json:"from,omitempty"`
 }
 
@@ -34,12 +35,12 @@ type rowsAnswer struct {
 const answerBytes = 2 << 20
 
 // sumsBytes limits the size of the row checksums in the master's first response. The follower
-// fetches any remaining checksums with further requests. Older releases, which use 32-bit
-// checksums, expect all checksums in one response, so the limit leaves room for maxSums of those.
+// fetches any remaining checksums with further requests. Older releases expect all checksums in one
+// response, so the limit is large enough for maxSums of their 4-byte checksums.
 const sumsBytes = 4 * maxSums
 
-// repairSource serves rows to the other members, from the snapshot that the master took for a repair
-// round. It is safe for concurrent use.
+// repairSource runs on the master, and sends rows to the members that are being repaired. It reads
+// the rows from a snapshot that the master took for the repair. It is safe for concurrent use.
 type repairSource struct {
 	mu      sync.Mutex // held while the session is used
 	session *reader    // nil after the round has ended

@@ -23,7 +23,7 @@ import (
 // column of this name, find none, and report an unknown checksum.
 const noKey = "(rule)"
 
-// Limits for chunks with a rule.
+// Limits for the chunks that compare accounts or object definitions; see Chunk.Rule.
 const (
 	maxNamesBytes = 512 << 10 // total size of the object names in a result; further differences are reported without names
 	nameOverhead  = 50        // encoded size of a Named value, excluding its name
@@ -178,8 +178,9 @@ type Named struct {
 	Sum  uint64 `json:"sum,string"` // sum of the line checksums, modulo 2^64
 }
 
-// These prefixes of Sum.Unknown describe permanent conditions, so a retry would not help. Members
-// send these exact texts to each other.
+// These texts are prefixes of Sum.Unknown, the reason why a member could not compute a checksum.
+// Both reasons are permanent, so a retry would not help. Do not reword them: members send them to
+// each other.
 const (
 	unknownRule  = "it knows no rule "
 	otherVersion = "its server has version "

@@ -21,13 +21,13 @@ const UnverifiedName = "altered_table_unverified"
 
 const settlePoll = 10 * time.Millisecond
 
-// AwaitSwitchoverTarget waits until the target of a planned switchover is ready, because the
-// switchover makes the target's rows authoritative. A member is ready if it is not being repaired,
-// and matches the master in all recently altered tables. The method returns the target, or an error
+// AwaitSwitchoverTarget waits until the target of a planned switchover is ready: it is not being
+// repaired, and it matches the master in all recently altered tables. This matters because the
+// target's rows count as correct after the switchover. The method returns the target, or an error
 // at the deadline.
 //
-// If the parameter to is 0, any member may become the master. If only some members are ready in
-// that case, the method returns one of them.
+// A target of 0 means any member. The method then returns 0 if all candidates are ready, and the ID
+// of a ready candidate if only some are.
 func (a *Auditor) AwaitSwitchoverTarget(ctx context.Context, to paxos.NodeID, deadline time.Time) (paxos.NodeID, error) {
 	target, refusal := a.readyTarget(to)
 	if refusal == nil {
@@ -74,8 +74,9 @@ func (a *Auditor) readyTarget(to paxos.NodeID) (paxos.NodeID, *api.Error) {
 	return 0, refusal
 }
 
-// Unverified returns an error if the given member may differ from this node, the master, in an
-// altered table. It does not block, even during a switchover.
+// Unverified is called on the master. It returns an error if a table was altered, and the given
+// member's copy of the table is not yet known to match the master's. It does not block, even during
+// a switchover.
 func (a *Auditor) Unverified(node paxos.NodeID) *api.Error {
 	what := a.altered.unverified(node)
 	if what == "" || !a.o.Settings().Enabled || !a.o.Readable() || a.o.State().Unverified {

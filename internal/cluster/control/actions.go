@@ -115,9 +115,9 @@ func (l *loop) serverGone() {
 	l.requests.quiet(0)
 }
 
-// tailGone records that the node's semi-sync connection to its mysqld (the tail) has stopped.
-// Transactions that the tail had proposed to the log may still be undecided, and only a new epoch
-// determines their outcome. The current epoch is therefore ended too.
+// tailGone records that the node's semi-sync connection to its mysqld (the tail) has stopped. It
+// also ends the current epoch. Transactions that the tail has proposed may still enter the log
+// until a new epoch begins, so their outcome is unknown until then.
 func (l *loop) tailGone() {
 	l.o.Tail.Abandon()
 	l.tail.failed()
@@ -128,7 +128,9 @@ func (l *loop) tailGone() {
 // master. The epoch stays in the state EpochProposed while the outcome is unknown, and is proposed
 // again only if the proposal has failed.
 func (l *loop) proposeEpoch(number uint64) {
-	// An epoch that has ended only because of a new server UUID had no master.
+	// Record the node of the newest epoch as the previous master. Skip this if the epoch was this
+	// node's own, and ended only because the server got a new UUID: the node never served as the
+	// master in that epoch.
 	if l.lead.epoch.State != decide.EpochEnded || l.lead.serverUUID == l.o.Server.ServerUUID() {
 		l.report.setPreviousMaster(l.lead.epoch.Node)
 	}
@@ -246,8 +248,8 @@ func (l *loop) slow(a decide.Action) func(context.Context) error {
 }
 
 // attach returns a function that connects the node to its mysqld as a semi-sync replica (the tail).
-// If the server has not been writable yet, the function first calls Server.OwnPrepared, so that the
-// server takes over the XA transactions that replication has prepared.
+// If the server has not been writable yet, the function first calls Server.OwnPrepared. That lets
+// the server's clients finish the XA transactions that were prepared through replication.
 func (l *loop) attach(epoch uint64) func(context.Context) error {
 	n, clean := l.tail.run, !l.server.view.Dirty
 	return func(ctx context.Context) error {

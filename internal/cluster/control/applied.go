@@ -35,9 +35,10 @@ type logSample struct {
 	at      time.Time // when the sample was taken
 }
 
-// lag returns the replication lag. The tracker periodically samples the log's end position, and the
-// lag is the age of the newest sampled position that the server has reached. The lag is 0 if the
-// server has reached all of them, and the maximum duration while it is unknown.
+// lag returns the replication lag. The tracker periodically samples the end of the log. The lag is
+// the age of the newest sample that the server has applied: if the server has only applied the log
+// as it was 3 seconds ago, the lag is 3 seconds. The result is 0 if the server has applied all
+// samples, and the maximum duration if it has applied none yet.
 func (a *appliedTracker) lag(now time.Time) time.Duration {
 	switch {
 	case a.at.IsZero():
@@ -54,8 +55,9 @@ func (a *appliedTracker) reach(p logSample) {
 	}
 }
 
-// note records an observation: the server's executed GTID set, and the end of the log as sampled at
-// the same time or later.
+// note records the result of one poll of the server. The parameter executed is the server's GTID
+// set. The parameter end is the end of the log, and must not have been sampled before that set was
+// read.
 func (a *appliedTracker) note(end logSample, executed *gtid.Set) {
 	if executed.ContainsSet(end.all) {
 		a.reach(end)

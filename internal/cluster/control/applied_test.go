@@ -56,8 +56,9 @@ func TestAppliedPositionAdvancesUnderLoad(t *testing.T) {
 	}
 }
 
-// The lag does not depend on the write rate.
-func TestLagIsIndependentOfWriteRate(t *testing.T) {
+// A server that is 8 seconds behind reports a lag of about 8 seconds, whether the master writes 1
+// or 100,000 transactions per second.
+func TestLagIsMeasuredCorrectlyAtAnyWriteRate(t *testing.T) {
 	now := time.Unix(1000, 0)
 	for _, rate := range []int{1, 100_000} { // transactions per observation
 		set := func(n int) *gtid.Set {

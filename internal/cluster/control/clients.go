@@ -47,9 +47,9 @@ func (r *tailState) attached() bool {
 	return r.ended != r.run
 }
 
-// ends records that tail number n has stopped unexpectedly. (A tail is a semi-sync connection to
-// mysqld, and each new one gets the next number.) The result is true if that was the current tail,
-// and it had finished connecting.
+// ends records that a semi-sync connection to mysqld (a tail) has stopped unexpectedly. These
+// connections are numbered, and n identifies the one that stopped. The result is true if n is the
+// current connection and was fully established.
 func (r *tailState) ends(n int, err error) bool {
 	if n != r.run {
 		return false
@@ -70,9 +70,9 @@ func (r *tailState) explain(reason string) string {
 func (r *tailState) failed()   { r.view = decide.TailFailed }
 func (r *tailState) detached() { r.view = decide.TailOff }
 
-// endPause disconnects the client sessions that Gate.Pause has kept connected while this node's
-// lease was briefly invalid. It is called when those sessions can no longer resume. It does nothing
-// if no sessions are paused.
+// endPause disconnects the paused client sessions, if there are any. Gate.Pause keeps sessions
+// connected when this node's lease expires, in case the node regains the lease. endPause is called
+// when the sessions can no longer resume.
 func (c *clients) endPause(g Gate, reason string) {
 	if c.paused != 0 {
 		g.Close(reason)

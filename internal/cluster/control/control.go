@@ -38,8 +38,8 @@ func (c *Control) Enforce(ctx context.Context) error { return c.l.ask(ctx, c.l.i
 // logs.
 func (c *Control) Lacks(oldest paxos.Instance) { c.l.post(func() { c.l.data.lacks(oldest) }) }
 
-// Refused tells the loop that the server needs a clone, because it cannot replicate from this
-// node's log for the given reason.
+// Refused tells the loop that the server cannot replicate from this node's log, and therefore needs
+// a clone. The parameter reason says why.
 func (c *Control) Refused(reason string) {
 	c.l.post(func() {
 		if c.l.server.replicates() {
@@ -58,8 +58,8 @@ func (c *Control) RestartServer(reason string) {
 }
 
 // PreferCopy tells the control loop that cloning another member is faster than replaying the log.
-// The first argument is the generation number from Snapshot.Data. If the node's data has been
-// replaced since then, the report is ignored.
+// The first argument is the value of Snapshot.Data, a counter that increases whenever the node's
+// data is replaced. The call is ignored if the counter has changed since.
 func (c *Control) PreferCopy(data int, reason string) {
 	c.l.post(func() { c.l.data.prefer(data, reason) })
 }

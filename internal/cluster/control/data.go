@@ -72,9 +72,10 @@ func (d *data) distrust() {
 }
 
 // follow reports whether a server with new data, for example from a clone, has caught up enough to
-// be compared with another member. The server must have applied everything that was in the log when
-// follow was first called, and its current lag must be low (near is true). Zero lag is not
-// required, because a server under load never catches up completely.
+// be compared with another member. There are two conditions. The server must have applied
+// everything that was in the log at the first call of this method. Its current lag must also be
+// low, which the parameter near indicates. Zero lag is not required, because a server under load
+// never catches up completely.
 func (d *data) follow(read paxos.Instance, a *appliedTracker, near bool) bool {
 	if d.goal == 0 {
 		d.goal = max(d.cloneEnd, read)
@@ -106,9 +107,9 @@ func (d *data) need(reason string) { d.cloneReason = reason }
 
 func (d *data) lacks(oldest paxos.Instance) { d.peersFirst = oldest }
 
-// prefer records that cloning is faster than replaying the log. The parameter count is the
-// generation number of the data that this report is about. If the data has been replaced since, the
-// report is ignored.
+// prefer records that cloning is faster than replaying the log. The parameter count is the value
+// that d.generation had when this was determined. The call is ignored if the data has been replaced
+// since.
 func (d *data) prefer(count int, reason string) {
 	if count == d.generation && d.unverified && d.fromLog && !d.followed && d.cloneReason == "" {
 		d.cloneReason, d.preferred = reason, true

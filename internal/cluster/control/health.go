@@ -22,9 +22,9 @@ type healthState struct {
 	list []decide.Problem
 
 	silent time.Duration // how long the server has been unresponsive
-	// idleFrom is the server's CPU time when it was first found unresponsive.
+	// idleFrom is the CPU time that the server had used when it was first found unresponsive.
 	idleFrom *time.Duration
-	// startBusy is the server's CPU time at the last check during a restart.
+	// startBusy is the CPU time that a restarting server had used at the previous check.
 	startBusy time.Duration
 	begun     time.Time
 	probation decide.Probation

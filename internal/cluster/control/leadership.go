@@ -75,8 +75,8 @@ func (d *leadership) journalCaughtUp(chosen func() paxos.Instance, read paxos.In
 }
 
 // readEpoch records the newest epoch in the log, and the node that began it. The first argument is
-// the position through which the log has been read. The result is true if the entry that begins
-// this node's own epoch has just been reached.
+// the position through which the log has been read. If this node has proposed an epoch, readEpoch
+// returns true once: when the log has been read through the entry that begins that epoch.
 func (d *leadership) readEpoch(read paxos.Instance, newest uint64, node paxos.NodeID, now time.Time) bool {
 	d.epoch.Newest, d.epoch.Node = newest, node
 	if d.epoch.State != decide.EpochProposed || d.epochAt == 0 || read < d.epochAt {
@@ -98,8 +98,8 @@ func (d *leadership) waitsFor(term paxos.Ballot, number uint64) bool {
 	return term == d.term && d.epoch.State == decide.EpochProposed && d.epoch.Own == number
 }
 
-// placed records the log position of the entry that begins this node's epoch. Its counterpart,
-// leadership.refused, records that the proposal of that entry has failed and may be repeated.
+// placed records the log position of the entry that begins this node's epoch. The method below,
+// leadership.refused, records instead that proposing the entry has failed and may be retried.
 func (d *leadership) placed(at paxos.Instance) { d.epochAt = at }
 func (d *leadership) refused()                 { d.epoch.State = decide.EpochNone }
 

@@ -361,9 +361,10 @@ func TestSoleVoterIsPromotedWithoutVerification(t *testing.T) {
 	})
 }
 
-// Interrupted commits are looked up by the UUID in the epoch's entry. With an outdated UUID, a
-// committed statement would seem not to have been executed, and the proxy would repeat it.
-func TestEpochNamesServerUUIDAfterCrash(t *testing.T) {
+// A server gets a new UUID after a crash, and the log entry that begins an epoch must contain that
+// UUID. The proxy relies on the UUID to find out whether an interrupted statement was committed.
+// With the old UUID, the proxy would miss the commit and execute the statement again.
+func TestEpochEntryHasNewServerUUIDAfterCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)
 		w.mu.Lock()

@@ -21,8 +21,9 @@ type Service struct {
 type outage struct {
 	active bool // no master is known to accept writes now
 	// own is the last time that this node itself saw a master accept writes. The node announces
-	// only this observation to its peers. If it also passed on the observations of other members,
-	// each hop would make them later by one message delay.
+	// only this observation to its peers. It does not pass on what other members have announced.
+	// Times are sent as ages ("2 s ago"), so each forwarding would shift a time by the delay of the
+	// message.
 	own    Service
 	latest Service // the last time that any member saw a master accept writes; can be later than this node's observation, after a partition or restart
 	boot   string  // the master's boot ID, if the master is another member
@@ -51,8 +52,8 @@ func (o *outage) interrupted(unnoticed time.Duration, now time.Time) {
 	o.active, o.latest = true, o.own
 }
 
-// hear takes into account an outage that another member announced at the given time. If that member
-// saw a master accept writes more recently than this node knows, hear updates o.latest.
+// hear processes another member's announcement of an outage, which was received at the given time.
+// If that member has seen a master accept writes later than o.latest, hear updates o.latest.
 func (o *outage) hear(said *peers.Outage, at time.Time) {
 	if said == nil {
 		return
@@ -79,10 +80,10 @@ func (o *outage) refresh(opt *Options, lead *leadership, gate decide.Gate, outsi
 		o.boot, o.announced = leader.Boot, now.Add(-age)
 		return
 	}
-	// Estimate how long the outage went unnoticed. A failed master keeps its leadership until its
-	// lease expires, so the outage is backdated by one lease period if the master failed. That is
-	// the case if its last announcement still calls it the master, or if it has restarted since
-	// (its boot ID has changed).
+	// Estimate how long the outage went unnoticed. A failed master remains the leader until its
+	// lease expires, so after a failure the outage is backdated by one lease period. There are two
+	// signs that the master failed instead of stepping down: its last announcement still calls it
+	// the master, or its process has restarted (it has a new boot ID).
 	last, _, _ := opt.Peers.Get(o.own.Master, now)
 	crashed := !o.active && o.boot != "" && last.Boot != o.boot
 	if crashed && lead.view.Leader == o.own.Master && lead.epoch.Newest == o.own.Epoch {
@@ -112,14 +113,14 @@ func (s *Snapshot) AnnouncedOutage(now time.Time) *peers.Outage {
 }
 
 // LastService returns the last moment at which a master accepted writes, as far as any member
-// knows. A master that has failed counts as accepting writes until its lease expires. During that
-// period, Unconfirmed tells when the master was last heard from.
+// knows. A master that has failed counts as accepting writes until its lease expires. Until then,
+// the method Unconfirmed returns the time of that master's last announcement.
 func (s *Snapshot) LastService() Service { return s.outage.latest }
 
-// Unconfirmed returns when the most recent master last announced that it accepts writes. Until this
-// node's control loop detects the master's failure, that time is the best estimate for the start of
-// the outage. The result ok is false once the loop has detected the outage, or if this node was
-// that master.
+// Unconfirmed returns the time at which the master last announced that it accepts writes. If the
+// master has failed and the control loop has not noticed yet, this time is the best estimate for
+// the start of the outage. The result ok is false if the loop has detected an outage, or if this
+// node is the master.
 func (s *Snapshot) Unconfirmed() (announced time.Time, ok bool) {
 	return s.outage.announced, !s.outage.active && !s.outage.announced.IsZero()
 }

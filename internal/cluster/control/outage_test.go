@@ -34,7 +34,7 @@ func TestOutageStartsWhenLastMasterStopsAcceptingWrites(t *testing.T) {
 	}
 }
 
-// An outage is also recorded if the gate reopens without an election.
+// An outage is recorded even if the same master resumes serving clients, without an election.
 func TestEveryOutageIsRecorded(t *testing.T) {
 	var last events.Event
 	r := reports{time: timeline{log: slog.New(slog.DiscardHandler)},

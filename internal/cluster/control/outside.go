@@ -9,9 +9,9 @@ type outside struct{ view decide.ExternalSource }
 // argument reads that state from the log; nil means that there is no external source.
 //
 // The result is true if that replication has just ended. The leader must then start a new epoch
-// before it becomes the master. A promotion waits only for the transactions that precede the
-// epoch's first log entry, and the imported transactions follow the first entry of the current
-// epoch.
+// before it becomes the master. A promotion waits only until the server has applied the
+// transactions from before the epoch. The imported transactions were logged during the current
+// epoch, so only a new epoch makes the promotion wait for them.
 func (o *outside) refresh(now func() decide.ExternalSource) (ended bool) {
 	if now == nil {
 		return false

@@ -57,7 +57,8 @@ type Server interface {
 	// Kill kills the server without waiting for it to exit. The callback report is called if the
 	// kill fails.
 	Kill(report func(error))
-	// Crashed returns how long the next start is delayed after a crash.
+	// Crashed is called after the server has crashed. It returns how long to wait before the next
+	// start.
 	Crashed() time.Duration
 	StartReplica(ctx context.Context) error
 	StopReplica(ctx context.Context) error
@@ -86,15 +87,15 @@ type Observation struct {
 	// ReplicaErrno is the MySQL error number that has stopped the applier.
 	ReplicaErrno int
 	// Retrying means that the applier has failed on a transaction imported from an external server.
-	// The same transaction may fail on every member, so the failure is not held against this one;
-	// see decide.Engine.Retrying.
+	// The same transaction may fail on every member, so this member is not treated as faulty; see
+	// decide.Engine.Retrying.
 	Retrying bool
 }
 
 // Restorer rebuilds a node that cannot catch up from its log.
 type Restorer interface {
 	// FetchCopy clones another member's data into a directory next to the local data. It returns a
-	// log position after all transactions in the clone.
+	// log position such that the clone contains no later transaction.
 	FetchCopy(ctx context.Context) (paxos.Instance, error)
 	// AdoptCopy replaces the data with the clone. If keep is true, the old data is kept for
 	// inspection.
@@ -147,8 +148,10 @@ type HealthChecks interface {
 
 // Findings are the results of consistency checks for this node's data. The methods return at once.
 type Findings interface {
-	// Differences returns why the data is known to differ from the master's, or "". The parameter
-	// master is true if another member is serving as the master.
+	// Differences describes how this node's data is known to differ from the master's, or returns
+	// "". The caller sets the parameter master if another member is serving as the master. Only
+	// then does the result include disputed tables: those in which the followers agreed with each
+	// other, but not with this node, while this node was the master.
 	Differences(master bool) string
 	// Authoritative is called when this node has become the master although its rows were known to
 	// differ. From then on, its rows count as correct, and the other members are compared with
@@ -180,13 +183,14 @@ type Options struct {
 	Veto func(to paxos.NodeID) decide.Problem
 	// AwaitApplied blocks until a member has applied the log through the given position.
 	AwaitApplied func(ctx context.Context, to paxos.NodeID, through paxos.Instance) error
-	// StartupPosition returns a log position at or after everything that was committed before this
-	// node started. It returns false if that position is not known yet. Until the log has been read
-	// that far, a legitimate transaction of the server could be mistaken for an errant one.
+	// StartupPosition returns a log position that covers all transactions committed before this
+	// node started. It returns false if the position is not known yet. Until the node has read its
+	// log that far, the server can have committed transactions that the node has not seen in the
+	// log. They would be mistaken for errant transactions.
 	StartupPosition func() (paxos.Instance, bool)
 	// DiskFull reports whether the log is waiting for disk space. May be nil.
 	DiskFull func() bool
-	// Busy returns the server's CPU time. It is nil if HealthChecks is nil.
+	// Busy returns the CPU time that the server has used. Busy is nil if HealthChecks is nil.
 	Busy func() (time.Duration, bool)
 	// Restarting reports whether the server is restarting as part of a promotion. May be nil.
 	Restarting func() bool
@@ -194,7 +198,7 @@ type Options struct {
 	// be nil.
 	Wanted func() paxos.Role
 	// Rank returns a member's position in the operator's preference for the master; 0 is the most
-	// preferred. Nil means no preference.
+	// preferred. The field is nil if there is no preference.
 	Rank func(paxos.NodeID) int
 	// FailoverBlocked reports whether this node must not take over, because an operator has paused
 	// failover and another member is the master. May be nil.

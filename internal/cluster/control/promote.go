@@ -11,9 +11,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// electionTimeout is how long a forced promotion stays pending while this node is not the leader.
-// The limit keeps the promotion from taking effect much later, when a better candidate may have
-// returned.
+// electionTimeout is how long a forced promotion waits for this node to become the leader. Without
+// the limit, the promotion could take effect much later, when a better candidate may have returned.
 const electionTimeout = 30 * time.Second
 
 const cannotApplyHint = "restart the old master, promote another member, or restore a backup"

@@ -94,9 +94,9 @@ func (l *loop) refreshLead() {
 func (l *loop) newTerm(ld paxos.Leadership) {
 	l.lead.begin(ld.Term, l.now)
 	l.server.hasApplied(false)
-	// Forget the failures of earlier terms, so that this node retries the failed actions before it
-	// steps down. Otherwise two members that both had old failures would step down at once, and
-	// transfer leadership back and forth.
+	// Forget the actions that failed in earlier terms, so that a new leader retries them before it
+	// steps down. Otherwise two members with earlier failures would each step down as soon as they
+	// were elected, and pass the leadership back and forth.
 	l.work.resetBackoff()
 	if ld.Term.IsZero() {
 		l.report.time.drop()
@@ -105,8 +105,8 @@ func (l *loop) newTerm(ld paxos.Leadership) {
 	l.report.elected(ld.Given, &l.lead, l.outage.own, l.now)
 }
 
-// refreshEpoch reads the newest epoch, and detects when this node's epoch is read back from the
-// log.
+// refreshEpoch reads the newest epoch from the log. It also detects when the entry that begins this
+// node's own epoch has appeared in the log.
 func (l *loop) refreshEpoch() {
 	read, newest, node := l.o.Journal.Position()
 	if l.lead.readEpoch(read, newest, node, l.now) {
@@ -114,8 +114,9 @@ func (l *loop) refreshEpoch() {
 		l.log.Info("epoch started", telemetry.KeyEpoch, l.lead.epoch.Own, telemetry.KeyInstance, uint64(l.lead.epochAt))
 		l.waitApplied()
 	}
-	// The server gets a new UUID after a crash. The epoch must name that UUID, because
-	// journal.Commits recognizes the transactions of the master's clients by it.
+	// The server gets a new UUID after a crash, which requires a new epoch. The log entry that
+	// begins an epoch records the server's UUID, and journal.Commits uses that UUID to recognize
+	// the transactions of the master's clients.
 	if l.lead.serverUUID != l.o.Server.ServerUUID() {
 		l.lead.endEpoch()
 	}

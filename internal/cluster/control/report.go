@@ -25,9 +25,9 @@ type Reporter struct {
 	// SetMaster records that this node has become, or has ceased to be, the master of an epoch.
 	SetMaster func(epoch uint64, open bool)
 	// ResolveInDoubt determines which in-doubt transactions of a crashed or killed mysqld were
-	// committed in the replicated log. It gets the newest epoch, the position through which the log
-	// has been read, and the GTID sets of the log and of the server (engine). The server's set is
-	// nil if it is unknown.
+	// committed in the replicated log. The parameter newest is the newest epoch, and through is the
+	// position through which the log has been read. The parameters log and engine are the GTID sets
+	// of the log and of mysqld; engine is nil if unknown.
 	ResolveInDoubt func(newest uint64, through paxos.Instance, log, engine *gtid.Set)
 }
 
@@ -64,8 +64,8 @@ func (r *reports) switchoverStarted(epoch uint64, target paxos.NodeID) {
 	}
 }
 
-// setPreviousMaster records the master of the preceding epoch. leave records that this node is
-// shutting down.
+// setPreviousMaster records the master of the preceding epoch. The method below, reports.leave,
+// records whether this node is shutting down.
 func (r *reports) setPreviousMaster(master paxos.NodeID) { r.before = master }
 func (r *reports) leave(yes bool)                        { r.leaving = yes }
 

@@ -58,8 +58,10 @@ func TestOnlyUnplannedOutageIncludesLeaseDuration(t *testing.T) {
 	}
 }
 
-// A leader that is elected before its server has started needs a second epoch, which is no failover.
-func TestFirstMasterIsReportedAsFirstDespiteEarlyEpoch(t *testing.T) {
+// The first leader of a cluster can be elected before its server has started. The server then gets
+// a new UUID, so the leader must begin a second epoch. That epoch must be reported as the start of
+// the first master, and not as a failover.
+func TestFirstMasterIsNotReportedAsFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)
 		var began events.Event

@@ -10,9 +10,9 @@ import (
 )
 
 // rowsDiffer records that a consistency check has found unrepairable differences between this
-// node's rows and the master's. The finding is ignored if the node's data is new and unverified,
-// because the check must then have read the data that was replaced. The new data is verified
-// separately.
+// node's rows and the master's. The finding is ignored if the node's data has just been replaced
+// and is not verified yet. Consistency checks skip unverified data, so the finding is about the
+// previous data.
 func (l *loop) rowsDiffer(reason string) {
 	switch {
 	case l.clients.gate == decide.GateOpen:
@@ -38,8 +38,8 @@ func (l *loop) skipped(reason string) {
 }
 
 // refreshRowsDiffer reads the results of consistency checks. A node whose rows cannot be repaired
-// is rebuilt if another member can be cloned. If no member can be cloned, the node keeps
-// replicating, in case an operator promotes it.
+// is rebuilt if another member can be the clone donor. Without a donor, the node keeps replicating,
+// so that an operator can still force its promotion.
 func (l *loop) refreshRowsDiffer() {
 	d := &l.data
 	if l.authoritative() {
@@ -64,7 +64,8 @@ func (l *loop) authoritative() bool {
 	return l.clients.gate == decide.GateOpen || l.data.accepted && l.lead.view.Self && l.outside.view == decide.ExternalReplicating
 }
 
-// trustData marks the data of a node that has become authoritative as verified and correct.
+// trustData marks this node's data as verified and correct. It is called when the data has become
+// the reference for the other members; see loop.authoritative.
 func (l *loop) trustData() {
 	how := "no other member has verified data to compare it with"
 	if l.data.accepted {

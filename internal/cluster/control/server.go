@@ -27,8 +27,9 @@ const (
 	// before the data is replaced.
 	maxApplyFailures = 5
 	// resumeTimeout is how long a server may take to resume once its full disk has free space
-	// again. diskFullWindow is how long a stall is still attributed to the full disk after space
-	// has been freed. The window is longer than MySQL's own retry interval.
+	// again. For diskFullWindow after space has been freed, a stalled server is assumed to be
+	// stalled because the disk was full. That window is longer than the interval at which MySQL
+	// retries the write.
 	resumeTimeout  = 3 * time.Second
 	diskFullWindow = 90 * time.Second
 )
@@ -129,8 +130,8 @@ func (s *server) ended(reason string) {
 	s.view.State, s.view.Reason = decide.EngineStopped, reason
 }
 
-// killedAtStart records the exit of a server that was killed during startup. It is needed because
-// the exit callback is not called during startup.
+// killedAtStart records the exit of a server that was killed while it was starting. The exit
+// callback of Server.Start does not report such an exit.
 func (s *server) killedAtStart() {
 	if s.view.State == decide.EngineStopping {
 		s.view.State = decide.EngineStopped
@@ -175,7 +176,8 @@ var harmless = []string{
 // option.
 const damagedHeader = "space id in fsp header"
 
-// isHarmless reports whether the cause of an exit or a failed start says nothing against the data.
+// isHarmless reports whether an exit or a failed start has a cause that does not indicate damaged
+// data.
 func isHarmless(cause error) bool {
 	if errors.As(cause, new(HarmlessError)) {
 		return true
@@ -248,10 +250,10 @@ func (s *server) endPoll(run int) bool {
 	return run == s.run && s.view.State == decide.EngineRunning
 }
 
-// recordProgress computes the server's backlog: the GTIDs that the log has (end) and the server
-// lacks (o). The log must have been sampled no earlier than the server. If errant is true,
-// recordProgress also looks for errant transactions, which requires this node's log to be up to
-// date.
+// recordProgress computes the server's backlog: the GTIDs that are in the log but that the server
+// has not executed. The parameter o is the polled state of the server. The parameter end is the end
+// of the log, and must not have been sampled before the poll. If errant is true, recordProgress
+// also looks for errant transactions, which requires this node's log to be up to date.
 func (s *server) recordProgress(o Observation, end logSample, errant bool) {
 	if s.seen.Executed == nil || !s.seen.Executed.Equal(o.Executed) {
 		s.movedAt = end.at

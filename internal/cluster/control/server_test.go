@@ -12,9 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 )
 
-// A crash that is not caused by the data, for example by a full disk, must not mark the data as
-// damaged.
-func TestCrashIsClassifiedAsDataCorruptionByErrorMessage(t *testing.T) {
+// The error message of a crash determines whether the data counts as damaged. For example, a crash
+// because of a full disk must not mark the data as damaged.
+func TestErrorMessageDeterminesWhetherCrashIndicatesDamagedData(t *testing.T) {
 	causes := map[error]bool{
 		fmt.Errorf("start mysqld: %w", HarmlessError{errors.New("no progress")}): false,
 	}

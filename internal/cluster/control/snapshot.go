@@ -18,8 +18,8 @@ type Snapshot struct {
 	Lag      time.Duration  // the replication lag
 	Counted  paxos.Instance // the log position through which the backlog is counted
 	Problems []decide.Problem
-	// Unresponsive is set while the server is late in responding to a poll. The flag is set sooner
-	// than the server is reported as hung.
+	// Unresponsive is set while the server is late in responding to a poll. This happens after a
+	// shorter delay than it takes to report the server as hung.
 	Unresponsive bool
 
 	Data       int    // generation of the server's data; reports about other generations are ignored
@@ -54,8 +54,9 @@ type announcedState struct {
 	leader paxos.NodeID
 	epoch  uint64
 	state  api.State
-	// applied is the log position that the server has applied, or zero while it has a backlog. The
-	// value changes when the server catches up, so that the other members are told at once.
+	// applied is the log position that the server has applied, or zero while the server has a
+	// backlog. The change from zero triggers an announcement, so the other members learn at once
+	// that the server has caught up.
 	applied paxos.Instance
 }
 

@@ -98,8 +98,9 @@ func (p *requests) end() *switchover {
 }
 
 // hasApplied reports whether a member has applied the log through the position at which this master
-// stopped accepting writes. The evidence is either the parameter applied, which is the position in
-// the member's last announcement, or a direct confirmation from the target of a switchover.
+// stopped accepting writes. The parameter applied is the position that the member last announced.
+// The result is also true if the member is the target of a switchover, and has confirmed directly
+// that it has applied the log that far.
 func (p *requests) hasApplied(id paxos.NodeID, applied paxos.Instance, alive bool) bool {
 	return alive && p.quietAt != 0 && applied >= p.quietAt || p.switchover != nil && p.switchover.appliedBy == id
 }

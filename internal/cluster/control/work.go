@@ -50,8 +50,8 @@ func (w *work) failed(k decide.Kind, err error, now time.Time) {
 	w.failUntil = now.Add(max(100*time.Millisecond, backoff(f.Times)))
 }
 
-// clearFailure discards the last failure. resetBackoff does the same, and also allows an immediate
-// retry.
+// clearFailure discards the last failure. The method below, work.resetBackoff, also allows an
+// immediate retry.
 func (w *work) clearFailure() { w.failure = decide.Failure{} }
 func (w *work) resetBackoff() { w.failure, w.failUntil = decide.Failure{}, time.Time{} }
 

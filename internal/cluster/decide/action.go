@@ -132,7 +132,8 @@ type (
 	// SetAside moves aside a data directory on which the server cannot run, and replaces it with an
 	// empty data directory.
 	SetAside struct{ Reason string }
-	// Report describes a current problem. A problem that is not reported again is resolved.
+	// Report describes a current problem. A problem counts as resolved as soon as a decision no
+	// longer reports it.
 	Report struct{ Problem Problem }
 )
 

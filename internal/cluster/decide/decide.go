@@ -18,11 +18,11 @@ const (
 	MaxFailures = 3
 	// CatchUpTimeout is how long a new leader waits for its server to apply the transactions of
 	// earlier masters. After that time, it looks for a member with a smaller backlog to take over.
-	// The timeout is longer than a leadership transfer takes.
+	// A leadership transfer takes less time than this.
 	CatchUpTimeout = time.Second
-	// MinBacklogAdvantage is the threshold for transferring leadership to a member with a smaller
-	// backlog. That member's backlog must be smaller than the leader's by at least this many
-	// transactions, or be zero. A server applies about this many transactions per second.
+	// MinBacklogAdvantage is the minimum difference in backlog, in transactions, for which a new
+	// leader transfers leadership to another member. It corresponds to about one second of
+	// applying. The minimum does not apply if the other member has no backlog at all.
 	MinBacklogAdvantage = 2000
 	// applyRate is the assumed number of transactions per second that a candidate applies. A
 	// candidate's election delay is the time to apply its backlog at this rate, but at most
@@ -86,7 +86,7 @@ func (p *plan) closeGate(reason string) {
 }
 
 // kill plans to stop serving clients and then to kill the server. The kill cancels the long-running
-// action in progress, and this plan starts no new one.
+// action in progress. No other long-running action is planned in the same decision.
 func (p *plan) kill(reason string) {
 	p.closeGate(reason)
 	p.slow = true

@@ -13,8 +13,8 @@ import (
 // wait, or the cluster would have no master until that period is over.
 
 // electableIn returns how long it will be until the target of a switchover can be elected. A member
-// that has restarted stays out of elections for a while (Peer.ElectableIn). That period must be
-// over for the target and for a majority of the voters.
+// that has restarted takes no part in elections for a while (Peer.ElectableIn). The target can be
+// elected once it and a majority of the voters take part again.
 func (v *View) electableIn(target Peer) time.Duration {
 	voters, waits := 1, []time.Duration{0} // the leader itself
 	for _, p := range v.Peers {
@@ -29,7 +29,8 @@ func (v *View) electableIn(target Peer) time.Duration {
 	return max(target.ElectableIn, waits[min(voters/2, len(waits)-1)])
 }
 
-// switchReserve is the time that must remain for a switchover itself after waiting for its target.
+// switchReserve is the part of a switchover's timeout that is reserved for the switchover itself.
+// Only the rest may be spent waiting until the target can be elected.
 const switchReserve = 3 * time.Second
 
 // electableInTime reports whether the target becomes electable early enough for the requested

@@ -17,8 +17,8 @@ func (v *View) Ineligible() string {
 	case r.Differs != "":
 		return r.Differs
 	case r.Unverified && v.ExternalSource == OutsideNone && v.verifiedMayReturn():
-		// While the cluster replicates from an external server, a member with unverified data may
-		// lead, because the leader does not become the master during that time.
+		// This case excludes a cluster that replicates from an external server. There, a member
+		// with unverified data may lead, because the leader does not become the master.
 		return "its data is new and has not been verified against a master, and a member with verified data may return"
 	}
 	return ""

@@ -5,9 +5,10 @@ import (
 	"time"
 )
 
-// A member that has recovered has a lower election priority for a probation period. That period
-// returns to its initial length after a long time without failures.
-func TestElectionPenaltyDoublesWithRepeatedFailures(t *testing.T) {
+// A member that has recovered from a failure has a lower election priority for a probation period.
+// The period doubles with each further failure, and returns to its initial length after a long time
+// without failures.
+func TestProbationPeriodDoublesWithRepeatedFailures(t *testing.T) {
 	var p Probation
 	now := time.Minute
 	if left := p.Note(now, true); left != 0 {

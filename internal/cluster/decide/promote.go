@@ -127,9 +127,9 @@ func (p *plan) stepDownTo(to paxos.NodeID, reason string) bool {
 	return true
 }
 
-// yieldIfBetter transfers leadership to the best follower, although this leader could still serve
-// clients. The transfer is not urgent, so it happens only if that follower has normal election
-// priority and little lag. The result is true if the transfer is planned.
+// yieldIfBetter plans a leadership transfer to the best follower, for a leader that has a problem
+// but can still serve clients. The transfer is not urgent, so it is planned only if that follower
+// has normal election priority and little lag. The result is true if the transfer is planned.
 func (p *plan) yieldIfBetter(reason string) bool {
 	to, ok := p.v.peer(p.v.best())
 	if !ok || to.Deprioritized || !to.nearlyCaughtUp() {
@@ -150,8 +150,8 @@ func (p *plan) switchover() {
 		if refusal.Name != "" {
 			p.do(EndSwitchover{Problem: refusal})
 		} else if t, _ := v.peer(target); v.electableIn(t) == 0 {
-			// Accepting a switchover starts to block clients, so do it only once the target can be
-			// elected.
+			// Once a switchover is accepted, clients start to be blocked. Accept it only when the
+			// target can be elected.
 			p.do(AcceptSwitchover{Target: target})
 		}
 		return

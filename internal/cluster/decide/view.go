@@ -40,8 +40,8 @@ type View struct {
 	Drained bool
 	// Reads is set while the read-only port is open.
 	Reads bool
-	// Candidacy and Route are the values that the last SetCandidacy and RouteTo actions have set.
-	// Decide emits those actions again only if it wants different values.
+	// Candidacy and Route are the values of the most recent SetCandidacy and RouteTo actions.
+	// Decide emits those actions again only if the values must change.
 	Candidacy Candidacy
 	Route     Route
 
@@ -221,15 +221,16 @@ type Rebuild struct {
 
 func (r Rebuild) active() bool { return r.Need != NeedNothing || r.Ready }
 
-// SettledAfter is how long a follower that could still take over from the master waits before it
-// starts a clone that it needs. The wait lets the follower learn which other followers also need a
-// clone, so that they do not all go out of service at once.
+// SettledAfter delays the clone of a follower that needs one but could still take over from the
+// master. During the delay, the follower learns which other followers also need a clone, so that
+// they do not all go out of service at once.
 const SettledAfter = 3 * time.Second
 
 // lastFollower reports whether this node must postpone the clone that it needs, because it is the
-// only follower that could take over from the master. The result is also true during the first
-// SettledAfter, while the state of the other followers is uncertain. If two followers could take
-// over and both need a clone, the one with the lower ID is rebuilt first.
+// only follower that could take over from the master. The result is also true until the node has
+// needed the clone for the duration SettledAfter, because the state of the other followers is
+// uncertain until then. If two followers could take over and both need a clone, the one with the
+// lower ID is rebuilt first.
 func (v *View) lastFollower() bool {
 	e, r := v.Engine, v.Rebuild
 	could := v.Member && v.Role == paxos.Voter && !v.Lead.Self && e.State == EngineRunning && e.Replica == ReplicaRunning &&
@@ -318,8 +319,9 @@ type Peer struct {
 	// Near is set if the peer's lag in seconds is low, regardless of the number of transactions in
 	// its backlog. Under full load, even a short lag amounts to many transactions.
 	Near bool
-	// Current is set if the peer has read the log far enough that its backlog (Behind) counts all
-	// transactions of earlier masters. Only then can its backlog be compared with this node's.
+	// Current is set if the peer has read the log through the start of this leader's epoch. Only
+	// then does the peer's backlog (Behind) include all transactions of earlier masters, so that it
+	// can be compared with this node's backlog.
 	Current bool
 	// Applied is set if the peer has applied everything in this node's log.
 	Applied bool
@@ -354,9 +356,9 @@ type Problem struct {
 	Hint   string
 	// Severe is set if the problem makes the node unable to lead.
 	Severe bool
-	// Deprioritized is set if the problem lowers the node's priority, so that it leads only if no
-	// other member can. If Yield is also set and the node is the leader, it transfers leadership to
-	// a member with normal priority.
+	// Deprioritized is set if the problem lowers the node's priority, so that the node leads only
+	// if no other member can. If Yield is also set, a leader with this problem transfers leadership
+	// to a member with normal priority.
 	Deprioritized, Yield bool
 }
 

@@ -6,9 +6,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
-// ReadBinlog records the harmless transactions in the content of a binary log file. Call it before
-// a start of the server deletes the file. The server may have logged a statement after Harmless last
-// looked, and its GTID can survive the restart.
+// ReadBinlog finds the harmless errant transactions in the content of a binary log file, and
+// records their GTIDs. Call it before the server restarts, because a restart deletes the file. The
+// file can hold statements that were logged after the last call of Keeper.Harmless. Their GTIDs can
+// survive the restart, and only the file shows that they are harmless.
 func (e *Keeper) ReadBinlog(content []byte) {
 	found := &gtid.Set{}
 	var previous binlog.Event
@@ -16,7 +17,8 @@ func (e *Keeper) ReadBinlog(content []byte) {
 		if !binlog.Verify(event) {
 			break // a crash has left the end of the file incomplete
 		}
-		// A transaction that begins with a statement other than BEGIN has no further events.
+		// If the statement after a GTID event is not BEGIN, that statement is the whole
+		// transaction.
 		if q, ok := queryevent.Parse(event); ok && previous != nil && previous.Type().IsGTID() && queryevent.ChangesNothing(q.Text) {
 			if t, err := binlog.ParseGTID(previous); err == nil {
 				found.Add(t.GTID)

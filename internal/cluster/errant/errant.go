@@ -55,9 +55,9 @@ type Options struct {
 	Server func() gtid.UUID
 	// Master reports whether the local server is the cluster's master.
 	Master func() bool
-	// Markers returns the GTIDs under which this follower has committed an ALTER TABLE concurrently
-	// with the master; see package alter. These GTIDs count as harmless without a look at the
-	// binary log, because the replicated log has the same change under the master's GTID.
+	// Markers returns the local GTIDs of the ALTER TABLE statements that this follower has executed
+	// concurrently with the master; see package alter. These GTIDs always count as harmless,
+	// because the replicated log has the same change under the master's GTID.
 	Markers func() *gtid.Set
 	Logger  *slog.Logger
 }
@@ -113,9 +113,10 @@ func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) (*gtid.Set, erro
 	return extra.Intersect(e.set), nil
 }
 
-// Inherit records harmless errant transactions that the server's binary log will not show after its
-// next start, such as those of a clone's donor. Call it while the server is stopped, and before a
-// clone replaces the data; see Started.
+// Inherit records the GTIDs of harmless errant transactions that cannot be looked up in the
+// server's binary log after its next start. An example is the errant transactions that a clone
+// inherits from its donor. Call Inherit while the server is stopped, and before a clone replaces
+// the data; see Keeper.Started.
 func (e *Keeper) Inherit(harmless *gtid.Set) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

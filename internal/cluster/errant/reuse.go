@@ -9,13 +9,14 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
-// A server whose disk was reverted to a snapshot lacks the transactions that it has written as the
-// master since then, so their GTIDs are free again. If a client runs FLUSH STATUS before replication
-// has delivered them, that statement takes the first free GTID. Replication then skips the log's
-// transaction with that GTID, without an error.
+// Suppose that a former master's disk is reverted to a snapshot. The server then lacks the
+// transactions that it wrote after the snapshot, and considers their GTIDs unused. If a client runs
+// FLUSH STATUS before replication has restored those transactions, the statement gets the first of
+// these GTIDs. Replication then skips the log's transaction with that GTID, without an error.
 //
-// Package mysqld prevents this after a crash, by giving the server a new UUID. That also covers a
-// snapshot of a running server, but a snapshot of a stopped server looks like a normal shutdown.
+// Package mysqld prevents this after a crash, by giving the server a new UUID. A snapshot of a
+// running server looks like a crash, so it is safe too. A snapshot of a stopped server looks like a
+// normal shutdown, so the UUID stays the same. This file detects the reuse in that case.
 
 // ErrReused means that an errant transaction has the GTID of a different transaction in the log.
 var ErrReused = errors.New("a statement on the read-only server has reused the GTID of a transaction in the log, which replication therefore skips")
@@ -40,8 +41,9 @@ func (e *Keeper) Promoted() {
 	e.reuse = reuseWatch{assigned: &gtid.Set{}}
 }
 
-// CheckReuse returns ErrReused if the server has assigned a GTID that the log has for a non-empty
-// transaction. It reports each GTID once. The argument is the server's current gtid_executed.
+// CheckReuse returns ErrReused if the server has given an errant transaction a GTID that belongs to
+// a different, non-empty transaction in the replicated log. It reports each GTID once. The argument
+// is the server's current gtid_executed.
 func (e *Keeper) CheckReuse(ctx context.Context, executed *gtid.Set) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -50,7 +52,8 @@ func (e *Keeper) CheckReuse(ctx context.Context, executed *gtid.Set) error {
 		return nil
 	}
 	if added := e.own(executed.Minus(w.examined)); !added.Empty() {
-		// Replicated transactions are not in the server's binary log, so any that is found is errant.
+		// The server does not write replicated transactions to its binary log. Any transaction
+		// found there was therefore executed locally, and is errant.
 		found, err := e.o.Binlog.FindHarmless(ctx, added, queryevent.ChangesNothing)
 		if err != nil {
 			return fmt.Errorf("look for errant transactions: %w", err)

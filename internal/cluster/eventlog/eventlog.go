@@ -250,7 +250,8 @@ func (l *Log) store(list []events.Event) {
 }
 
 // Readable reports whether all members can read notices, the log entries that carry events. Older
-// releases cannot, so no event is written to the replicated log until the result is true.
+// releases cannot read them. Events are therefore written to the replicated log only once Readable
+// returns true.
 //
 // The result is true if all members have announced support for notices. It is also true if the log
 // already contains an event. A member with an older release cannot read past that first event
@@ -287,9 +288,9 @@ func (l *Log) publish(ctx context.Context) {
 	// The events stay pending until they are read back from the log.
 }
 
-// fetch asks the leader for the cluster events that are older than this node's copy of the
-// replicated log. A new node lacks those events. So does a node that has replaced its log with one
-// that begins after the last transaction in its mysqld.
+// fetch asks the leader for the cluster events that precede the first entry of this node's log. A
+// new node lacks those events. So does a node whose log was repositioned, that is, restarted after
+// the last transaction that its mysqld has executed.
 func (l *Log) fetch(ctx context.Context) {
 	first := l.o.Group.First()
 	l.mu.Lock()
@@ -321,8 +322,8 @@ func (l *Log) fetch(ctx context.Context) {
 
 // Divergence returns the latest event that reports a difference between this node's rows and the
 // master's rows. The second result is true if that report still applies. A report no longer applies
-// once the node has been rebuilt. It also ceases to apply once the node has been the master,
-// because clients have then seen the node's rows.
+// once the node has been rebuilt. It also ceases to apply once the node has been the master:
+// clients have then seen the node's rows, so those rows count as correct.
 func (l *Log) Divergence() (events.Event, bool) {
 	var found events.Event
 	open := false
