@@ -52,7 +52,7 @@ func openEventsFile(path string) (*eventsFile, []events.Event, error) {
 }
 
 // append writes new events to the file durably. The parameter all is the complete history,
-// including the new events; it replaces the file's content when the file is compacted.
+// including the new events. If the file must be compacted, append rewrites it from that history.
 func (e *eventsFile) append(fresh, all []events.Event) error {
 	if e.lines+len(fresh) > maxEventLines {
 		return e.rewrite(all)

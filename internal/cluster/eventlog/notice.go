@@ -41,8 +41,8 @@ func (l *Log) SetMaster(epoch uint64, open bool) {
 	l.wake.Send()
 }
 
-// lastEpoch returns the last epoch in which this process or the previous one was the master, or 0
-// if unknown.
+// lastEpoch returns the last epoch in which this node was the master, or 0 if unknown. The epoch
+// can be from before the node's last restart.
 func (l *Log) lastEpoch() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

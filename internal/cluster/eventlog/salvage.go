@@ -50,9 +50,9 @@ func (s *Salvage) Keep(file string) error {
 
 // Check determines which transactions in the saved binary logs of a former master were committed. A
 // transaction is committed only if it entered the replicated log before the next master took over.
-// Check therefore does nothing until the log shows a later master: newest, the latest epoch in the
-// log, must exceed this node's last epoch as the master. The parameters log and engine are the GTID
-// sets of the replicated log and of the local mysqld.
+// Check therefore does nothing until the log has an epoch after this node's last epoch as the
+// master. The parameter newest is the latest epoch in the log. The parameters log and engine are
+// the GTID sets of the replicated log and of the local mysqld.
 //
 // Check must be called before this server becomes the master again, because the server would then
 // reuse the GTIDs of the rolled-back transactions.

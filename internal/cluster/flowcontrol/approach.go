@@ -6,24 +6,24 @@ import (
 	"time"
 )
 
-// approachNear is the time within which a member must apply its backlog to count as caught up. It
-// is barely more than a network round trip.
+// approachNear is the threshold at which the target of a switchover counts as caught up: it has
+// applied its backlog in at most this time. The value is barely more than a network round trip.
 const approachNear = 20 * time.Millisecond
 
 // AwaitCatchUp throttles writes so that the target of a switchover can catch up while clients
 // continue to write. This shortens the time for which the switchover later stops writes. Writes are
-// limited to half of the member's apply rate. While that rate is unknown, they are limited to a
-// quarter of the previous write rate.
+// limited to half of the target's apply rate. Until that rate is known, they are limited to a
+// quarter of the write rate before the call.
 //
-// AwaitCatchUp calls the function executed repeatedly. Each call must block until the target has
-// applied everything that was in the replicated log when the call began.
+// The parameter "executed" is a callback that AwaitCatchUp calls repeatedly. Each call must block
+// until the target has applied everything that was in the replicated log when the call began.
 //
-// AwaitCatchUp returns when the member has caught up or is unreachable, or when ctx is canceled. It
-// returns false if ctx ended before the member had applied its initial backlog.
+// AwaitCatchUp returns when the target has caught up or is unreachable, or when ctx is canceled. It
+// returns false if ctx ended before the target had applied its initial backlog.
 func (in *Throttle) AwaitCatchUp(ctx context.Context, executed func(context.Context) error) bool {
 	defer in.flow.pace.begin()()
 	speed := float64(in.inflow.rate.Load()) / 2 // bytes per second
-	// The member's progress at its last response.
+	// The time of the target's last response, and the number of bytes that it had applied by then.
 	var last struct {
 		bytes int64
 		at    time.Time

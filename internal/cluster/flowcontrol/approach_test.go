@@ -89,8 +89,8 @@ func approached(t *testing.T, write, execute float64, limit time.Duration) (near
 	return near, took, behind, longest
 }
 
-// The next master catches up within a small multiple of its initial lag, even if the write rate far
-// exceeds its apply rate. Clients continue to write meanwhile.
+// The target of a switchover needs only a few times its initial lag to catch up, even if clients
+// try to write much faster than it can apply. Clients continue to write meanwhile.
 func TestSwitchoverTargetCatchesUpUnderLoad(t *testing.T) {
 	const execute = 1e6
 	for _, write := range []float64{0.5e6, 1.1e6, 1.5e6, 2.5e6} {
@@ -104,8 +104,9 @@ func TestSwitchoverTargetCatchesUpUnderLoad(t *testing.T) {
 	}
 }
 
-// AwaitCatchUp waits for the target of a switchover to catch up. After a timeout, it reports
-// failure only if the target has not even applied the backlog that it had at the start.
+// If the wait for a switchover's target times out, the switchover may usually continue.
+// AwaitCatchUp returns false only if the target has not even applied the backlog that it had at the
+// start.
 func TestSwitchoverTargetMustApplyInitialBacklogInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if near, took, _, _ := approached(t, 2e6, 1e6, time.Second); near || took != time.Second {

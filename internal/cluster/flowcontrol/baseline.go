@@ -3,8 +3,8 @@ package flowcontrol
 import "time"
 
 const (
-	// Commit latency counts as normal up to a tenth above the baseline, plus baselineGrace for
-	// measurement noise.
+	// Commit latency counts as normal if it exceeds the baseline by at most baseline/baselineSlack
+	// (10%) plus baselineGrace. The latter allows for measurement noise.
 	baselineSlack = 10
 	baselineGrace = 300 * time.Microsecond
 	// baselineMemory is the smoothing factor of the baseline: a new measurement has the weight

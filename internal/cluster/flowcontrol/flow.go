@@ -12,10 +12,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Throttling limits how long a failover takes. A master writes with many threads, and a follower
-// may apply more slowly. After a failover, clients wait until the new master has applied its
-// backlog. A follower's lag is the time that it would need for this at its measured apply rate. The
-// best follower is the one with the lowest lag among those that could become the master.
+// The purpose of throttling is to keep failovers short. A master writes with many threads, and a
+// follower may apply more slowly. After a failover, clients wait until the new master has applied
+// its backlog. A follower's lag is the time that it would need to apply its backlog at its measured
+// apply rate. The best follower is the one with the lowest lag among those that could become the
+// master.
 //
 // As the best follower's lag approaches flow.max_lag, the master limits its sustained write rate to
 // that follower's apply rate. It does so by slightly delaying each transaction before the
@@ -30,11 +31,11 @@ import (
 const (
 	flowEvery = 200 * time.Millisecond // the interval at which the followers' progress is evaluated
 	// maxDelay is the longest time for which one log entry is delayed. Throttling therefore slows
-	// commits down but never stops them: all commits that accumulate during a delay are written
+	// commits down but never stops them. All commits that accumulate during a delay are written
 	// together in the next entry.
 	maxDelay = 200 * time.Millisecond
-	// flowBurst is the burst allowance. After an idle period, the master may write up to (rate
-	// limit * flowBurst) bytes without delay.
+	// flowBurst is the burst allowance, expressed as a duration. After an idle period, the master
+	// may write up to (rate limit * flowBurst) bytes without delay.
 	flowBurst = 20 * time.Millisecond
 	// minRate is the lowest rate limit, in bytes per second.
 	minRate = 64 << 10
@@ -64,9 +65,9 @@ const (
 	// capacityTTL is how long a follower's measured maximum apply rate stays valid after the
 	// follower is no longer saturated.
 	capacityTTL = 10 * time.Second
-	// Lag is computed from periodic samples of the replicated log's end position and size. Samples
-	// are at least flow.max_lag / flowSamples apart, and are kept for flow.max_lag * flowPast. A
-	// follower's measured lag cannot exceed that retention period.
+	// Lag is computed from periodic samples of the replicated log's end position and size. The
+	// interval between samples is at least flow.max_lag divided by flowSamples. Samples are kept
+	// for flowPast times flow.max_lag, which is therefore the highest lag that can be measured.
 	flowSamples, flowPast = 32, 12
 )
 
@@ -84,8 +85,8 @@ type follower struct {
 	from  progress  // the start of the current rate measurement
 	rate  float64   // a lower bound of the follower's apply rate, in bytes per second
 	// busy is when the follower was last saturated, that is, applying as fast as it could. Only
-	// then does the measured rate equal the follower's maximum apply rate. The maximum of a
-	// follower that keeps up is unknown.
+	// then is the measured rate the follower's maximum apply rate. A follower that keeps up with
+	// the master might be able to apply faster.
 	busy time.Time
 	lag  time.Duration
 	near bool // the follower has caught up at least once; throttling ignores the follower until then
@@ -150,7 +151,7 @@ func (f *flow) reserve(n int, now time.Time) time.Duration {
 	return d
 }
 
-// reset discards all state of the master's term.
+// reset discards all throttling state from this node's term as the master.
 func (f *flow) reset() {
 	f.rate.Store(0)
 	f.mu.Lock()
@@ -276,9 +277,9 @@ func (f *flow) updateFollower(m *follower, s progress, limit time.Duration) {
 	case backlog > 0: // the capacity is unknown, so assume that the follower applies as fast as the master wrote
 		m.lag = max(0, s.at.Sub(f.timeAt(s.applied)))
 	}
-	// A follower counts as caught up once it has passed the log position of the oldest sample in
-	// f.samples, and its lag is within the limit. The lag is not checked shortly after this node
-	// has become the master, while no sample has expired yet.
+	// A follower counts as caught up if two conditions hold. It must have reached the log position
+	// of the oldest sample in f.samples, and its lag must be within the limit. The second condition
+	// is waived shortly after this node has become the master, until the first sample expires.
 	m.near = m.near || s.applied >= f.samples[0].through && (!f.dropped || m.lag <= limit)
 }
 

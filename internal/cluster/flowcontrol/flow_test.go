@@ -22,8 +22,8 @@ type flowRun struct {
 	demand float64 // bytes per second that clients would write
 	value  int     // bytes of one value
 	speed  map[paxos.NodeID]float64
-	// arriving has a key for each member with new data. A value of 400 means that the member's
-	// announced log position advances only in multiples of 400.
+	// arriving has a key for each member with new data. The value is the step size of the member's
+	// announced log position: with 400, it announces only multiples of 400.
 	arriving map[paxos.NodeID]int
 	late     int                        // the age of the announcements, in steps
 	was      map[paxos.NodeID][]float64 // history of each member's applied position, one element per simulation step
@@ -48,8 +48,8 @@ const flowStep = 5 * time.Millisecond
 // run advances the simulation. Followers announce their progress once a second.
 func (r *flowRun) run(d time.Duration) {
 	for end := r.now.Add(d); r.now.Before(end); r.now = r.now.Add(flowStep) {
-		// Clients that are being throttled do not queue further writes. Carry at most one
-		// transaction over from the previous step.
+		// Throttled clients wait instead of queuing further writes. At most one unwritten
+		// transaction therefore remains from the previous simulation step.
 		r.due = min(r.due, float64(r.value)) + r.demand*flowStep.Seconds()
 		for r.due >= float64(r.value) && !r.free.After(r.now) {
 			r.due -= float64(r.value)
@@ -228,8 +228,8 @@ func TestThrottlingIgnoresVerySlowClonedMember(t *testing.T) {
 }
 
 // Throttling for a member with new data never lowers the write rate below half of what the best
-// follower can apply. This holds even if that member keeps slowing down. It also holds if outdated
-// announcements make the best follower appear to be at its limit.
+// follower can apply. This holds even if that member keeps slowing down. It also holds if delayed
+// announcements wrongly suggest that the best follower cannot apply any faster.
 func TestThrottlingForClonedMemberKeepsMinimumWriteRate(t *testing.T) {
 	testenv.NotShort(t)
 	for _, late := range []time.Duration{0, 1200 * time.Millisecond} {
@@ -291,8 +291,8 @@ func TestThrottlingIgnoresFollowersThatCannotCatchUp(t *testing.T) {
 	}
 }
 
-// A burst of writes is not throttled for a follower that has never been saturated. That follower's
-// measured rate is low, but its real capacity is unknown.
+// A burst of writes is not throttled if the follower has always kept up so far. Its measured apply
+// rate is low only because there was little to apply, so its real capacity is unknown.
 func TestShortWriteBurstIsNotThrottled(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2] = 10e6
@@ -307,9 +307,9 @@ func TestShortWriteBurstIsNotThrottled(t *testing.T) {
 	}
 }
 
-// Throttling ignores a follower that comes back far behind, even when this node is the master for a
-// second time. The follower does not count as caught up merely because it has applied the
-// transactions of this node's earlier term.
+// This node is the master twice, and a follower is down in between. When the follower returns far
+// behind, writes must not be throttled for it. That it had caught up during this node's first term
+// no longer counts.
 func TestReelectedMasterIgnoresFollowerWithHugeBacklog(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 10e6, 2e6
@@ -339,9 +339,9 @@ func TestThrottlingNeverStopsCommits(t *testing.T) {
 	}
 }
 
-// The master throttles writes for members that could be the next master. A member whose data is
-// still being verified is considered only if there is no other candidate.
-func TestFlowControlTracksMasterCandidates(t *testing.T) {
+// The master throttles writes to limit the lag of members that could be the next master. A member
+// whose data is still being verified is considered only if there is no other candidate.
+func TestThrottlingConsidersMembersThatCouldBecomeMaster(t *testing.T) {
 	now := time.Unix(1000, 0)
 	list := []paxos.Member{{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter},
 		{ID: 3, Role: paxos.Voter}, {ID: 4, Role: paxos.Learner}, {ID: 5, Role: paxos.Witness}}
@@ -416,9 +416,9 @@ func (p *proposals) Propose(_ []byte, done func(paxos.Instance, error)) error {
 	return nil
 }
 
-// Pausing commits (Pause) waits for the transactions that are already entering the log, but not for
-// the new ones that it blocks. Otherwise a consistency check could never pause commits under
-// sustained load.
+// Throttle.Pause waits for the transactions that are already entering the log. It must not also
+// wait for new transactions, which it blocks. Otherwise Pause would never return under sustained
+// load.
 func TestPausingCommitsWaitsForPendingProposals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := make(slowLog, 3)

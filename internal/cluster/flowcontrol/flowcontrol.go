@@ -31,8 +31,8 @@ type Options struct {
 	Peers *peers.Table // the followers' announcements
 	// Members returns the current members of the cluster.
 	Members func() []paxos.Member
-	// Serves reports whether this node is the master and clients may write. It is false while the
-	// master steps down, so that the last transactions are not throttled.
+	// Serves reports whether this node is the master and clients may write. It returns false while
+	// the master steps down, so the commits that are still pending then are not throttled.
 	Serves func() bool
 	// MaxLag returns the current lag limit for the best follower; 0 means no limit.
 	MaxLag func() time.Duration

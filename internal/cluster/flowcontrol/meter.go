@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// meter measures how long the master's log values wait for a quorum. It is safe for concurrent use.
+// meter measures how long the master's log entries wait for a quorum. It is safe for concurrent
+// use.
 type meter struct {
 	mu   sync.Mutex
 	now  [commitBuckets]uint32

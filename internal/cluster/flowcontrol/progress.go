@@ -17,10 +17,10 @@ type progress struct {
 	arriving bool      // the follower has new data, or is waiting for its final role
 }
 
-// progressOf returns the applied log positions of the members for which the master may throttle
-// writes. These are the voters that could become the next master, and members that are catching up
-// with new data. A voter whose data is still being verified counts as a possible master only if
-// there is no other.
+// progressOf returns the applied log positions of the members whose lag can make the master
+// throttle writes. These are the voters that could become the next master, and members that are
+// catching up with new data. A voter whose data is still being verified counts as a possible next
+// master only if no other voter qualifies.
 func progressOf(p *peers.Table, list []paxos.Member, self paxos.NodeID, now time.Time) []progress {
 	var out []progress
 	var proving []int // indexes into out

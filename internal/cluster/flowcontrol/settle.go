@@ -19,13 +19,13 @@ const (
 )
 
 // PauseAndDrain pauses commits, and waits until mysqld has committed every transaction that is
-// already in the replicated log. It polls the function settled, which must report whether mysqld
-// has done so. If PauseAndDrain fails, commits are not left paused.
+// already in the replicated log. It polls the callback "settled", which must report whether mysqld
+// has committed them. If PauseAndDrain fails, commits are not left paused.
 //
 // In a binary log group commit, mysqld commits the transactions only when all of them are
-// acknowledged. A transaction that is in the replicated log can therefore be waiting for a paused
-// transaction of the same group. If an attempt times out, PauseAndDrain lets commits through
-// briefly, and then pauses them again.
+// acknowledged. If the pause begins in the middle of a group, the transactions that are already in
+// the log cannot commit, because the rest of the group is blocked. After a timeout, PauseAndDrain
+// therefore lets commits through briefly, and then pauses them again.
 func (in *Throttle) PauseAndDrain(ctx context.Context, settled func(context.Context) (bool, error)) error {
 	for limit := settleFirstTimeout; ; limit *= 2 {
 		if err := in.Pause(ctx); err != nil {

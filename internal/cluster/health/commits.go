@@ -40,8 +40,8 @@ func (c *Checks) WatchCommits(ctx context.Context, of Commits, log *slog.Logger)
 	}
 }
 
-// commitProgress holds the bytes that the agent has received from mysqld, and that mysqld has
-// written.
+// commitProgress holds two byte counts: how much the agent has received from mysqld, and how much
+// mysqld has written.
 type commitProgress struct{ received, written uint64 }
 
 // update measures the progress, and reports whether commits have been stalled since the previous

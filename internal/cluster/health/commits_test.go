@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// waitingCommits is a master on which a session is always committing.
+// waitingCommits is a fake master that always reports a session that is waiting to commit.
 type waitingCommits struct{ bytes, queries atomic.Uint64 }
 
 func (*waitingCommits) Serves() bool              { return true }

@@ -26,8 +26,8 @@ import (
 const (
 	probeEvery  = time.Second
 	commitEvery = 500 * time.Millisecond
-	// minCommitBytes is the minimum number of bytes that a server writes to disk in each
-	// commitEvery interval while it commits a large transaction.
+	// minCommitBytes is how much mysqld must write in one commitEvery interval for the writes to
+	// count as the progress of a large commit; see Checks.WatchCommits.
 	minCommitBytes = 512 << 10
 )
 
@@ -130,7 +130,8 @@ func (c *Checks) Problems(passed time.Duration) []decide.Problem {
 	return ps
 }
 
-// FileName is the file that Probe writes. Its modification time shows when the node was last alive.
+// FileName is the name of the file that Probe writes. Its modification time shows when the node was
+// last alive.
 const FileName = "canary"
 
 // Probe writes and syncs a small file in dir every second, until ctx is canceled. It also checks

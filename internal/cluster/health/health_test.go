@@ -28,7 +28,7 @@ func TestStalledOperationsAreReported(t *testing.T) {
 		}
 		return last
 	}
-	// Many operations that each finish in time are not a stall.
+	// No stall is reported for a long series of operations, if each of them finishes in time.
 	for range 40 {
 		end := c.log.begin()
 		if got := judge(1); got != "" {

@@ -34,7 +34,7 @@ const (
 // goroutine that reads the master's binary log (relay.Tail) may call it.
 type Amender struct {
 	m *Master
-	// The keys of traits come from tableKey. The keys of emptyTables are the same in lowercase.
+	// Both maps are keyed by the result of tableKey. For emptyTables, the key is in lowercase.
 	traits      map[string]traits
 	emptyTables map[string]bool    // tables that were created in this epoch, and have never had a row
 	sessions    map[uint32]reading // each session's variables as last read, by connection ID
@@ -103,8 +103,9 @@ func createdTable(event []byte) (table.Name, bool) {
 }
 
 // withSession adds the variables of the originating session to a Query event, and returns the new
-// event. The event must be the first event of a DDL statement that assigns no AUTO_INCREMENT
-// values. For the parameter tables, see Amender.session.
+// event. The event must be the first event of a DDL statement, and the statement must not assign
+// AUTO_INCREMENT values. The given tables get a consistency check if the variables cannot be read;
+// see Amender.session.
 func (a *Amender) withSession(ctx context.Context, event []byte, tables ...table.Name) []byte {
 	values := maps.Clone(a.session(ctx, queryevent.Connection(event), DDLVariables, tables))
 	delete(values, sqladmin.ReadThreads)
@@ -119,9 +120,10 @@ func withValues(event []byte, values variables) []byte {
 	return queryevent.WithVariables(event, values)
 }
 
-// rows returns the BEGIN event of a row-based transaction with the session's time zone added. It
-// returns nil if the transaction needs no time zone, or if MySQL has already logged the zone.
-// Without a logged zone, a replica would reuse the zone of the previously applied transaction.
+// rows adds the session's time zone to the BEGIN event of a row-based transaction, and returns the
+// new event. Without a logged zone, a replica would reuse the zone of the previously applied
+// transaction. The result is nil if the transaction needs no time zone, or if MySQL has already
+// logged the zone.
 func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []byte {
 	var tables []table.Name
 	needed := !queryevent.HasTimeZone(begin) || a.m.hasChangedTimeZone(queryevent.Connection(begin))
@@ -240,10 +242,10 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 }
 
 // checkDefinition checks a DDL statement at commit, in case the statement bypassed the checks in
-// the proxy. It refuses the statement if it defines an expression that depends on a pinned variable
-// (see pinned), and the session's value of that variable differs from the global value. An example
-// is a stored generated column a / 3 in a session that has changed div_precision_increment. The
-// values must be equal because followers use the global value when the table's rows change later.
+// the proxy. It refuses a statement that defines an expression with a non-global value of a pinned
+// variable (see pinned). An example is a stored generated column a / 3, added by a session that has
+// changed div_precision_increment. Followers would evaluate the expression with the global value
+// when the table's rows change later.
 func (a *Amender) checkDefinition(ctx context.Context, event binlog.Event, text string) error {
 	server := a.m.o.Server
 	if event.Header().ServerID != server.ServerID() {
@@ -261,8 +263,8 @@ func (a *Amender) checkDefinition(ctx context.Context, event binlog.Event, text 
 		})
 		switch {
 		case err != nil && a.m.tracks(queryevent.Connection(event)):
-			// The session's value could not be read. That matters only if the proxy has seen the
-			// session change a pinned variable. All other sessions have the global value.
+			// The session's value could not be read. Refuse the statement only if the proxy has
+			// seen this session change a pinned variable. Any other session has the global value.
 			return fmt.Errorf("the definition depends on %s, whose value in the session is unknown: %w", p.Name, err)
 		case err == nil && differs:
 			return fmt.Errorf("%s must have its global value for a definition that depends on it", p.Name)
@@ -292,8 +294,8 @@ func (a *Amender) checkNumbering(ctx context.Context, name table.Name, n rewrite
 const numberingHint = "send it as a separate statement, without LOCK TABLES and without TLS passthrough"
 
 // needs reports what must be logged before an ALTER TABLE assigns AUTO_INCREMENT values: the order
-// of the rows, the table's AUTO_INCREMENT counter, or both. The order and the counter can differ
-// between members.
+// of the rows, the table's AUTO_INCREMENT counter, or both. The assigned values can depend on the
+// order and the counter, which can differ between members.
 func needs(n rewrite.Numbering, l sqladmin.Layout) (order, counter bool) {
 	numbers := l.Exists && (n.Adds || !strings.EqualFold(n.Column, l.AutoIncrement))
 	return numbers && !l.Keyed, numbers && l.AutoIncrement != ""

@@ -18,14 +18,17 @@ import (
 
 // A pinned variable is a session variable, such as div_precision_increment, that affects
 // expressions but is not recorded in the binary log. A session may use a table that depends on a
-// pinned variable only if the session has the variable's global value. DDL can create that
-// dependency, for example by adding a stored generated column a / 3, while other commands have
-// already passed the proxy's checks and are waiting for the table's lock. The DDL is therefore
-// recorded ("announced") before it commits. The proxy checks new commands against the announcement,
-// and running commands are interrupted if their session has a non-global value.
+// pinned variable only if the session has the variable's global value.
+//
+// DDL can make a table depend on a pinned variable, for example by adding a stored generated column
+// a / 3. At that time, other commands may already have passed the proxy's checks, and be waiting
+// for the table's lock. The node therefore records ("announces") the DDL before it commits. The
+// proxy checks new commands against the announcement, and running commands are interrupted if their
+// session has a non-global value.
 
 const (
-	// announceTTL is how long an announcement is kept if its DDL statement never reaches the log.
+	// announceTTL is how long the record of a pending DDL statement (an announcement) is kept if
+	// the statement never reaches the log.
 	announceTTL = 30 * time.Second
 	// interruptTimeout limits how long a DDL commit waits for interrupted commands to end.
 	interruptTimeout = 2 * time.Second
@@ -43,7 +46,7 @@ func (a announcement) expired() bool {
 	return a.gtid == gtid.GTID{} && time.Since(a.at) > announceTTL
 }
 
-// running is a command in progress, in a session that has changed a pinned variable.
+// running is a client command in progress whose session has changed a pinned variable; see pinned.
 type running struct {
 	connection uint32
 	text       string
@@ -85,8 +88,8 @@ func (m *Master) tracks(connection uint32) bool {
 }
 
 // allAnnounced returns, for each pinned variable, the tables that will depend on it once the DDL
-// statements in progress have committed. It first forgets the statements that the server has
-// already executed.
+// statements in progress have committed. Before that, it removes the DDL statements that have
+// already committed from the list of those in progress.
 func (m *Master) allAnnounced(ctx context.Context) (announced dependents, err error) {
 	c := &m.dependents
 	c.mu.Lock()
@@ -102,8 +105,9 @@ func (m *Master) allAnnounced(ctx context.Context) (announced dependents, err er
 	return announced, err
 }
 
-// announced returns the tables that will depend on the given pinned variable once the announced DDL
-// statements commit. The result maps the qualifiedKey of each table to its name, "schema.table".
+// announced returns the tables that will depend on the given pinned variable (see pinned) once the
+// DDL statements in progress commit. The result maps the qualifiedKey of each table to its name,
+// "schema.table".
 func (c *dependentsCache) announced(variable int) map[string]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -116,10 +120,10 @@ func (c *dependentsCache) announced(variable int) map[string]string {
 	return names
 }
 
-// announce is called before a DDL statement commits. If the statement makes a table depend on a
-// pinned variable (see pinned), announce records that dependency and returns a function. Otherwise
-// it returns nil. The returned function interrupts each running command that could open the table
-// with a non-global value of the variable.
+// announce is called before a DDL statement commits. It returns nil unless the statement makes a
+// table depend on a pinned variable (see pinned). Otherwise it records the dependency, and returns
+// a function that interrupts conflicting commands. A running command conflicts if it could open the
+// table with a non-global value of the variable.
 func (m *Master) announce(q queryevent.Query, g gtid.GTID) (interrupt func(context.Context)) {
 	if !mayDepend(q.Text) {
 		return nil
@@ -154,10 +158,10 @@ func (m *Master) announce(q queryevent.Query, g gtid.GTID) (interrupt func(conte
 	}
 }
 
-// conflicts reports whether a running command must be interrupted because of the pending DDL
-// statement a. That is the case if the command may open the altered table, and its session has a
-// non-global value of a pinned variable on which the table will depend. The result is also true if
-// the session's values cannot be read.
+// conflicts reports whether a running command must be interrupted because of a DDL statement that
+// is about to commit. That is the case if the command may open the altered table, and its session
+// has a non-global value of a pinned variable on which the table will depend. The result is also
+// true if the session's values cannot be read.
 func (m *Master) conflicts(ctx context.Context, r *running, name table.Name, a announcement) bool {
 	if !r.dynamic && !containsAny(r.text, strings.ToLower(name.Name)) {
 		return false

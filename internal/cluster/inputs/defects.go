@@ -19,12 +19,12 @@ import (
 
 // This file detects two defects of MySQL that make the master's tables differ from its binary log.
 //
-// Since MySQL 9.6, a deadlock during a foreign key action, such as ON DELETE CASCADE, is not
-// reported. InnoDB rolls the transaction back, but a statement with autocommit continues, and all
-// its rows are written to the binary log. The node recognizes the transaction because it has fewer
-// InnoDB undo log records than its row events imply. If it has no undo log records, all its changes
-// were rolled back, and the replicated log gets an empty transaction in its place. Otherwise the
-// node refuses the transaction.
+// Since version 9.6, MySQL does not report a deadlock during a foreign key action, such as ON
+// DELETE CASCADE. InnoDB rolls the transaction back, but a statement with autocommit continues, and
+// all its rows are written to the binary log. The node recognizes the transaction because it has
+// fewer InnoDB undo log records than its row events imply. If it has no undo log records, all its
+// changes were rolled back, and the replicated log gets an empty transaction in its place.
+// Otherwise the node refuses the transaction.
 //
 // In the other defect, FULLTEXT indexes can miss a row whose primary key was changed; see
 // rowevent.Writes.Unindexed. The node can only log a warning about it.
@@ -94,19 +94,21 @@ func mappedTables(events []byte) (tables []table.Name) {
 }
 
 // mayHaveDeadlocked reports whether a transaction with a foreign key cascade may have run into a
-// deadlock. It compares the server's count of lock conflicts with the count at the previous call
-// for the same session. If the count is unchanged, there was no deadlock.
+// deadlock. It reads the server-wide count of lock conflicts. If the count has not changed since
+// the previous call for the same session, there was no deadlock.
 func (a *Amender) mayHaveDeadlocked(ctx context.Context, begin []byte) bool {
 	server, connection := a.m.o.Server, queryevent.Connection(begin)
 	count, err := sqladmin.Inspect(ctx, server, server.LockConflicts)
 	return err != nil || a.noteConflicts(connection, count)
 }
 
-// Reconnected implements relay.Amender. It discards the counts of lock conflicts, because a resent
-// transaction would otherwise be compared with the count that was stored for that same transaction.
+// Reconnected implements relay.Amender. It discards the stored counts of lock conflicts. After a
+// reconnect, mysqld may send a transaction for the second time. The count would be unchanged since
+// the first time, so mayHaveDeadlocked would wrongly rule out a deadlock.
 func (a *Amender) Reconnected() { clear(a.conflicts) }
 
-// noteConflicts stores the count of lock conflicts for a session, and reports whether it has changed.
+// noteConflicts stores the server-wide count of lock conflicts under a session's connection ID. It
+// reports whether the count differs from the one stored for that session before.
 func (a *Amender) noteConflicts(connection uint32, count uint64) bool {
 	previous := a.conflicts[connection]
 	if len(a.conflicts) == maxCached {
@@ -137,9 +139,9 @@ func (e *defectCheck) write(part []byte) {
 	}
 }
 
-// finish checks whether MySQL has discarded a deadlock error in the transaction. It is called after
-// the last event. It returns true if InnoDB has rolled back all of the transaction's changes. It
-// returns an error if InnoDB has rolled back only some of the changes.
+// finish checks whether the transaction ran into a deadlock that MySQL did not report. It is called
+// after the last event. It returns true if InnoDB has rolled back all of the transaction's changes.
+// It returns an error if InnoDB has rolled back only some of the changes.
 func (e *defectCheck) finish(ctx context.Context) (empty bool, err error) {
 	o, connection := &e.a.m.o, queryevent.Connection(e.begin)
 	e.writes.Close()

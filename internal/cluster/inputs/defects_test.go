@@ -2,7 +2,7 @@ package inputs
 
 import "testing"
 
-func TestResentTransactionIsCheckedForDeadlockAgain(t *testing.T) {
+func TestTransactionIsCheckedForDeadlockAgainAfterReconnect(t *testing.T) {
 	a := &Amender{conflicts: map[uint32]uint64{}}
 	if !a.noteConflicts(7, 1) || a.noteConflicts(7, 1) {
 		t.Error("only the first transaction after a lock conflict needs the check")

@@ -9,11 +9,14 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// PREPARE and EXECUTE open the tables of a prepared text, so the rule for pinned variables (see
-// pinned) applies to that text. The text is known if PREPARE has it as a string literal. An unknown
-// text, such as that of a user variable, is assumed to open every table.
+// A statement that is run with PREPARE and EXECUTE must also have the global values of pinned
+// variables (see pinned) if it opens a table that depends on them. The node knows the statement's
+// text only if PREPARE gives it as a string literal. Otherwise, as in PREPARE s FROM @sql, the node
+// assumes that the statement opens every table.
 
-// These constants limit the texts in proxy.GuardedSession.Named. Texts beyond the limits are unknown.
+// These constants limit the number and the length of the prepared statement texts that are stored
+// per session, in proxy.GuardedSession.Named. A statement beyond these limits is assumed to open
+// every table.
 const (
 	maxNamed     = 256
 	maxNamedText = 16 << 10
@@ -28,16 +31,18 @@ type dynamicStatement struct {
 
 func readDynamic(t sqltext.Tokens) dynamicStatement {
 	d := dynamicStatement{name: t.At(1).Lower(), prepares: t.Is(0, "prepare")}
-	// Double quotes are read as an identifier (see ansi), in which escape sequences are not resolved.
+	// The tokenizer treats double-quoted text as an identifier (see ansi), and does not resolve its
+	// escape sequences. Such a text is therefore usable only if it has no backslash.
 	if k := t.At(3); d.prepares && len(t) == 4 && (k.Kind == sqltext.String || isQuoted(k) && !strings.Contains(k.Text, `\`)) {
 		d.text = k.Value()
 	}
 	return d
 }
 
-// notePrepared records the texts that a command prepares. The parameter replaces is true if the
-// server is certain to reach the PREPARE. Otherwise an earlier statement with the same name may
-// remain, so both texts are kept.
+// notePrepared records the SQL text of each PREPARE statement in a command, under the statement's
+// name. The parameter replaces is true if the server is certain to execute the PREPARE, so that the
+// new text replaces any earlier text of that name. Otherwise the server could end up with either
+// text, and both are kept.
 func notePrepared(session *proxy.GuardedSession, s script, replaces bool) {
 	for _, d := range s.dynamic {
 		earlier, exists := session.Named[d.name]
@@ -62,8 +67,9 @@ func notePrepared(session *proxy.GuardedSession, s script, replaces bool) {
 	}
 }
 
-// dependentInDynamic is like dependentIn, for the texts that a command prepares or executes. An
-// unqualified name matches in every schema, because EXECUTE uses the default schema of its PREPARE.
+// dependentInDynamic is like dependentIn, but searches the SQL texts that a command runs with
+// PREPARE or EXECUTE. An unqualified table name matches in every schema. The reason is that EXECUTE
+// uses the schema that was the default at the time of the PREPARE, which is not recorded.
 func dependentInDynamic(session *proxy.GuardedSession, s script, names map[string]string) string {
 	if len(s.dynamic) == 0 || len(names) == 0 {
 		return ""

@@ -55,7 +55,8 @@ func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(
 	if c.Session.Definitions = definitions[max(0, len(definitions)-maxNotes):]; s.executes {
 		s.expressions = append(s.expressions, expressionsOf(c.Session.Definitions...)...)
 	}
-	// Deferred, because the checks need the texts from before the command.
+	// Record the command's PREPARE statements only on return. The checks below need the session's
+	// prepared statements as they were before this command.
 	defer func() { notePrepared(c.Session, s, s.single && c.Query != nil && err == nil) }()
 	if c.Query == nil {
 		return nil, nil
@@ -181,8 +182,8 @@ func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s scri
 	// If the command may run ALTER TABLE indirectly, through EXECUTE or CALL, set
 	// innodb_parallel_read_threads to 1. A parallel table rebuild would number the rows in an
 	// unpredictable order. ALGORITHM=COPY would prevent that too, but the proxy cannot add the
-	// clause to a statement that is run indirectly. The session keeps the value, because a
-	// statement that restored it would reset the command's ROW_COUNT() and warnings.
+	// clause to a statement that is run indirectly. The previous value is not restored afterward,
+	// because another SET statement would reset the command's ROW_COUNT() and warnings.
 	if len(hidden) > 0 {
 		if _, err := c.Query("SET SESSION " + sqladmin.ReadThreads + " = 1"); err != nil {
 			return nil, err
@@ -212,8 +213,9 @@ func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s scri
 
 // findTables lists in w.wanted the tables that must be locked while a command that may assign
 // AUTO_INCREMENT values runs. These are the tables that the command names. If the command could
-// also alter other tables, for example through a stored procedure, findTables adds the tables
-// without a key in the schemas involved.
+// also alter other tables, for example through a stored procedure, findTables also adds tables that
+// have no key. It takes them from the session's default schema and from the schemas of the called
+// procedures.
 func (m *Master) findTables(ctx context.Context, w *watch, s script, hidden []hiddenText) error {
 	current, _, err := m.o.Server.Activity(ctx, w.connection)
 	if err != nil {
@@ -254,8 +256,8 @@ func (m *Master) findTables(ctx context.Context, w *watch, s script, hidden []hi
 }
 
 // admitNumbering checks a single ALTER TABLE that assigns AUTO_INCREMENT values. Followers may need
-// the table's row order or counter to assign the same values. If it is already clear that these
-// inputs cannot be logged, the statement is refused.
+// the table's row order or counter to assign the same values. The statement is refused if it is
+// already clear that the order or the counter cannot be logged.
 func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w *watch, n rewrite.Numbering) error {
 	server, t := m.o.Server, w.wanted[0]
 	layout, err := server.Layout(ctx, t)

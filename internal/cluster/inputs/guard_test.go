@@ -6,8 +6,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// After a session may have set a variable such as div_precision_increment to a non-global value,
-// each of its statements is checked.
+// If a session may have set a variable such as div_precision_increment to a non-global value, the
+// proxy checks all later statements of that session.
 func TestSessionIsMonitoredAfterOverridingUnreplicatedVariable(t *testing.T) {
 	for text, want := range map[string]bool{
 		"SET sql_mode = '', div_precision_increment = DEFAULT, lc_time_names = DEFAULT":    false,

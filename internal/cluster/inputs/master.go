@@ -23,7 +23,8 @@ type Options struct {
 	Suspect func(tables []table.Name)
 	// Refuse sends an error to the client of a connection whose commit is refused.
 	Refuse func(connection uint32, e *wire.Error)
-	// Variables returns what the proxy knows about the DDLVariables of a connection.
+	// Variables returns what the proxy has seen of a connection's session variables. It covers the
+	// variables that are listed in DDLVariables.
 	Variables func(connection uint32) proxy.Variables
 	// FillsZones reports whether the node itself is using the given connection to load MySQL's time
 	// zone tables.
@@ -50,9 +51,9 @@ type Master struct {
 	globals         []reading              // history of the global values of DDLVariables, oldest first
 }
 
-// target is the real table for which a scratch table stands in. To log the row order and
-// AUTO_INCREMENT counter of a table that an ALTER TABLE has locked, the node writes them to the
-// scratch table; see scratch.go.
+// target is the real table that a scratch table represents. The node cannot write to a table that
+// an ALTER TABLE has locked. To log that table's row order and AUTO_INCREMENT counter, the node
+// writes to a scratch table instead; see scratch.go.
 type target struct {
 	table   table.Name
 	watch   *watch

@@ -32,8 +32,8 @@ type assignment struct {
 }
 
 // differs reports whether any statement of the command could run with a non-global value of the
-// variable. If the answer depends on the value that the session had before the command, differs
-// calls the function session, which reports whether that earlier value is non-global.
+// variable. The answer can depend on the value that the session had before the command. In that
+// case, the callback must report whether that earlier value is non-global.
 func (a assignment) differs(global string, session func() (bool, error)) (bool, error) {
 	switch {
 	case slices.ContainsFunc(a.values, func(v string) bool { return v != "default" && !strings.EqualFold(v, global) }):
@@ -74,12 +74,15 @@ func (d *dependents) any() bool {
 	return slices.ContainsFunc(d[:], func(names map[string]string) bool { return len(names) > 0 })
 }
 
-// mayBeIn reports whether SQL text could open one of the objects, with some default schema.
+// mayBeIn reports whether SQL text could open one of the objects in d. The session's default schema
+// is unknown, so an unqualified name matches in every schema.
 func (d *dependents) mayBeIn(text string) bool {
 	return slices.ContainsFunc(d[:], func(names map[string]string) bool { return dependentIn(text, "", inAnySchema(names)) != "" })
 }
 
-// inAnySchema returns a copy of a map of dependents that also has each object under the empty schema.
+// inAnySchema takes one map of a dependents value, and returns a copy in which each object is also
+// listed with an empty schema name. A lookup without a schema then finds the objects of all
+// schemas.
 func inAnySchema(names map[string]string) map[string]string {
 	anywhere := maps.Clone(names)
 	for key, table := range names {
@@ -118,14 +121,16 @@ func (m *Master) Observe(s journal.Statement) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	none := c.current != nil && !c.current.any()
-	// An index, a constraint or a stored column can make followers compute existing virtual columns.
+	// Invalidate the cache, unless it is known that no table depends on a pinned variable and the
+	// statement cannot change that. A new index, constraint or stored column can change it, by
+	// making followers compute an existing virtual column.
 	if !none || mayDepend(s.Query.Text) || containsAny(s.Query.Text, "index", "key", "unique", "check", "stored") {
 		c.current, c.after = nil, s.GTID
 	}
 }
 
-// Dependent returns a table that depends on a pinned variable, or that DDL in progress will make
-// depend on it. It returns "" if there is none.
+// Dependent returns the name of a table that depends on the given pinned variable, or "" if there
+// is none. A table also counts if DDL in progress is about to create the dependency.
 func (m *Master) Dependent(ctx context.Context, variable string) (string, error) {
 	announced, err := m.allAnnounced(ctx)
 	if err != nil {
@@ -262,9 +267,9 @@ func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 		return nil, m.checkPinned(ctx, c, s, func(int) string { return "" })
 	}
 	// The order of these steps ensures that no concurrent DDL is missed. First record the command
-	// as running, so that later DDL can interrupt it. Then read the tables with uncommitted DDL.
-	// Read the tables with committed dependencies last, because a table moves from the first group
-	// to the second when its DDL commits.
+	// as running, so that later DDL can interrupt it. Then read the dependencies that uncommitted
+	// DDL will create. Read the committed dependencies last. In the reverse order, DDL that commits
+	// between the two reads would appear in neither.
 	done = m.track(ctx, c, s)
 	announced, err := m.allAnnounced(ctx)
 	var d *dependents
@@ -289,8 +294,8 @@ func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 }
 
 // checkPinned refuses a command that depends on a pinned variable (see pinned) whose session value
-// differs from the global value. The callback uses takes the position of a variable in the array
-// pinned. It returns a table that the command opens and that depends on that variable, or "".
+// differs from the global value. The callback receives a variable's index in the array pinned. It
+// must return a table that the command opens and that depends on that variable, or "".
 func (m *Master) checkPinned(ctx context.Context, c *proxy.GuardedCommand, s script, uses func(variable int) string) error {
 	for i, p := range pinned {
 		table := "the table that it defines"

@@ -2,7 +2,7 @@ package inputs
 
 import "testing"
 
-func TestOnlyTextsThatNameDependentObjectsNeedDefaultSchema(t *testing.T) {
+func TestTablesInSQLTextAreMatchedWithoutKnowingDefaultSchema(t *testing.T) {
 	d := dependents{{qualifiedKey("shop", "a`b"): "shop.a`b", qualifiedKey("shop", "prices"): "shop.prices"}}
 	for text, want := range map[string]bool{
 		"COMMIT": false, "SELECT * FROM orders": false, "SELECT * FROM other.prices": false,

@@ -75,9 +75,9 @@ func (m *Master) redirectRows(scratch rowevent.MapHead, events []byte) (relay.Am
 	if err != nil {
 		return relay.Amendment{}, err
 	}
-	// Record before the commit that the table's row order and AUTO_INCREMENT counter have been
-	// logged. The waiting ALTER TABLE can commit as soon as this transaction has committed, which
-	// may be before Scratch.LogRows returns.
+	// Mark the table's row order and AUTO_INCREMENT counter as logged now, before this transaction
+	// commits. Waiting until Scratch.LogRows returns could be too late, because the waiting ALTER
+	// TABLE can commit as soon as this transaction has committed.
 	t.watch.setPrepared(t.table, true)
 	r, growth := rowevent.NewReinsertion(scratch, t.table.Schema, t.table.Name)
 	events, err = r.Rewrite(events)

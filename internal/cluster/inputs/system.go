@@ -121,15 +121,15 @@ func (c *systemCheck) refuse(e *wire.Error) error {
 	return errors.New(strings.TrimPrefix(e.Message, "phxsql: ") + eventRemedy)
 }
 
-// eventRemedy is a hint that is appended to the log message about a refused transaction. If a
-// scheduled event made the transaction, the event would run again on the next master, and be
-// refused again. The hint is always added, because the binary log does not show whether a scheduled
-// event was the source.
+// eventRemedy is a hint that is appended to the log message about a refused transaction. If the
+// transaction came from a scheduled event, that event would run again on the next master, and be
+// refused again. The binary log does not show whether a transaction came from a scheduled event, so
+// the hint is always added.
 const eventRemedy = "; if this repeats, a scheduled event may be the cause:" +
 	" run 'phxsql config set engine.run_events false', then drop the event"
 
-// writesScratch reports whether the node itself uses the given connection to write to the named
-// scratch table.
+// writesScratch reports whether the given connection is the node's own connection for writing to
+// the named scratch table; see scratch.go.
 func (m *Master) writesScratch(connection uint32, name string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -128,8 +128,9 @@ func definitionsIn(body string) (texts []string) {
 const maxTokens = 1 << 18
 
 // statementsOf splits SQL text into statements at its semicolons. To save memory, it keeps only the
-// first keyword of an INSERT, REPLACE, UPDATE or DELETE statement. It also omits one of these
-// statements if it directly follows another, unless it is the second statement of the text.
+// first keyword of a DML statement (INSERT, REPLACE, UPDATE or DELETE). It also keeps only the
+// first of several consecutive DML statements. The first two statements of the text are never
+// omitted.
 func statementsOf(text string) (statements []sqltext.Tokens) {
 	lexer, kept := sqltext.NewLexer(text, ansi), 0
 	var current sqltext.Tokens

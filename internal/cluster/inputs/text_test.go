@@ -59,7 +59,9 @@ func TestAutoIncrementAndStoredExpressionsAreDetectedInDDL(t *testing.T) {
 	}
 }
 
-// Every value with which a statement of a command can run is compared with the global value, 4.
+// A multi-statement command can change div_precision_increment between its statements. The check
+// must detect whether any statement could run with a value other than the global value, which is 4
+// here.
 func TestSessionVariableIsTrackedThroughMultiStatementQuery(t *testing.T) {
 	const insert = "INSERT INTO t (a) VALUES (1)"
 	for _, c := range []struct {

@@ -16,7 +16,8 @@ import (
 const (
 	// verifyTimeout is the timeout for Master.verify.
 	verifyTimeout = time.Minute
-	// maxGlobals limits the history of the global values. At the limit, the oldest entry is dropped.
+	// maxGlobals limits how many past readings of the global variables are kept; see
+	// Master.ReadGlobals. At the limit, the oldest reading is dropped.
 	maxGlobals = 256
 )
 
@@ -36,8 +37,9 @@ type reading struct {
 	at     time.Time
 }
 
-// ReadGlobals records the global values of DDLVariables, as the values that sessions get from the
-// given time on. It must be called after they may have changed.
+// ReadGlobals reads the global values of the variables in DDLVariables. Sessions that log in after
+// the given time are assumed to start with these values. Call ReadGlobals whenever the global
+// values may have changed.
 func (m *Master) ReadGlobals(ctx context.Context, at time.Time) error {
 	values, err := m.o.Server.GlobalVariables(ctx, DDLVariables...)
 	if err != nil {
@@ -64,10 +66,12 @@ func (m *Master) globalsAt(t time.Time) (values variables) {
 }
 
 // session returns the session variables of a connection that is waiting for the semi-sync
-// acknowledgment of its commit. If the variables cannot be read now, session derives them (see
-// derive), and verifies them in the background. If the verification fails, the given tables are
-// scheduled for a consistency check. After DDL they always are, because a procedure or a
-// multi-statement text may have restored a variable by the time that it can be read.
+// acknowledgment of its commit. If the variables cannot be read now, the method estimates them (see
+// derive), and reads them later in the background. If the estimate is not confirmed, the given
+// tables are scheduled for a consistency check.
+//
+// After DDL, an estimate always leads to a consistency check. A later read proves nothing there,
+// because a procedure or a multi-statement command may have restored a variable by then.
 func (a *Amender) session(ctx context.Context, connection uint32, names []string, tables []table.Name) variables {
 	server := a.m.o.Server
 	read := func(ctx context.Context) (variables, error) {
@@ -92,12 +96,14 @@ func (a *Amender) session(ctx context.Context, connection uint32, names []string
 	return values
 }
 
-// verify requests a consistency check of tables, unless a session's variables turn out to have the
-// values that were logged. The parameter cause is why they could not be read at the commit.
-// If logged is nil, verify always requests the check, once the server can be queried again.
+// verify runs when a session's variables could not be read at a commit, so that estimated values
+// were logged. The parameter cause is the error of that read. verify reads the variables again, and
+// requests a consistency check of the given tables unless the values equal those in logged. If
+// logged is nil, verify requests the check after the read, whatever the result.
 //
-// Only one verification reads at a time. Every commit can need one while a lock blocks the reads,
-// and their connections would otherwise use up those that the server reserves for the agent.
+// Only one call at a time queries the server. While a lock blocks these queries, every commit can
+// start another call. Together, the calls would use up the connections that the server reserves for
+// the agent.
 func (m *Master) verify(ctx context.Context, logged variables, read func(context.Context) (variables, error), tables []table.Name, cause error) {
 	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
@@ -117,12 +123,13 @@ func (m *Master) verify(ctx context.Context, logged variables, read func(context
 	}
 }
 
-// derive returns a session's variables without a query. They are the global values at the session's
-// login or last reset, overlaid with the changes that the server has reported to the proxy.
+// derive estimates a session's variables without a query. It starts from the global values at the
+// time of the session's login or last reset. It then applies the values that were last read from
+// the session, if any, and the changes that the server has reported to the proxy.
 //
-// The proxy misses a change by a procedure that is still running, by init_connect, by an event, or
-// in a session with TLS passthrough. For such a change, the value that was last read is the best
-// estimate.
+// The estimate can be wrong, because the proxy does not see all changes. It misses those made by a
+// procedure that is still running, by init_connect, by a scheduled event, or in a session with TLS
+// passthrough.
 func (a *Amender) derive(connection uint32, names []string) variables {
 	tracked := a.m.o.Variables(connection)
 	layers := []variables{a.m.globalsAt(tracked.Reset)}

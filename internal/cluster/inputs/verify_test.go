@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-func TestBlockedVerificationsShareOneConnection(t *testing.T) {
+func TestSessionVariablesAreVerifiedByOneQueryAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const commits = 100
 		suspects, reading, unlock := make(chan string, commits), make(chan bool, commits), make(chan bool)

@@ -19,8 +19,8 @@ import (
 
 const (
 	// maxHeld limits how many tables are locked for one command at a time, because each lock needs
-	// its own connection. If the command assigns AUTO_INCREMENT values in a table beyond this
-	// limit, the statement is refused when it commits.
+	// its own connection. Further tables stay unlocked. A statement that assigns AUTO_INCREMENT
+	// values in one of those is refused when it commits.
 	maxHeld = 32
 	// holdTimeout limits how long the commit of a DDL statement is delayed so that the node can
 	// lock the table that it creates; see watch.beforeCommit.
@@ -76,11 +76,12 @@ func (w *watch) isPrepared(t table.Name) bool {
 	return w.prepared[foldedName(t)]
 }
 
-// beforeCommit reports whether the row order and AUTO_INCREMENT counter of table t have been logged
-// for followers. The binary log reader (relay.Tail) calls it when the monitored command is about to
-// commit DDL on t. That DDL may create a table that the command alters next, so beforeCommit first
-// waits, for at most holdTimeout, until the watch has requested a lock on t. It is safe to call on
-// a nil watch.
+// beforeCommit is called by the binary log reader (relay.Tail) when the monitored command is about
+// to commit DDL on table t. It reports whether the table's row order and AUTO_INCREMENT counter
+// have been logged for followers. It is safe to call on a nil watch.
+//
+// The DDL may create t, and the command's next statement may alter t. beforeCommit therefore first
+// waits, for at most holdTimeout, until the watch has requested a lock on t.
 func (w *watch) beforeCommit(ctx context.Context, t table.Name) (prepared bool) {
 	if w == nil {
 		return false
@@ -241,8 +242,8 @@ func (w *watch) prepare(ctx context.Context, t table.Name, n rewrite.Numbering) 
 	return nil
 }
 
-// renew lets the statements that are waiting for a table's lock proceed. It replaces the watch's
-// lock with a new lock request, which queues behind those statements.
+// renew lets the statements that are waiting for the watch's lock on a table proceed. It replaces
+// that lock with a new lock request, which queues behind those statements.
 func (w *watch) renew(ctx context.Context, t table.Name) error {
 	next, err := w.m.o.Server.Hold(ctx, t)
 	if err != nil && !wire.IsServerError(err) {
@@ -277,9 +278,9 @@ func (w *watch) close() {
 	}
 }
 
-// Refuses returns an error if followers must not run an ALTER TABLE concurrently with the master,
-// because it assigns AUTO_INCREMENT values that depend on the master's row order or AUTO_INCREMENT
-// counter. It implements alter.Announcer.Refuses.
+// Refuses returns an error if an ALTER TABLE assigns AUTO_INCREMENT values that depend on the
+// master's row order or AUTO_INCREMENT counter. Followers must not run such a statement
+// concurrently with the master. The method implements alter.Announcer.Refuses.
 func (m *Master) Refuses(ctx context.Context, l sqladmin.TableLock, text string) error {
 	t := table.Name{Schema: l.Schema, Name: l.Table}
 	n, ok := numberingOn(t, text)

@@ -55,9 +55,10 @@ func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand) (done fun
 		if !keyless {
 			continue
 		}
-		// Take the semaphore that serializes XA PREPARE only if the command consists entirely of XA
-		// statements. Any other statement could deadlock: it could hold the semaphore while it
-		// waits for the row locks of a transaction that is waiting for the semaphore.
+		// Serialize the XA PREPARE (see serializeXA) only if the command consists entirely of XA
+		// statements. A command with other statements could deadlock. It could hold the semaphore
+		// of serializeXA and wait for a row lock, while the owner of that row lock waits for the
+		// semaphore.
 		if alone && done == nil {
 			if release, err = m.serializeXA(ctx); err != nil {
 				return nil, err
@@ -120,9 +121,9 @@ func (m *Master) checkKeyless(ctx context.Context, connection uint32, name table
 	return nil
 }
 
-// readXA parses SQL text, and returns three results. The first lists the tables that single-table
-// UPDATE and DELETE statements change before an XA PREPARE in the same transaction. The second is
-// true if the text contains an XA PREPARE. The third is true if the text has only XA statements.
+// readXA parses SQL text. The result changed lists the tables that are changed by a single-table
+// UPDATE or DELETE in a transaction that the text then prepares. The result prepares is true if the
+// text contains an XA PREPARE. The result alone is true if the text has only XA statements.
 func readXA(text string) (changed []table.Name, prepares, alone bool) {
 	var pending []table.Name
 	var schema string

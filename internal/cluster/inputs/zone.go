@@ -12,9 +12,9 @@ import (
 // one time zone per transaction. The change is therefore refused if the transaction has already
 // written to a table whose expressions depend on the zone.
 //
-// Otherwise the change is allowed. The transaction's BEGIN event may then carry the old zone.
-// admitZone therefore records the connection in Master.changedTimeZone, so that the Amender
-// replaces that zone with the current one.
+// Otherwise the change is allowed. MySQL may then log the transaction's BEGIN event with the zone
+// from before the change. admitZone therefore records the connection in Master.changedTimeZone, so
+// that the Amender puts the session's current zone in the event.
 func (m *Master) admitZone(ctx context.Context, c *proxy.GuardedCommand, s script) error {
 	if s.zone == "" || !m.o.Server.Enabled() {
 		return nil

@@ -22,8 +22,8 @@ import (
 // by commas. It cannot be set in a configuration file.
 const RetiredKey journal.Key[string] = "members.retired"
 
-// idSet is a set of current or former member IDs. An ID is never reused, because the logs of other
-// members may contain Paxos promises made by the ID's first owner.
+// idSet is a set of current or former member IDs. An ID is never reused: other members may have
+// recorded Paxos promises under that ID, and a new node would not know about them.
 type idSet map[paxos.NodeID]bool
 
 func idsOf(ms paxos.Members, s *journal.Settings) idSet {
@@ -77,8 +77,9 @@ func (u idSet) taken(why string) *api.Error {
 type newcomer struct {
 	used    idSet
 	replace paxos.NodeID // the member that the new node replaces, or 0
-	// dead is set if the new node has the same peer address as the member that it replaces. The old
-	// member can then no longer be reached, so the leader removes it immediately.
+	// dead is set if the new node has the same peer address as the member that it replaces. That
+	// address now leads to the new node, so the old member is unreachable, and the leader removes
+	// it immediately.
 	dead bool
 }
 
@@ -189,8 +190,8 @@ func replaced(ms paxos.Members, s *journal.Settings, who string) (paxos.NodeID, 
 }
 
 // retire records in the log that the given members have left the cluster, or are about to. From
-// then on, their IDs cannot be reused, and the cluster secret counts as compromised, because they
-// still know it.
+// then on, their IDs cannot be reused. The cluster secret also counts as compromised, because the
+// former members still know it.
 func (s *Service) retire(ctx context.Context, gone ...paxos.NodeID) error {
 	_, err := s.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		ms, former := s.o.Group.Leader().Members, retired(now)
@@ -198,9 +199,9 @@ func (s *Service) retire(ctx context.Context, gone ...paxos.NodeID) error {
 		for _, id := range gone {
 			former[id] = true
 		}
-		// Record the compromised secrets again if a departing member is still in the member list.
-		// An earlier attempt to remove the member may have recorded its ID and then failed, and the
-		// member may have received a new secret since.
+		// Even if the IDs are already recorded, record the compromised secrets again while one of
+		// these members is still in the member list. An earlier removal may have failed after it
+		// recorded the ID, and the member may have received a new secret since.
 		leaving := slices.ContainsFunc(ms.List, func(m paxos.Member) bool { return slices.Contains(gone, m.ID) })
 		if len(former) == known && !leaving {
 			return entry.Change{}, nil

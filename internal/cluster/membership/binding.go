@@ -43,9 +43,9 @@ func (b Binding) Write(dir string) error {
 }
 
 // Foreign checks whether a data directory is being used at the wrong address. The parameter self is
-// the member that owns the directory, and peer is the address that the node advertises. Foreign
-// returns "" if that address is acceptable, and the expected address otherwise. If the directory
-// has no binding, the expected address comes from the membership.
+// the member that owns the directory. The parameter peer is the peer address that the node
+// advertises now. Foreign returns "" if that address is acceptable, and the expected address
+// otherwise. If the directory has no binding, the expected address comes from the membership.
 func (b Binding) Foreign(ms paxos.Members, self paxos.NodeID, peer string) string {
 	m, _ := ms.Find(self)
 	own := cmp.Or(b.Peer, m.Addr)
@@ -69,10 +69,11 @@ func hostOf(addr string) string {
 // directory cannot be used elsewhere. It fails if the directory belongs to a member at another
 // address.
 //
-// A directory from an earlier release has no recorded address. If the parameter automatic is true,
-// the cluster was created from the setting bootstrap.members, and Bind compares peer with this
-// member's address in the member list. If automatic is false, Bind accepts any address, because an
-// operator may have entered another name for the same machine in the member list.
+// A directory from an earlier release has no recorded address. What Bind accepts then depends on
+// the parameter automatic, which is true if the cluster was created from the setting
+// bootstrap.members. In such a cluster, the advertised address must match the member list. In other
+// clusters, any address is accepted, because the operator may have listed the machine under a
+// different name.
 func Bind(dir string, ms paxos.Members, self paxos.NodeID, peer string, automatic bool) (Binding, error) {
 	b, err := ReadBinding(dir)
 	if err != nil || b.Peer == peer {

@@ -50,7 +50,7 @@ func TestDataDirectoryIsRejectedAtDifferentAddress(t *testing.T) {
 	}
 }
 
-func TestErrorForWrongAddressMentionsSwappedDisks(t *testing.T) {
+func TestUsingAnotherMembersDiskGivesHintAboutSwappedDisks(t *testing.T) {
 	ms := paxos.Members{Cluster: "X", List: []paxos.Member{{ID: 1, Addr: "db1:3308"}, {ID: 2, Addr: "db2:3308"}}}
 	if _, err := Bind(t.TempDir(), ms, 1, "db2:3308", true); err == nil || !strings.Contains(hint.Of(err), "swapped: attach this one to db1") {
 		t.Errorf("%v; hint: %s", err, hint.Of(err))

@@ -250,8 +250,9 @@ func (s *Service) checkMajority(ctx context.Context, list []paxos.Member, force 
 	return nil
 }
 
-// changeMembers calls the given function to edit the current member list, proposes the result, and
-// returns when the new list is chosen. It runs only on the leader, one change at a time.
+// changeMembers calls the given function to edit the current member list. It proposes the new list
+// to the log, and returns when a quorum has stored it. It runs only on the leader, one change at a
+// time.
 func (s *Service) changeMembers(ctx context.Context, edit func(paxos.Members) ([]paxos.Member, error)) (api.MembersResult, error) {
 	s.changing.Lock()
 	defer s.changing.Unlock()

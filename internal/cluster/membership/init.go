@@ -22,7 +22,8 @@ import (
 // errStopped is returned to callers while the node is shutting down.
 var errStopped = errors.New("this node is stopping")
 
-// RPCs to new nodes, and to the master to create the first account.
+// The RPCs that set up a cluster. They go to new nodes, except for the RPC that creates the first
+// account, which goes to the master.
 const (
 	callJoin       = "join"        // joinRequest -> joinAnswer: prepare to become a member
 	callCreateUser = "create_user" // userRequest: to the master

@@ -44,10 +44,9 @@ func conflictWith(v host.View, id paxos.NodeID) error {
 	return nil
 }
 
-// Fenced returns an error if this node's replicated log conflicts with the logs of too many
-// members: the voting members without a conflict, including this node, are fewer than a quorum. The
-// node must then stop to preserve its version of the log, because it may have the only copy of that
-// version.
+// Fenced returns an error if this node must stop because its replicated log conflicts with the logs
+// of other members. That is the case if this node and the voters without a conflict do not form a
+// quorum. Stopping preserves this node's version of the log, of which it may have the only copy.
 func (r *Roster) Fenced() error {
 	v := r.o.Group.Leader()
 	votes := 0
@@ -119,9 +118,9 @@ func (r *Roster) WatchIntegrity(ctx context.Context) error {
 	}
 }
 
-// noteRefusals records conflicts between replicated logs that only the peer has detected. The peer
-// then rejects the connection without describing its own log, so this node learns of the conflict
-// only from transport.ErrHistoryConflict.
+// noteRefusals records conflicts between this node's log and a peer's log that only the peer has
+// detected. The peer rejects the connection without describing its own log. The error
+// transport.ErrHistoryConflict is then this node's only evidence of the conflict.
 func (r *Roster) noteRefusals() {
 	v := r.o.Group.Leader()
 	for _, p := range r.o.Transport.Status().Peers {

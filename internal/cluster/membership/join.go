@@ -20,8 +20,9 @@ const joinPollInterval = 500 * time.Millisecond
 const joinRetryInterval = 10 * time.Second
 
 // RunJoin executes the steps of a pending join until this node is a member with the requested role.
-// On the leader, it also commits the new addresses of moved members, and records the IDs in
-// lost-members.json as those of former members. It runs until ctx ends. Each step is idempotent.
+// Each step is idempotent. RunJoin keeps running until ctx ends, because it has two further tasks
+// on the leader. It commits the new addresses of moved members. It also records in the log that the
+// members in lost-members.json have been removed.
 func (s *Service) RunJoin(ctx context.Context) {
 	for range retry.Every(ctx, joinPollInterval) {
 		if err := s.retireLost(ctx); err != nil && ctx.Err() == nil {

@@ -58,8 +58,8 @@ type Keys struct {
 
 // trustFileName is the file that caches the members' public keys, the IDs of former members, and
 // the compromised secrets. After a restart, the node replays the replicated log from an earlier
-// position, possibly from before a member was removed. The cache keeps that member from being
-// admitted during the replay.
+// position, possibly from before a member was removed. Without the cache, the removed member could
+// be admitted during the replay.
 const trustFileName = "trust.json"
 
 type trustFile struct {
@@ -98,7 +98,7 @@ func NewKeys(o KeysOptions) (*Keys, error) {
 
 // current returns the members' public keys and the list of compromised secrets, from the cluster
 // settings in the replicated log. After a restart, the node reads the log again from an earlier
-// position. While the settings read so far are older than those cached in trust.json, current
+// position. Until the node has caught up with the values that are cached in trust.json, the method
 // returns the cached values.
 func (k *Keys) current() *trust {
 	s, _ := k.o.Settings()
@@ -169,9 +169,9 @@ func (k *Keys) text() string {
 	return string(b)
 }
 
-// Admit rejects a node that claims to be a member and cannot prove its identity. Non-members are
-// not checked: they connect by invitation, and a non-member's key can have changed since its
-// earlier attempt to join.
+// Admit rejects a node that has a member's ID but cannot prove that it is that member. Nodes that
+// are not members yet are not checked here. They may connect only by invitation, and their
+// registered key may be outdated, from an earlier attempt to join.
 func (k *Keys) Admit(h transport.Hello) error {
 	_, member := k.o.Group.Leader().Members.Find(h.Node)
 	if !member || h.TLS == nil || k.current().proves(h.Node, identity.ProofOf(h.TLS)) {
@@ -250,10 +250,10 @@ func (k *Keys) acceptedSecrets() []string {
 // Secrets returns the fingerprints of the secrets that this node uses; see api.MemberStatus.
 func (k *Keys) Secrets() []string { return fingerprintsOf(k.o.Secret).list() }
 
-// SigningKeyFor returns the key with which this node proves to member id that this node is a member
-// too. The key is normally derived from the cluster secret. If a former member knows that secret,
-// the key is instead derived from this node's private key and the public key of member id. The
-// label names the key's purpose.
+// SigningKeyFor returns the key with which this node proves its membership to the given member. The
+// key is normally derived from the cluster secret. If a former member knows that secret, the key is
+// instead derived from this node's private key and the other member's public key. The label names
+// the key's purpose.
 func (k *Keys) SigningKeyFor(id paxos.NodeID, label string) []byte {
 	t := k.current()
 	if t.isCompromised(k.o.Secret.Fingerprint()) {
@@ -264,10 +264,11 @@ func (k *Keys) SigningKeyFor(id paxos.NodeID, label string) []byte {
 	return k.o.Secret.Derive(label)
 }
 
-// VerificationKeysOf returns the keys with which node id may prove to this node that it is a
-// member; see SigningKeyFor. There is one key for each cluster secret that this node accepts, and
-// one derived from this node's private key and the member's public key. A secret that a former
-// member knows is used only if id is a member without a registered public key.
+// VerificationKeysOf returns the keys with which the given node may prove its membership to this
+// node; see SigningKeyFor. One key is derived from this node's private key and the other node's
+// public key. A further key is derived from each cluster secret that this node accepts. Secrets
+// that a former member knows are left out, unless the other node is a member that has no registered
+// public key.
 func (k *Keys) VerificationKeysOf(id paxos.NodeID, label string) [][]byte {
 	t := k.current()
 	key, known := t.keys[id]

@@ -41,7 +41,8 @@ func TestFormerMemberStaysRejectedAfterRestart(t *testing.T) {
 		}
 		return k
 	}
-	// The first write fails because the directory is missing. The second call must repeat it.
+	// The first attempt to write the trust file fails, because the directory is missing. The next
+	// call of Keys.store must retry the write.
 	k := open("A", now)
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)

@@ -13,13 +13,13 @@ import (
 )
 
 // lostFileName is the file that lists removed members whose IDs are not yet in the setting
-// members.retired. Either the cluster had no quorum when they were removed (see package
-// quorumloss), or the change of that setting failed.
+// members.retired. There are two possible causes: the cluster had no quorum at the removal (see
+// package quorumloss), or updating the setting failed.
 const lostFileName = "lost-members.json"
 
-// WriteLost adds the IDs of removed members to lost-members.json in a node's data directory. When
-// the node is the leader, it records these IDs in the replicated log as those of former members.
-// Other packages may call WriteLost only while the node is stopped.
+// WriteLost adds the IDs of removed members to lost-members.json in a node's data directory. Later,
+// when that node is the leader, it adds the IDs to the list of former members in the replicated
+// log. Other packages may call WriteLost only while the node is stopped.
 func WriteLost(dir string, ids []paxos.NodeID) error {
 	return updateLost(dir, func(lost []paxos.NodeID) []paxos.NodeID {
 		return slices.Compact(slices.Sorted(slices.Values(append(lost, ids...))))
@@ -48,12 +48,13 @@ func updateLost(dir string, edit func([]paxos.NodeID) []paxos.NodeID) error {
 	return datadir.Save(path, lost)
 }
 
-// recordRemoval retires a member that is about to be removed. It does nothing if id is 0.
+// recordRemoval adds a member that is about to be removed to the list of former members. It does
+// nothing if id is 0.
 //
-// The member must remain removable even if its ID cannot be written to the replicated log, because
-// the member itself can be the cause, for example by running an older release. In that case,
-// recordRemoval stores the ID in lost-members.json, and retireLost writes it to the log later. If
-// recordRemoval returns an error, the member must not be removed.
+// Writing the ID to the replicated log can fail because of the member itself, for example because
+// it runs an older release. Such a failure must not prevent the removal. recordRemoval then stores
+// the ID in lost-members.json, and retireLost writes it to the log later. If recordRemoval returns
+// an error, the member must not be removed.
 func (s *Service) recordRemoval(ctx context.Context, id paxos.NodeID) error {
 	if id == 0 {
 		return nil

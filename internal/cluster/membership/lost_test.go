@@ -16,7 +16,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// readyLeader is the Group of a leader that is ready.
+// readyLeader is a fake Group in which this node is the leader and is ready.
 type readyLeader struct {
 	Group
 	members paxos.Members

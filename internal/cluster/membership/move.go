@@ -10,10 +10,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// After an operator has moved a member to another host, the member announces its new address and a
-// higher move count in its handshake. The other members connect to that address immediately, and
-// the leader commits the address to the log. From then on, the member's former data directory is
-// rejected.
+// After an operator has moved a member to another host, the member's handshake carries its new
+// address, and a counter that increases with each move. The other members connect to that address
+// immediately, and the leader commits the address to the log. From then on, the member's former
+// data directory is rejected.
 
 // move is a member's address, together with the number of times that the member has been moved.
 type move struct {
@@ -55,9 +55,9 @@ func (r *Roster) NoteMove(h transport.Hello) {
 	}
 }
 
-// Suggest records a possible address of another member. When several members are moved at once,
-// none of them knows the others' new addresses, so they need these suggestions to connect. A
-// suggestion is used only until this node's own new address is committed to the log.
+// Suggest records a possible address of another member. When several members are moved at once, the
+// log has only their old addresses, so they need suggested addresses to find each other.
+// Suggestions are used only until this node's own new address is committed to the log.
 func (r *Roster) Suggest(id paxos.NodeID, addr string) {
 	r.mu.Lock()
 	changed := r.suggested[id] != addr

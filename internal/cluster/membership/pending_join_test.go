@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// A node may change its ID and join a cluster only if it has never made a Paxos promise.
+// A node may change its ID and join a cluster only if it has never taken part in Paxos, that is, if
+// its log holds no promise.
 func TestOnlyUninitializedNodeMayChangeID(t *testing.T) {
 	var cfg config.Config
 	cfg.Node.ID, cfg.Node.DataDir = 3, t.TempDir()

@@ -64,7 +64,8 @@ func withRole(list []paxos.Member, req roleRequest, self paxos.NodeID) ([]paxos.
 	return list, nil
 }
 
-// checkCanVote rejects the promotion of a member that is not a running follower.
+// checkCanVote returns an error unless the member is a running follower. Only a running follower
+// may become a voter.
 func checkCanVote(id paxos.NodeID, m api.MemberStatus, alive bool) error {
 	switch {
 	case !alive:
@@ -75,10 +76,10 @@ func checkCanVote(id paxos.NodeID, m api.MemberStatus, alive bool) error {
 	return nil
 }
 
-// checkCaughtUp rejects the promotion of a data member that lags so much that it would slow down
-// the cluster. The member must receive and apply the log up to its current end within
-// peers.NearLag. The limit is a duration and not a number of transactions, so that a high write
-// rate alone does not cause a rejection.
+// checkCaughtUp returns an error if a member with data lags too much to become a voter, because it
+// would slow down the cluster. The member must receive and apply the log up to its current end
+// within peers.NearLag. The limit is a duration and not a number of transactions, so that a high
+// write rate alone does not cause a rejection.
 func (s *Service) checkCaughtUp(ctx context.Context, id paxos.NodeID) error {
 	near, cancel := context.WithTimeout(ctx, peers.NearLag)
 	defer cancel()

@@ -71,8 +71,8 @@ func (r *Roster) Hello() transport.Hello {
 //
 // If this node belongs to no cluster yet, it is waiting for an invitation, so it accepts any node
 // that has the cluster secret. If this node is a member, it accepts other members and nodes that it
-// has invited. A connecting member must still have the log with which it joined, but it need not
-// know yet that it has become a member.
+// has invited. A member is rejected if it has lost the log with which it joined. A newly added
+// member is accepted even if it has not learned of its own membership yet.
 func (r *Roster) Admit(h transport.Hello) error {
 	w, joins := r.o.PendingJoin.Get()
 	r.mu.Lock()

@@ -56,8 +56,9 @@ func (n fingerprints) list() []string {
 var errOtherSecret = &api.Error{Problem: api.Problem{Name: "other_secret", Reason: "the secret file differs from the secret that this node uses",
 	Hint: "restore the old secret next to it, with " + identity.SecondSuffix + " appended to the file name; or restart all nodes with the new secret"}}
 
-// nextRotationStep returns the secrets that the node should use next. The node uses the secrets in
-// now, and must eventually use those in files. If the node must wait for another member,
+// nextRotationStep returns the secrets that the node should use next. The parameter "now" holds the
+// secrets that the node uses at present. The parameter "files" holds the secrets in its secret
+// files, which are the goal of the rotation. If the node must wait for another member,
 // nextRotationStep returns an error that gives the reason.
 //
 // The parameter others lists the secrets of each running member, starting with the secret that the
@@ -138,7 +139,8 @@ func RestoreActiveSecret(dir string, s *identity.Secret) error {
 }
 
 // others returns the secrets that the other members use. It omits members that have been down for a
-// long time, because a member loads its current secret files when it starts.
+// long time. The rotation need not wait for those members, because they load their current secret
+// files when they start.
 func (k *Keys) others() map[paxos.NodeID][]string {
 	by := map[paxos.NodeID][]string{}
 	for _, m := range k.o.Group.Leader().Members.List {

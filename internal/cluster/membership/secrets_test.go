@@ -42,8 +42,8 @@ func TestSecretRotationNeverDisconnectsRunningNodes(t *testing.T) {
 				}
 			}
 		}
-		// The operator either installs both files at once, or first adds the new secret as the
-		// secondary.
+		// The operator has two ways to start a rotation: install the new secret as the primary and
+		// the old one as the secondary, or first add the new secret as the secondary.
 		ways := [][]fingerprints{{{"new", "old"}, {"new", ""}}, {{"old", "new"}, {"new", "old"}, {"new", ""}}}[r.IntN(2)]
 		for _, want := range ways {
 			for _, i := range r.Perm(nodes) {

@@ -149,8 +149,8 @@ type redemption struct {
 	Key   identity.PublicKey `json:"key,omitempty"`
 }
 
-// admit checks that a node can join before its single-use token is consumed. Only a caller with a
-// valid token learns the reason for a rejection.
+// admit checks that a node can join before its single-use token is consumed. The token is validated
+// first, so that a caller without a valid token does not learn why the node would be rejected.
 func (t *TokenService) admit(ctx context.Context, token identity.Token, node *api.AddRequest) error {
 	if node == nil {
 		return nil

@@ -17,8 +17,8 @@ import (
 // knows as compromised. A node that presents a compromised secret must also authenticate with its
 // own key, which is registered in the log.
 //
-// Secrets are marked as compromised only once the log has the keys of all members. Members of an
-// older release have no key, and an upgrade must not lock them out.
+// Secrets are marked as compromised only once the log has the keys of all members. Members that run
+// an older release have no key, so marking a secret earlier could lock them out during an upgrade.
 
 // These settings cannot be set in a configuration file, and older releases ignore them.
 const (
@@ -46,8 +46,8 @@ func isTrust(name string) bool {
 	return name == string(CompromisedKey) || name == string(RetiredKey) || NodeKey.Matches(name)
 }
 
-// markCompromised adds an update to the settings change c, which records that former members know
-// the given cluster secrets. It adds nothing if a current member has no registered key yet.
+// markCompromised extends the settings change c, so that it records the given cluster secrets as
+// known to former members. It leaves c unchanged if a current member has no registered key yet.
 func (t *trust) markCompromised(now *journal.Settings, c *entry.Change, ms paxos.Members, former idSet, secrets []string) error {
 	r := CompromisedKey.Get(now)
 	for _, m := range ms.List {
@@ -65,7 +65,8 @@ func (t *trust) markCompromised(now *journal.Settings, c *entry.Change, ms paxos
 	return CompromisedKey.Set(c, r)
 }
 
-// trust is the state against which nodes are authenticated. It is immutable.
+// trust holds the data for authenticating nodes: their public keys, the IDs of former members, and
+// the compromised secrets. It is immutable.
 type trust struct {
 	keys        map[paxos.NodeID]identity.PublicKey
 	former      idSet

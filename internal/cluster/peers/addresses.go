@@ -64,8 +64,9 @@ func (p *Peers) MemberAt(addr string) (paxos.NodeID, *Announcement) {
 }
 
 // Reachable returns the address to dial for an address that a member advertises. Normally that is
-// addr itself. If the peer connection reached the member only by its IP address, the IP address
-// replaces the host name: for example, db2:3306 becomes 192.0.2.2:3306.
+// addr itself. However, the peer connection may have reached the member by IP address instead of by
+// host name. That IP address then replaces the host name: for example, db2:3306 becomes
+// 192.0.2.2:3306.
 func (p *Peers) Reachable(id paxos.NodeID, addr string) string {
 	if s := p.link(id); s.Indirect && sameHost(addr, s.Addr) {
 		_, port, _ := net.SplitHostPort(addr)

@@ -27,7 +27,8 @@ const (
 	maxAnnouncement = 1 << 20
 )
 
-// AnnouncedWithin is how long it is worth waiting for a node to announce a change.
+// AnnouncedWithin is how long to wait for a change on another node to appear in that node's
+// announcements.
 const AnnouncedWithin = 2 * announceEvery
 
 // Announcement is the status that a node sends to the others, about once a second and on every
@@ -48,11 +49,11 @@ type Announcement struct {
 	// ElectableIn is the time until the sender takes part in elections again after a restart. Older
 	// releases omit it.
 	ElectableIn *time.Duration `json:"barred_ns,omitempty"`
-	// Outage is set if the sender has known a master before, but now knows of no member that
-	// accepts writes. Older releases omit it.
+	// Outage is set if the sender knows of no member that accepts writes, although it has seen a
+	// master earlier. Older releases omit it.
 	Outage *Outage `json:"outage,omitempty"`
-	// Counted is the log position up to which the sender has counted its unapplied transactions, or
-	// 0 if unknown. The backlog that the sender reports excludes later transactions.
+	// Counted is the log position up to which the sender has computed its backlog, or 0 if unknown.
+	// Transactions after that position are not included in the reported backlog.
 	Counted paxos.Instance `json:"counted,omitempty"`
 	// Near is set if the sender's replication lag is at most NearLag.
 	Near bool `json:"near,omitempty"`
@@ -68,8 +69,9 @@ type Announcement struct {
 	// AnyOption is set if the sender accepts any mysqld option as a cluster setting, and not only
 	// the options that must be equal on all members.
 	AnyOption bool `json:"any_option,omitempty"`
-	// FileOptions is set if the sender accepts as a cluster setting a mysqld option that is not a
-	// path, although its name contains "_file" or "_dir", such as innodb_open_files.
+	// FileOptions is set if the sender allows mysqld options such as innodb_open_files as cluster
+	// settings. The names of these options contain "_file" or "_dir", but their values are not
+	// paths.
 	FileOptions bool `json:"file_options,omitempty"`
 	// Globals is set if the sender applies the settings engine.max_connections and validate_password.
 	Globals bool `json:"globals,omitempty"`
@@ -93,23 +95,23 @@ type Announcement struct {
 	// ReportsPosition is set if the sender reports its log position to members that forward client
 	// sessions to it.
 	ReportsPosition bool `json:"tells_place,omitempty"`
-	// DrainNotices is set if the sender supports version 4 of the hop header, which precedes a
-	// session that one member forwards to another. In that version, the receiving member can ask
-	// the forwarding member to migrate the session.
+	// DrainNotices is set if the sender supports version 4 of the hop header. A member sends that
+	// header when it forwards a client session to another member. Version 4 lets the receiving
+	// member ask the forwarding member to migrate the session.
 	DrainNotices bool `json:"drain_notices,omitempty"`
-	// ReadHops is set if the sender's read-only port accepts sessions that other members forward
-	// (which begin with a hop header), and obeys the settings of the section read_port.
+	// ReadHops is set if the sender's read-only port accepts client sessions that other members
+	// forward to it. The sender then also obeys the settings in the section read_port.
 	ReadHops bool `json:"read_hops,omitempty"`
-	// Links is set if the sender supports version 5 of the hop header, which precedes a session
-	// that one member forwards to another. It also means that the sender, while it is the master,
-	// can confirm to other members that their data is recent enough for a read.
+	// Links is set if the sender supports version 5 of the hop header. A member sends that header
+	// when it forwards a client session to another member. The flag also means that the sender, as
+	// the master, can confirm to other members that their data is recent enough for a read.
 	Links bool `json:"links,omitempty"`
 	// Rules is set if the sender applies the rules that limit statements.
 	Rules bool `json:"rules,omitempty"`
 	// Unresponsive is set while the sender's server does not answer the agent's polls.
 	Unresponsive bool `json:"unresponsive,omitempty"`
-	// SystemTimeZone is the SYSTEM time zone of the sender's server. It differs from the cluster's setting
-	// until that server restarts.
+	// SystemTimeZone is the SYSTEM time zone of the sender's server. After the cluster's setting
+	// has changed, the server keeps its previous zone until it restarts.
 	SystemTimeZone string `json:"system_time_zone,omitempty"`
 	// ConvertsGrants is set if the sender protects the mysql schema without using MySQL's partial
 	// revokes. The sender then also turns partial_revokes off when it reaches the log entry that
@@ -131,8 +133,8 @@ type Announcement struct {
 	Connected map[paxos.NodeID]string `json:"connected,omitempty"`
 	// Key is the sender's public key.
 	Key identity.PublicKey `json:"key,omitempty"`
-	// Options holds the sender's local values of the mysqld options that all members have in
-	// common; see config.Common.
+	// Options holds the sender's own values of the mysqld options that are meant to be the same on
+	// all members; see config.Common.
 	Options map[string]string `json:"options,omitempty"`
 	Log     string            `json:"log"` // identity of the sender's log
 	Member  api.MemberStatus  `json:"member"`

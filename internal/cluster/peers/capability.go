@@ -11,7 +11,8 @@ import (
 
 // Capability is a feature that members of earlier releases lack.
 type Capability struct {
-	// Name completes the phrase "a release that does not support".
+	// Name is the feature's name in error messages. It follows the words "a release that does not
+	// support".
 	Name string
 	// Has reports whether the sender of an announcement supports the feature.
 	Has func(Announcement) bool
@@ -30,7 +31,7 @@ const (
 	AssumeLacking                   // the member counts as lacking the feature, because it can restart with any release
 )
 
-// Require returns the error old_release unless all other members have a capability.
+// Require returns the error old_release unless all other members support the given capability.
 func (p *Peers) Require(c Capability) error {
 	var old, down []string
 	now := time.Now()

@@ -7,8 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 )
 
-// A node's last announcement no longer counts once all connections to it have been lost. Otherwise
-// a master that was killed and has reconnected would still be shown as the master.
+// A node's last announcement is considered outdated once all connections to the node have been
+// lost. Otherwise a master that was killed would still appear to be the master when its new process
+// reconnects.
 func TestPeerStatusIsStaleAfterAllConnectionsAreLost(t *testing.T) {
 	announced := time.Now()
 	before, after := announced.Add(-time.Second), announced.Add(time.Second)

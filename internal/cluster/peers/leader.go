@@ -41,8 +41,8 @@ func (p *Peers) CallLeader(ctx context.Context, method string, req, res any) err
 }
 
 // CallMaster calls a method on the master. If there is no master, CallMaster retries for up to
-// leaderWait. If the master's ID equals the parameter unless, CallMaster makes no call and returns
-// nil.
+// leaderWait. The parameter "unless" names a node that must not be called: if that node is the
+// master, CallMaster just returns nil.
 func (p *Peers) CallMaster(ctx context.Context, unless paxos.NodeID, method string, req, res any) error {
 	return retryUntilLeader(ctx, func() error {
 		master := p.Master() // based on announcements, so the master may have failed since

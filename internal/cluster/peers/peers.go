@@ -106,10 +106,10 @@ func lastedSince(s transport.PeerStatus, t time.Time) bool {
 	return s.Connected && !s.Since.After(t) || s.Accepted && !s.AcceptedSince.After(t)
 }
 
-// LostAt estimates when a node failed, given the time of its last announcement. The estimate is the
-// time at which the next announcement was due. If the connection to the node was closed or reopened
-// after the last announcement but before that time, LostAt returns the time of the close or reopen
-// instead.
+// LostAt estimates when a node failed, given the time of its last announcement. The node must have
+// failed before its next announcement was due, so that time is the default estimate. If the
+// connection to the node was closed or reopened between the two times, LostAt returns the time of
+// that change instead.
 func (p *Peers) LostAt(id paxos.NodeID, announced time.Time) time.Time {
 	due := announced.Add(announceEvery)
 	if changed := p.link(id).Since; changed.After(announced) && changed.Before(due) {

@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// readServerSilence is how long after its last announcement a member stops being a ReadServer.
+	// readServerSilence is how long a member may send no announcement before it is no longer used
+	// for reads; see ReadServer.
 	readServerSilence = 2 * announceEvery
 	// readServersCacheTime is how long ReadServers reuses its result.
 	readServersCacheTime = 50 * time.Millisecond

@@ -47,8 +47,8 @@ var refusalHints = map[string]string{
 const refusedFor = 30 * time.Second
 
 // Refused returns a problem for each connection between this node and another that was rejected
-// recently, in either direction. It omits the connections that this node opened to members, because
-// Unreachable reports those.
+// recently, in either direction. It omits this node's own attempts to connect to members, because
+// the method Unreachable reports those.
 func (p *Peers) Refused() []api.Problem {
 	var ps []api.Problem
 	for _, r := range p.o.Transport.Status().Refused {

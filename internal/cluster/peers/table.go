@@ -38,8 +38,8 @@ func (t *Table) Put(from paxos.NodeID, a Announcement, now time.Time) bool {
 	return true
 }
 
-// barredMargin is the safety margin that Table.ElectableIn allows for clock drift between two nodes
-// since the last announcement.
+// barredMargin is a safety margin that Table.ElectableIn adds to its result. It allows for drift
+// between the two nodes' clocks since the last announcement.
 const barredMargin = 50 * time.Millisecond
 
 // ElectableIn returns the time until a restarted node takes part in elections again. If the node's

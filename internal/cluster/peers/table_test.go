@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// A peer can announce a different delay.
-func TestElectionDelayOfPeerDefaultsToLeaseDuration(t *testing.T) {
+// A restarted peer announces how long it stays out of elections. A peer of an older release does
+// not, and is assumed to stay out for one lease period.
+func TestRestartedPeerIsNotElectableForOneLeaseByDefault(t *testing.T) {
 	const lease = 10 * time.Second
 	table, now := NewTable(), time.Unix(0, 0)
 	for i, c := range []struct {

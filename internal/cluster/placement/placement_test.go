@@ -36,7 +36,7 @@ func TestZoneIsReportedIfItsLossWouldBreakQuorum(t *testing.T) {
 	}
 }
 
-// Otherwise the status reports a problem.
+// The status reports a problem if switchover.prefer lists no member that could be the master.
 func TestPreferredMembersMustIncludeVoter(t *testing.T) {
 	members := []api.MemberStatus{{ID: 1, Role: "voter"}, {ID: 2, Role: "learner"}, {ID: 3, Role: "witness"}}
 	for prefer, want := range map[string]bool{"": false, "1": false, "9,1": false, "9": true, "2,3": true} {
@@ -46,7 +46,7 @@ func TestPreferredMembersMustIncludeVoter(t *testing.T) {
 	}
 }
 
-// Otherwise the status reports a problem.
+// The status reports a problem if the preferred zone has no member that could be the master.
 func TestPreferredZoneMustContainVoter(t *testing.T) {
 	members := statusOf("a b c:witness")
 	for zone, want := range map[string]bool{"": false, "a": false, "c": true, "x": true} {

@@ -20,8 +20,8 @@ import (
 )
 
 // pinKey is the replicated setting that pins the master role to a member that an operator has
-// explicitly chosen. While the role is pinned, it does not return to a preferred member
-// automatically. The pin ends when another member becomes the master, or when an operator sets
+// explicitly chosen. While the role is pinned, there is no automatic switchover to a preferred
+// member. The pin ends when another member becomes the master, or when an operator sets
 // switchover.prefer, switchover.prefer_zone or switchover.return_after.
 const pinKey journal.Key[paxos.NodeID] = "switchover.pinned"
 
@@ -133,9 +133,9 @@ func (p *Preference) Run(ctx context.Context) {
 }
 
 // checkPin reports whether the master role is pinned to this node, because an operator has
-// explicitly chosen it. Call checkPin only on the master. It also deletes an obsolete pin. For
-// example, after a failover from the pinned member 2, the pin must go, or it would take effect
-// again when member 2 is next elected.
+// explicitly chosen it. Call checkPin only on the master. If the role is pinned to another member,
+// a former master, checkPin deletes that pin. Otherwise the pin would take effect again when that
+// member is next elected.
 func (p *Preference) checkPin(ctx context.Context) bool {
 	if s, _ := p.o.Journal.Settings(); !pinKey.IsSet(s) || pinned(s) == p.o.Self {
 		return pinKey.IsSet(s)

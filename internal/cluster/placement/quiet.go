@@ -32,7 +32,8 @@ type quietPeriod struct {
 	failures int // failed switchovers in this epoch
 }
 
-// interrupt resets the measurement. The next call of the target method starts a new quiet period.
+// interrupt resets the measurement of how long the cluster has been unchanged. The measurement
+// restarts at the next call of quietPeriod.target.
 func (q *quietPeriod) interrupt() { q.members = nil }
 
 // failed records a failed switchover, and doubles the wait before the next attempt, because each

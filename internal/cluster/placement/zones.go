@@ -54,7 +54,8 @@ func PreferenceProblems(members []api.MemberStatus, zone string) []api.Problem {
 }
 
 // PreferredMemberProblems returns a problem if none of the members in switchover.prefer could be
-// the master. As long as one of them could, the list may also name former or future members.
+// the master. One suitable member is enough. The other entries may then name nodes that have left
+// the cluster or have not joined yet.
 func PreferredMemberProblems(members []api.MemberStatus, s *config.Switchover) []api.Problem {
 	preferred, _ := s.Preferred() // validated when the configuration was loaded
 	if len(preferred) == 0 || slices.ContainsFunc(members, func(m api.MemberStatus) bool {

@@ -11,9 +11,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// activeFor is how long a reader counts as active after a member last saw it connected. The time
-// allows for two delays: members send each other the readers' positions only once a second, and the
-// last report of a failed member stays in use for a while.
+// activeFor is how long a binary log reader counts as active after a member last saw it connected.
+// The time allows for two delays. Members exchange the readers' positions only once a second. Also,
+// when a member fails, its last report stays in use for a while.
 const activeFor = 10 * time.Second
 
 // positions maps the name of each registered binary log reader to how far that reader has read. The
@@ -52,9 +52,9 @@ func (p positions) merge(list []api.KeptReader) {
 // observe updates p with the positions of the binary log readers that are connected to this member.
 //
 // Only a reader's newest connection counts, because a dead connection may linger on another member.
-// To tell which is newest, observe gives each new connection a higher sequence number, which it
-// remembers in the map connections. If the newest connection has been gone for activeFor and an
-// older one is still open, the older one gets a new number and counts again.
+// To identify the newest, observe numbers the connections in increasing order, and stores the
+// numbers in the map connections. An older connection that is still open counts again once the
+// newest has not been seen for activeFor. The older connection then gets a new number.
 func (p positions) observe(self paxos.NodeID, now time.Time, live []binlogserver.Reader, connections map[connection]int64) {
 	for name, old := range p {
 		for _, r := range live {
@@ -84,7 +84,8 @@ type connection struct {
 	since time.Time
 }
 
-// isNamed reports whether name matches a reader's own name, its account, or its user name.
+// isNamed reports whether name refers to the given binary log reader. The name can be the reader's
+// own name, its account (user@host), or just the user part of that account.
 func isNamed(r binlogserver.Reader, name string) bool {
 	user := r.Account
 	if at := strings.LastIndexByte(user, '@'); at >= 0 {

@@ -116,7 +116,8 @@ func (k *Registry) poll(now time.Time) {
 }
 
 // detectLost marks a reader as lost if all members have trimmed the log entries that the reader
-// needs next. A reader that was lost before this node started is not reported again.
+// needs next. The master records an event for a newly lost reader, but not for a reader that is
+// already lost at this node's first check.
 //
 // The parameter first is the oldest log position that any member has. The parameter known is true
 // once this node has had time to receive all members' announcements. The caller holds mu.
@@ -201,9 +202,10 @@ func (k *Registry) Known() []api.KeptReader {
 }
 
 // Needs returns, for each registered reader, the log position through which the log may be trimmed.
-// That position lies margin bytes before the last position sent to the reader. A reader saves its
-// position only occasionally, so after a restart it may ask for entries that it has already
-// received. Readers whose position has already been trimmed are omitted.
+// That position lies before the last position sent to the reader, by the number of bytes in the
+// parameter margin. The margin is needed because a reader saves its position only occasionally.
+// After a restart, the reader may ask for entries that it has already received. Readers whose
+// position has already been trimmed are omitted.
 func (k *Registry) Needs(margin uint64) map[string]paxos.Instance {
 	k.mu.Lock()
 	defer k.mu.Unlock()

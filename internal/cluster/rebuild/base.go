@@ -130,9 +130,11 @@ func (s BaseStore) Read() (journal.Base, error) {
 }
 
 // Recover reads the saved summary of the trimmed log entries (journal.Base). Call it before the
-// Paxos group starts. If the summary reaches beyond the end of the local log, a crash has
-// interrupted Rebuilder.RepositionLog. Recover then finishes that operation, so that the log begins
-// where the summary ends.
+// Paxos group starts.
+//
+// Rebuilder.RepositionLog first writes a new summary, and then moves the start of the log to match.
+// After a crash between these steps, the summary covers entries beyond the end of the local log.
+// Recover then completes the second step.
 func (s BaseStore) Recover() (journal.Base, error) {
 	b, err := s.Read()
 	if err != nil || b.Next <= 1 {

@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-func TestLogStartingPointRoundTrip(t *testing.T) {
+func TestSummaryOfTrimmedLogSurvivesEncodingAndDecoding(t *testing.T) {
 	set, err := gtid.ParseSet("0f0e0d0c-0b0a-0908-0706-050403020100:1-9:20")
 	if err != nil {
 		t.Fatal(err)

@@ -242,8 +242,9 @@ type location struct {
 	Base    *baseFile      `json:"base,omitempty"` // nil if the log has no position from which the server can resume
 	Chosen  paxos.Instance `json:"chosen"`
 	Refusal string         `json:"refusal,omitempty"`
-	// Harmless holds the member's errant transactions that changed no data. The log may lack them
-	// for long, because only a writable master can add them.
+	// Harmless holds the GTIDs of the member's errant transactions that changed no data. These
+	// GTIDs can be missing from the log for a long time, because only a writable master can add
+	// them.
 	Harmless string `json:"harmless,omitempty"`
 }
 
@@ -273,7 +274,9 @@ func (s *Rebuilder) onLocate(ctx context.Context, _ paxos.NodeID, req locateRequ
 	return ans, nil
 }
 
-// RepositionLog makes the log start after the transactions that the server has executed.
+// RepositionLog moves the start of this node's log forward, to the position after the transactions
+// that the local server has already executed. It returns false if no other member's log can
+// continue from there.
 func (s *Rebuilder) RepositionLog(ctx context.Context) (bool, error) {
 	req := locateRequest{Any: true}
 	if n, _ := s.o.Node.State(); !n.Witness {
