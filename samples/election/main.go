@@ -74,8 +74,9 @@ func elect(ctx context.Context, f run.Flags, every time.Duration, out io.Writer)
 	}
 }
 
-// watch reports when a node becomes or stops being master. The lease can expire without any
-// notification, so watch also checks the node at the lease's expiry time.
+// watch reports when a node becomes the master or stops being the master. The node sends no
+// notification when its lease expires, so watch also checks the node at the time when the lease is
+// due to expire.
 func watch(ctx context.Context, id paxos.NodeID, n *node.Node, events chan<- string) {
 	master := false
 	for {

@@ -113,8 +113,9 @@ func TestKeysAreReplicatedAndSurviveARestart(t *testing.T) {
 	s.want("GET", s.http[0], "/", "", 200, "applied")
 }
 
-// TestLaggingNodeFetchesSnapshot runs each node as a separate instance of the sample. It stops one
-// node while the other nodes trim the entries that the stopped node needs.
+// TestLaggingNodeFetchesSnapshot runs each node as a separate instance of the sample. It keeps one
+// node stopped until the other nodes have trimmed the log entries that it needs. After a restart,
+// that node must catch up from another node's snapshot.
 func TestLaggingNodeFetchesSnapshot(t *testing.T) {
 	testenv.NotShort(t)
 	all := open3(t)

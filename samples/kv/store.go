@@ -133,8 +133,8 @@ func (s *store) Snapshot() (paxos.Instance, []byte, error) {
 }
 
 // Restore implements node.Snapshotter by fetching another node's snapshot file from the URL in
-// reference. Restore fails if the other node has meanwhile replaced that file with a newer
-// snapshot.
+// reference. Restore fails if the other node has replaced that file with a newer snapshot since it
+// provided the URL.
 func (s *store) Restore(ctx context.Context, through paxos.Instance, reference []byte) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, string(reference), nil)
 	if err != nil {

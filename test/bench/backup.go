@@ -50,8 +50,8 @@ func runBackups(ctx context.Context, e *environment) error {
 	b := &backups{environment: e, times: map[string]*toolResult{phxsqlTool: {}, dumpTool: {}, mydumperTool: {}}}
 	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
-	// Compare the tools on a one-node cluster. It loads the data three times as fast as a
-	// three-node cluster, and its backup has the same size.
+	// Use a one-node cluster to compare the backup tools. Loading the test data into it is three
+	// times as fast as with three nodes, and the backup has the same size.
 	if err := b.runSteps(ctx, "alone", size, b.backUp, b.restore, b.dump, b.runMydumper); err != nil {
 		return err
 	}
@@ -96,8 +96,9 @@ func (b *backups) fill(ctx context.Context) error {
 	return errors.Join(err, b.s.drain(ctx))
 }
 
-// backUp enables backups, and times the second full backup without throttling. The first full
-// backup is not timed, because it also waits for the whole Paxos log to be backed up.
+// backUp enables backups, and measures the duration of an unthrottled full backup. It times the
+// second backup, because the first one also has to wait until the whole replicated log is backed
+// up.
 func (b *backups) backUp(ctx context.Context) error {
 	target := b.target()
 	if err := os.Mkdir(target, 0o700); err != nil {

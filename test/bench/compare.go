@@ -32,7 +32,8 @@ type result struct {
 	intervals    []float64 // transactions per second, if sysbench was asked for intermediate reports
 }
 
-// sample is one measurement. Its resource costs include the period in which the followers catch up.
+// sample is one measurement of a workload. Its CPU and disk figures also cover the time after the
+// workload ends, until the followers have caught up.
 type sample struct {
 	result
 	backlog float64     // seconds that the followers needed to catch up

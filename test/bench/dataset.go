@@ -128,9 +128,10 @@ func populate(ctx context.Context, dir string, engine engine, loads []func(*serv
 	return os.RemoveAll(filepath.Join(dir, "data", "auto.cnf")) // each copy generates its own server UUID
 }
 
-// copyData copies a data directory, and evicts the new files from the page cache. Otherwise Linux
-// would charge the cached pages to this process's cgroup, and the server could use them without
-// counting against its memory limit.
+// copyData copies a data directory, and evicts the new files from the page cache. Linux charges
+// cached pages to the cgroup of the process that wrote them, which is this process. Without the
+// eviction, a server could read these pages from the cache without using any of its own memory
+// limit.
 func copyData(to, from string) error {
 	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
 		return fmt.Errorf("copy data set: %w", err)

@@ -19,8 +19,8 @@ import (
 
 // memoryOptions returns the mysqld options that determine how a server caches data. With the
 // -memory flag, it sets innodb_flush_method=fsync, so that every system uses the page cache, as
-// PhxSQL does. With O_DIRECT, a server could not use the part of its memory limit that exceeds the
-// buffer pool.
+// PhxSQL does. With O_DIRECT, a server would cache data only in its buffer pool, and the rest of
+// its memory limit would be wasted.
 func (e *environment) memoryOptions() string {
 	options := fmt.Sprintf("innodb_buffer_pool_size=%d\n", int64(e.bufferPool))
 	if e.memory > 0 {
@@ -104,8 +104,8 @@ func ownCgroup(controller string) (string, error) {
 	return "", fmt.Errorf("find the %s controller: it is not mounted as cgroup v1", controller)
 }
 
-// within calls f in a thread that belongs to the cgroups. If f starts a process, the limits
-// therefore apply to that process from its first memory allocation.
+// within calls f in an operating system thread that belongs to the cgroups. A process that f starts
+// inherits these cgroups, so the limits apply from its first memory allocation.
 func (groups cgroups) within(f func() error) (err error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

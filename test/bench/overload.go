@@ -29,7 +29,7 @@ const (
 // limit.
 var overloadRules = []api.Rule{{Refuse: true}, {Rate: 1}, {Concurrency: 1}}
 
-// overload is a cluster with a normal workload.
+// overload is the cluster of the overload benchmark, together with its normal workload.
 type overload struct {
 	*phxsql
 	*environment
@@ -72,8 +72,9 @@ func runOverload(ctx context.Context, e *environment) error {
 	return nil
 }
 
-// round measures one rule. It returns the throughput without a flood, followed by four ratios:
-// during the flood without the rule, just after the rule is added, in the steady state with the
+// round measures the normal workload under one rule, while an expensive query floods the cluster.
+// The first result is the throughput without the flood. The other four are ratios to the throughput
+// without the flood: before the rule is added, just after it is added, in the steady state with the
 // rule, and after a failover.
 func (o *overload) round(ctx context.Context, rule api.Rule) ([]float64, error) {
 	old, entry := o.master, o.others()[0] // the clients' node survives the failover
@@ -96,8 +97,9 @@ func (o *overload) round(ctx context.Context, rule api.Rule) ([]float64, error) 
 	o.rate(ctx, time.Second)
 	flooded := o.rate(ctx, recoveryTime)
 
-	// Add the rule through the admin API, as the web console does, and count the time from that
-	// request. Starting the phxsql command would take seconds on the overloaded machine.
+	// Add the rule through the admin API, as the web console does, because starting the phxsql
+	// command would take seconds on the overloaded machine. The recovery time is measured from this
+	// request.
 	began, added := time.Now(), make(chan error, 1)
 	rule.Name, rule.Statement = "flood", fmt.Sprintf(floodQuery, 0)
 	go func() {

@@ -34,8 +34,8 @@ var variants = map[string]variant{
 	"unbatched": {Options: drill.Options{Nodes: 3, Extra: "[replication]\nbatched_apply = false\n"}},
 	"pfs-off":   {Options: drill.Options{Nodes: 3, Extra: "performance_schema = false\n"}},
 	"pfs-full":  {Options: drill.Options{Nodes: 3, Extra: "performance_schema = true\n"}},
-	// The variant "near" isolates the CPU cost of simulating network delay: it uses traffic
-	// shaping, but with almost no delay.
+	// The variant "near" uses the same traffic shaping as "far", but adds almost no delay. It shows
+	// how much CPU time the simulation of network delay itself costs.
 	"near": {Options: drill.Options{Nodes: 3, Namespaces: true}, delay: time.Nanosecond},
 	"far":  {Options: drill.Options{Nodes: 3, Namespaces: true}, delay: 1500 * time.Microsecond},
 }

@@ -15,8 +15,8 @@ import (
 // the server, so the proxy's overhead stands out.
 const proxyTest = "oltp_point_select"
 
-// route is a path from clients through a proxy to a server. The field pid identifies the proxy's
-// process, whose CPU time the benchmark measures.
+// route is one way for clients to reach a server: through the agent's proxy or through HAProxy. The
+// field pid identifies the proxy's process, whose CPU time the benchmark measures.
 type route struct {
 	label string
 	sys   system

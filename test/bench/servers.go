@@ -29,8 +29,9 @@ type servers struct {
 }
 
 const (
-	// The benchmark's account already exists in the prepared data directory. The prefix phxsql_
-	// keeps "phxsql init" from mistaking the account for a client account of an existing cluster.
+	// The benchmark's account already exists in the prepared data directory. Its name has the
+	// prefix phxsql_, so that 'phxsql init' does not treat it as a client account. A client account
+	// would suggest that the directory belongs to an existing cluster.
 	account, secret = "phxsql_bench", "bench"
 	replicas        = 3
 )

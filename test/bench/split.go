@@ -22,7 +22,8 @@ type portSet struct {
 	addresses []string
 }
 
-// address returns the ports as a list, over which sysbench distributes its connections.
+// address returns the host, the ports and the account for sysbench. The ports are a comma-separated
+// list, and sysbench distributes its connections over them.
 func (e portSet) address() (host, port, user, password string) {
 	var ports []string
 	for _, addr := range e.addresses {
@@ -33,8 +34,9 @@ func (e portSet) address() (host, port, user, password string) {
 }
 
 // runSplitComparison compares reads on the splitting ports of a cluster with reads on the master's
-// read-write port. It measures the latency of one client without a CPU quota, because a quota
-// delays statements. It then measures the throughput with an equal quota for each node.
+// read-write port. It first measures the latency of one client. The nodes have no CPU quota in this
+// part, because a quota would add latency. It then gives each node the same CPU quota, and measures
+// the throughput.
 func runSplitComparison(ctx context.Context, e *environment) error {
 	if e.cores == 0 || e.roundTrip > 0 {
 		return errors.New("read flags: -split needs -cores, and does not support -round-trip")

@@ -24,7 +24,8 @@ type response struct {
 }
 
 // delaySyncs delays every later fsync and fdatasync of this process and its descendants, to
-// simulate a disk without a write cache. Concurrent syncs overlap. It needs root and Linux 5.19.
+// simulate a disk without a write cache. Concurrent syncs are delayed in parallel, not one after
+// another. It needs root and Linux 5.19.
 func delaySyncs(delay time.Duration) error {
 	const load, jumpIfEqual, ret = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, unix.BPF_RET | unix.BPF_K
 	filter := []unix.SockFilter{
@@ -60,7 +61,7 @@ func delaySyncs(delay time.Duration) error {
 		for h := range queue {
 			sleepUntil(h.due)
 			r := response{id: h.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
-			// The ioctl fails if the process that called fsync has died.
+			// Ignore the error. The ioctl fails if the process that called fsync has died.
 			_, _, _ = unix.Syscall(unix.SYS_IOCTL, listener, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&r)))
 		}
 	}()

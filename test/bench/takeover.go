@@ -18,18 +18,18 @@ const (
 	// takeoverTest is the workload of the takeover benchmark. It is read-only, so replication does
 	// not warm up the followers' caches.
 	takeoverTest = "oltp_point_select"
-	// takeoverLead is how long the first master serves the load before the switchover. It must be
-	// long enough to fill the caches: at the disk speed that the Makefile sets, three servers need
-	// 35 s to read the workload's pages.
+	// takeoverLead is how long the first master serves the load before the switchover. The servers
+	// must fill their caches in this time. With the disk throttled as in the Makefile, the three
+	// servers need 35 s to read the workload's pages.
 	takeoverLead = 50 * time.Second
 	// baselineSeconds is the period, just before the switchover, over which the old master's
 	// throughput is measured as the baseline.
 	baselineSeconds = 5
 )
 
-// runTakeover measures how soon a new master reaches the throughput of the previous master. In the
-// first case, the new master is a follower that has served no reads. In the second, it is a node
-// that has just restarted with an empty page cache. Clients read the first half of each table.
+// runTakeover measures how soon a new master reaches the throughput of the previous master. It
+// measures two kinds of new master: a follower that has served no reads, and a node that has just
+// restarted with an empty page cache. Clients read the first half of each table.
 func runTakeover(ctx context.Context, e *environment) error {
 	for _, name := range e.names {
 		if err := e.takeOver(ctx, name); err != nil {
@@ -89,9 +89,9 @@ func (e *environment) takeOver(ctx context.Context, name string) error {
 	return measure("restart", first)
 }
 
-// refill gives each server a different InnoDB page layout. The servers start with identical data
-// files, so refill truncates the tables and inserts the rows again from concurrent clients. It then
-// restarts the cluster with empty caches.
+// refill gives each server a different InnoDB page layout, instead of the identical data files that
+// the servers start with. It truncates the tables, and inserts the rows again from concurrent
+// clients, so that the order of the inserts varies. It then restarts the cluster with empty caches.
 func (e *environment) refill(ctx context.Context, s *phxsql) error {
 	const clients, batch = 16, 50
 	for table := 1; table <= e.tables; table++ {

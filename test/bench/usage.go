@@ -67,9 +67,9 @@ func (u usage) disturbance(earlier usage) float64 {
 	return 100 * (u.foreign - earlier.foreign).Seconds() / u.at.Sub(earlier.at).Seconds() / float64(runtime.NumCPU())
 }
 
-// settle waits until a system's background work, such as InnoDB purge, has subsided, so that it
-// does not disturb the measurement of the next system. It returns the system's resource usage at
-// that time.
+// settle waits until a system's background work, such as InnoDB purge, has subsided. That work
+// would otherwise disturb the measurement of the next system. settle returns the system's resource
+// usage at the end of the wait.
 func settle(ctx context.Context, pids [][]int) (usage, error) {
 	const step, maxSteps = 200 * time.Millisecond, 15
 	last, err := usageOf(pids)

@@ -14,7 +14,8 @@ import (
 // follower prints a line for each row image and each commit:
 //
 //   - "- TABLE VALUES" for a row that is removed, and "+ TABLE VALUES" for one that is added.
-//   - "= POSITION" after a transaction, where POSITION is an argument for follow.
+//   - "= POSITION" after a transaction, where POSITION can be passed to the function follow to
+//     resume from there.
 type follower struct {
 	canal.DummyEventHandler
 	executed mysql.GTIDSet // nil if the position is a file and an offset

@@ -34,7 +34,7 @@ var suites = []suite{
 }
 
 // expected lists the acceptable differences between the cluster and the single server, with their
-// reasons. Each key is the part of a check's name before the first slash.
+// reasons. A key such as "a" covers the check "a" and all checks whose names begin with "a/".
 var expected = map[string]string{
 	"TestLoadData": "LOAD DATA LOCAL is allowed in a cluster, since its servers read no files",
 	"TestTLS":      "it asks the server for the cipher, but TLS ends at the node",

@@ -16,7 +16,8 @@ import (
 )
 
 // readerStatements are the statements that third-party binary log readers send before they begin to
-// read. Each list is in the order that the reader uses when it starts with an initial snapshot.
+// read. Each list is in the order in which the reader sends the statements when it first copies the
+// existing rows (its initial snapshot).
 var readerStatements = map[string][]string{
 	"Debezium": {
 		"SHOW GRANTS FOR CURRENT_USER", "SHOW VARIABLES", "SHOW VARIABLES WHERE Variable_name IN ('character_set_server','collation_server')",

@@ -100,11 +100,13 @@ func partition(t *testing.T, n *drill.Node) func() error {
 	return n.Rejoin
 }
 
-// survive checks that all clients write during a failure of the node, and then ends the failure.
+// survive injects a fault into a node, checks that all clients can still write, and then heals the
+// fault.
 func survive(t *testing.T, c *drill.Cluster, pools []*pool, f fault, n *drill.Node) {
 	ctx, began := fixture.Timeout(t, 5*time.Minute), time.Now()
 	heal := f(t, n)
-	// Responses that were sent before the fault must not count as progress.
+	// Before counting the clients' progress, wait until another node is the master. Otherwise
+	// responses that were sent before the fault could count as progress.
 	fixture.NoError(t, drill.Eventually(ctx, func() error { return c.MasterBesides(ctx, n) }))
 	if err := awaitProgress(ctx, pools); err != nil {
 		t.Error(err)
@@ -140,8 +142,8 @@ func TestConnectingWithSeveralHosts(t *testing.T) {
 			makeMaster(t, c, c.Nodes[0])
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
-			// Disconnect the other nodes while the clients start. Even clients that choose a random
-			// host then begin on the first node.
+			// Make all clients begin on the first node, even those that choose a random host. To do
+			// so, disconnect the other nodes while the clients start.
 			plug2, plug3 := unplug(t, c.Nodes[1]), unplug(t, c.Nodes[2])
 			pools := e.start(ctx, t, all...)
 			fixture.NoError(t, errors.Join(plug2(), plug3()))
@@ -155,8 +157,9 @@ func TestConnectingWithSeveralHosts(t *testing.T) {
 }
 
 // The manual's retry example must apply a transaction exactly once even if the outcome of its
-// COMMIT is unknown. A TCP proxy breaks the client's connection at a COMMIT, and then drops that
-// COMMIT, forwards it at once, or forwards it after the client's retry has begun.
+// COMMIT is unknown. A TCP proxy intercepts the COMMIT and disconnects the client. The test covers
+// three cases: the proxy drops the COMMIT, forwards it at once, or forwards it after the client's
+// retry has begun.
 func TestRetryExampleAppliesTransactionExactlyOnce(t *testing.T) {
 	c := startCluster(t, "")
 	e := newExamples(t, c)
@@ -189,10 +192,10 @@ func TestRetryExampleAppliesTransactionExactlyOnce(t *testing.T) {
 // startCommitRelay starts a proxy that can break a client's connection at a COMMIT. It forwards
 // MySQL connections without TLS to addr.
 //
-// Successive COMMITs use the functions in breaks in rotation. For a nil function, the proxy
-// forwards the COMMIT normally. Otherwise it disconnects the client, holds the COMMIT back, and
-// calls the function. The function can still deliver the COMMIT to the server by calling commit,
-// which also waits for the response.
+// For each COMMIT, the proxy takes the next function from the list breaks, and starts over at the
+// end of the list. For a nil function, the proxy forwards the COMMIT normally. Otherwise it
+// disconnects the client, holds the COMMIT back, and calls the function. The function can still
+// deliver the COMMIT to the server by calling commit, which also waits for the response.
 func startCommitRelay(t *testing.T, addr string, breaks ...func(commit func())) (host, port string) {
 	l, err := net.Listen("tcp", netlab.Loopback()+":0")
 	fixture.NoError(t, err)

@@ -63,8 +63,8 @@ func awaitUsable(t *testing.T, pools map[string]*sql.DB) {
 }
 
 func TestConnectingThroughHAProxy(t *testing.T) {
-	// Trust the whole address range of the test networks as load balancers. Like a cloud subnet,
-	// the range also contains the members themselves.
+	// Configure the whole address range of the test networks as trusted load balancers. The range
+	// includes the members' own addresses, as a cloud subnet would.
 	c := startCluster(t, strings.Replace(example(t, "Load balancer", "toml"), "192.0.2.7", "10.128.0.0/9", 1))
 	pools := startHAProxy(t, c)
 	awaitUsable(t, pools)
@@ -113,9 +113,10 @@ func TestConnectingThroughHAProxy(t *testing.T) {
 	}
 }
 
-// spreadSessions returns one read-write session on each node. It must first wait until HAProxy
-// considers all nodes healthy. It detects this through HAProxy's read-only port, which uses the
-// same health checks: sessions on that port must reach three different servers.
+// spreadSessions opens one read-write session on each node, through HAProxy. It first waits until
+// HAProxy considers all nodes healthy, which is the case once sessions on the read-only port have
+// reached three different servers. The read-write port has the same health checks, but cannot show
+// this, because all of its sessions reach the master.
 func spreadSessions(t *testing.T, pools map[string]*sql.DB) (sessions []*sql.Conn) {
 	servers := map[string]bool{}
 	testenv.Eventually(t, "HAProxy uses all nodes", func() bool {

@@ -123,8 +123,9 @@ type bench struct {
 	clients       int // the number of clients started so far
 }
 
-// phase repeatedly runs a switchover or a kill while all clients use the ports of the given nodes.
-// It then verifies the clients' results.
+// phase starts all clients on the ports of the given nodes, and calls do the given number of times.
+// The function do performs a switchover or kills the master. Finally, phase verifies the clients'
+// results.
 func (b *bench) phase(ctx context.Context, name string, times int, at drill.Nodes, do func(context.Context) error) error {
 	if times == 0 {
 		return nil
@@ -184,8 +185,8 @@ func (b *bench) switchOver(ctx context.Context) error {
 	return b.cluster.WaitServing(ctx)
 }
 
-// kill kills the master. If the master is the node to which the clients are connected, kill first
-// runs a switchover, and then kills the new master.
+// kill kills the master, but never the first node, to which the clients are connected. If the first
+// node is the master, kill runs a switchover, and then kills the new master.
 func (b *bench) kill(ctx context.Context) error {
 	if err := b.cluster.WaitServing(ctx); err != nil {
 		return err

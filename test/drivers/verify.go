@@ -182,7 +182,8 @@ func (p *pool) exitError() error {
 }
 
 // verify waits for the clients to exit, and checks their results against the stored rows. Clients
-// may get errors only after kills, and each error must state the outcome of its statement.
+// may get errors only if a master was killed. Each error must then say whether the statement was
+// executed.
 func (b *bench) verify(ctx context.Context, pools []*pool, killed bool) error {
 	db, err := b.cluster.Open(b.cluster.Nodes[0].RW, "drivers")
 	if err != nil {
@@ -229,9 +230,9 @@ func (b *bench) verify(ctx context.Context, pools []*pool, killed bool) error {
 	return nil
 }
 
-// rows reads the rows that the client has stored. An operation inserts up to two rows, numbered in
-// the column part. The result maps each operation ID to these numbers, such as "1,2". Key 0 holds
-// the value of the client's row in the table counters.
+// rows reads the rows that the client has stored. An operation inserts up to two rows, which have
+// the values 1 and 2 in the column named "part". The result maps each operation ID to the values
+// found, such as "1,2". The special key 0 maps to the client's value in the table "counters".
 func (p *pool) rows(ctx context.Context, db *sql.DB) (map[int64]string, error) {
 	rows, err := db.QueryContext(ctx,
 		"SELECT id, GROUP_CONCAT(part ORDER BY part) FROM entries WHERE client = ? GROUP BY id "+

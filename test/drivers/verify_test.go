@@ -16,8 +16,9 @@ func TestClientResultsAreCheckedAgainstStoredRows(t *testing.T) {
 	for _, x := range []struct {
 		id     int64
 		result string
-		// Each string lists the rows that the operation may have stored, by their number within the
-		// operation. The test tries every string in stored; verify must accept only those in valid.
+		// Each string is a possible state of the table: "1,2" means that the operation's first and
+		// second rows exist, and "1,1" that its first row exists twice. The test passes each state
+		// in stored to verify, which must accept only the states in valid.
 		stored, valid []string
 	}{
 		{5, "", []string{"", "1", "1,1"}, []string{"1"}},

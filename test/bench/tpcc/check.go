@@ -37,8 +37,9 @@ func (s Scale) joins() map[string][]condition {
 			{3, "waiting IS NULL OR last_new - first_new + 1 = waiting"},
 			{4, "ordered = line_count"},
 			{9, "d_ytd = paid"},
-			// In the specification's form, condition 11 holds only until the first delivery. This
-			// version adds the number of deliveries, so that it always holds.
+			// As the specification states it, consistency condition 11 holds only until the first
+			// Delivery transaction. This version adds the number of deliveries, so that the
+			// condition always holds.
 			{11, fmt.Sprintf("placed - COALESCE(waiting, 0) = %d + deliveries", s.delivered())},
 		},
 		`orders

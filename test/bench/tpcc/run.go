@@ -129,7 +129,7 @@ func (t *terminal) exec(ctx context.Context, query string, args ...any) {
 
 // each runs a query, and returns the number of rows. It scans every row into dest, and then calls
 // the given callback, unless the callback is nil. If the result has more columns than dest has
-// elements, the extra columns are discarded; TPC-C only displays them on the terminal.
+// elements, the extra columns are discarded. TPC-C selects such columns only to display them.
 func (t *terminal) each(ctx context.Context, query string, args, dest []any, row func()) (n int) {
 	if t.err != nil {
 		return 0

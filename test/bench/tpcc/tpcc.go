@@ -35,7 +35,7 @@ func (s Scale) delivered() int { return s.Customers * 7 / 10 }
 // lastNames is the number of different last names in a district.
 func (s Scale) lastNames() int { return s.Customers / 3 }
 
-// random generates the values of clauses 2.1.6 and 4.3.2.
+// random generates random values as clauses 2.1.6 and 4.3.2 of the TPC-C specification define them.
 type random struct{ *rand.Rand }
 
 func newRandom(seed uint64, stream int) random {
@@ -47,8 +47,9 @@ func (r random) between(low, high int) int { return low + r.IntN(high-low+1) }
 
 func (r random) percent(p int) bool { return r.IntN(100) < p }
 
-// These are the constants C of the specification's NURand function. The constants for last names
-// differ between loading and running, as clause 2.1.6.1 requires.
+// These are the values of the constant C in NURand, TPC-C's non-uniform random function. For last
+// names, clause 2.1.6.1 requires one value for loading the data and another for running the
+// transactions.
 const (
 	loadNameShift = 157
 	runNameShift  = 223

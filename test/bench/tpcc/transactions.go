@@ -28,8 +28,9 @@ func (t *terminal) otherWarehouse(w int) int {
 	return (w+t.IntN(t.Warehouses-1))%t.Warehouses + 1
 }
 
-// findCustomer returns the ID of a random customer. It either picks an ID directly, or picks a last
-// name. In the second case, it returns the middle entry in the list of customers with that name.
+// findCustomer returns the ID of a random customer. In 40% of the calls, it picks an ID directly.
+// Otherwise it picks a last name, sorts the customers with that name by first name, and returns the
+// middle one.
 func (t *terminal) findCustomer(ctx context.Context, w, d int) int {
 	if t.percent(40) {
 		return t.customerID()
@@ -152,8 +153,9 @@ func (t *terminal) orderStatus(ctx context.Context, w int) {
 	t.each(ctx, "SELECT ol_i_id, ol_supply_w_id, ol_quantity, ol_amount, ol_delivery_d FROM order_line"+ofLines, []any{w, d, o}, nil, nil)
 }
 
-// delivery implements the Delivery transaction (clause 2.7). It uses only locking reads, because
-// the snapshot of a plain read could be older than the order that is being delivered.
+// delivery implements the Delivery transaction (clause 2.7). It uses only locking reads, which see
+// the latest rows. A plain read could use a snapshot from before the order was placed, and so miss
+// the order.
 func (t *terminal) delivery(ctx context.Context, w int) {
 	carrier := t.between(1, 10)
 	for d := 1; d <= districts; d++ {

@@ -113,8 +113,8 @@ func TestAbandonedLockWaitDoesNotBlockFollower(t *testing.T) {
 	fixture.RequireConverged(t, c)
 }
 
-// awaitRows polls the server at addr until "SELECT COUNT(*) FROM <rows>" is above zero. If that
-// never happens, the test fails with the message none.
+// awaitRows polls the server at addr until "SELECT COUNT(*) FROM <rows>" is above zero. The last
+// parameter is the message with which the test fails if the count stays zero.
 func awaitRows(t *testing.T, ctx context.Context, c *drill.Cluster, addr, rows, none string) {
 	t.Helper()
 	if err := drill.Eventually(ctx, func() error {

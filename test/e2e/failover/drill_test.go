@@ -15,9 +15,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// drillFaults and drillLoads are the faults and workloads of the short drill that is part of every
-// test run. They have passed a soak test with hundreds of injected faults. Other faults and
-// workloads run only in soak tests.
+// drillFaults and drillLoads are the faults and workloads of the short fault drill that every test
+// run includes. These are known to be stable, because they have passed a soak test with hundreds of
+// injected faults. Other faults and workloads run only in soak tests.
 const (
 	drillFaults = "kill-master,kill-master-agent,kill-master-mysqld,kill-follower,kill-majority,kill-all,kill-new-master,kill-while-starting," +
 		"pause-master,pause-master-node,pause-follower,stutter-master,hang-master-mysqld,hang-follower-mysqld,partition,restart-master,switchover"

@@ -166,9 +166,9 @@ func awaitListed(t *testing.T, ctx context.Context, c *drill.Cluster, text strin
 	}))
 }
 
-// retainLogForReader tests 'phxsql readers keep'. It stops an external replica, and checks that no
-// node purges the log entries that the replica still needs, until the replica has reconnected to
-// another node.
+// retainLogForReader tests 'phxsql readers keep'. It stops an external replica. Every node must
+// then retain the log entries that the replica still needs, and must stop retaining them after the
+// replica has resumed.
 func retainLogForReader(t *testing.T, c *drill.Cluster, o *externalReplica) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 3*time.Minute)

@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestFailoverTimeIsReported uses locks to block the followers' appliers at known points, and
-// checks that the status reports the appliers' progress correctly.
+// TestFailoverTimeIsReported checks the followers' progress and the estimated failover time in
+// 'phxsql status'. It uses locks to stop the followers' appliers at known points.
 func TestFailoverTimeIsReported(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
@@ -110,8 +110,9 @@ func awaitStatus(t *testing.T, c *drill.Cluster, want ...string) (text string) {
 }
 
 // concurrentAlterIsShown checks what 'phxsql status' shows while followers execute an ALTER TABLE
-// at the same time as the master. At first, the followers have finished the work, and a lock blocks
-// the master's commit. Later, the master has committed, and readers block the followers' commits.
+// at the same time as the master. A reader holds a metadata lock on the table on every node. The
+// test checks the status twice: while the master's ALTER TABLE waits for that lock, and after the
+// master has committed, while only the followers still wait.
 func concurrentAlterIsShown(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 3*time.Minute)
 	const read = "SELECT COUNT(*) FROM big.keyed"

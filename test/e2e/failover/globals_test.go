@@ -164,7 +164,8 @@ func refusedGlobals(s session) {
 
 // passwordPolicySparesNodes checks that a strict validate_password policy does not disrupt the
 // cluster itself. 'phxsql accounts rotate' must still change the passwords of the agents' accounts.
-// A former master must still apply a replicated CREATE USER that violates the policy.
+// Also, if the policy is lifted just long enough to create a user without a password, every
+// follower must apply that CREATE USER, including a former master.
 func passwordPolicySparesNodes(t *testing.T, ctx context.Context, c *drill.Cluster, admin session) {
 	if out, err := c.Run(ctx, "accounts", "rotate"); err != nil {
 		t.Fatal(out, err)
@@ -173,9 +174,9 @@ func passwordPolicySparesNodes(t *testing.T, ctx context.Context, c *drill.Clust
 	fixture.RequireConverged(t, c)
 }
 
-// interruptedChange kills the master while it executes a SET GLOBAL that another node has
-// forwarded. The proxy must return an error instead of repeating the statement. The killed node
-// must also be able to restart, although a strict password policy was in force.
+// interruptedChange kills the master while it executes a SET GLOBAL for a client of another node.
+// That node's proxy must return an error instead of repeating the statement on the new master. The
+// killed node must also be able to restart, although a strict validate_password policy is active.
 func interruptedChange(t *testing.T, ctx context.Context, c *drill.Cluster, master *drill.Node, forwarded, other session) {
 	result := make(chan error, 1)
 	go func() {

@@ -12,8 +12,8 @@ import (
 )
 
 // TestLeaseChangeUnderLoadLosesNoWrites lengthens and shortens the lease while clients write, and
-// kills the master with each setting. No acknowledged write is lost, and no node takes over before
-// a long lease has expired.
+// kills the master once with each lease duration. No acknowledged write may be lost. With the long
+// lease, no node may take over before that lease has expired.
 func TestLeaseChangeUnderLoadLosesNoWrites(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})

@@ -12,9 +12,10 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestReadsAreLinearizable reads and writes single rows through all read-write and splitting ports,
-// while masters lose their lease with their clients still connected. If the lease expires after a
-// master has executed a query, the master must not send the result to the client.
+// TestReadsAreLinearizable reads and writes single rows through all read-write and splitting ports.
+// Meanwhile, faults make the master lose its lease while its clients stay connected. If the lease
+// expires between the execution of a query and the response, the master must withhold the result,
+// because it could be stale.
 func TestReadsAreLinearizable(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Namespaces: true, Split: true})

@@ -97,8 +97,8 @@ var (
 )
 
 // line parses a line of mysqlbinlog's output, to track the GTID and the end position of each
-// transaction. A row-based transaction ends with its Xid event. Any other transaction, such as DDL,
-// counts as complete only when the next transaction begins.
+// transaction. A row-based transaction ends with its Xid event. Other transactions, such as DDL,
+// have no Xid event, so they count as complete only when the next transaction begins.
 func (r *logReader) line(text string) {
 	if !strings.HasPrefix(text, "#") && !strings.HasPrefix(text, "SET @@SESSION.GTID_NEXT") {
 		return

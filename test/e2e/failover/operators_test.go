@@ -142,8 +142,8 @@ func occupy(t *testing.T, ctx context.Context, c *drill.Cluster, addr string) {
 	t.Fatalf("%s does not limit connections", addr)
 }
 
-// equalMembers runs statements whose result depends on the server's row order, and checks that all
-// members still have the same data.
+// equalMembers runs statements that number existing rows with AUTO_INCREMENT. The numbers depend on
+// the order in which each server stores the rows, but all members must end up with the same data.
 func equalMembers(t *testing.T, c *drill.Cluster) {
 	fixture.RequireConverged(t, c)
 	ctx := fixture.Timeout(t, 3*time.Minute)

@@ -10,8 +10,8 @@ import (
 
 // TestNoAcknowledgementWithoutQuorum kills both followers, and checks that a commit waits until a
 // follower returns. By default, MySQL falls back to asynchronous replication after ten seconds; the
-// commit must keep waiting beyond that time. The test uses a lease longer than ten seconds, so that
-// only the missing quorum keeps the commit waiting.
+// commit must keep waiting beyond that time. The lease is longer than ten seconds, so that the node
+// remains the master during the wait.
 func TestNoAcknowledgementWithoutQuorum(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})

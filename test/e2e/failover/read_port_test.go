@@ -56,7 +56,7 @@ func readPortUnderFaults(t *testing.T, c *drill.Cluster) {
 	fixture.NoError(t, table.Exec(ctx, dump, countReadPortRows, "UNLOCK TABLES", countReadPortRows))
 	awaitReadPort(ctx, t, c, follower, true, 1)
 
-	// The partition leaves the client network intact.
+	// Cut the follower off from the other members. Clients can still reach it.
 	fixture.NoError(t, follower.Isolate())
 	write, err := c.Open(master.RW, "")
 	fixture.NoError(t, err)
@@ -88,8 +88,9 @@ func readPortSession(ctx context.Context, t *testing.T, c *drill.Cluster, n *dri
 	return conn
 }
 
-// readThrough counts the rows in a new session of a node's read-only port, and reports whether the
-// node's own server has answered.
+// readThrough opens a new session on a node's read-only port, and counts the rows of the test's
+// table. The result own is true if the node's own mysqld answered, and false if the node forwarded
+// the session to another member.
 func readThrough(ctx context.Context, c *drill.Cluster, n *drill.Node) (own bool, rows int, err error) {
 	db, err := c.Open(n.RO, "")
 	if err != nil {

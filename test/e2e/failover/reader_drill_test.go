@@ -152,9 +152,9 @@ func (d *readerDrill) killFollower() drill.Fault {
 	}}
 }
 
-// watchIdentity returns a function that checks that clients see the same server_id and server_uuid
-// before and after a switchover. The returned function prepares a query of both variables on every
-// node, calls its argument to run the switchover, and then compares the query's results.
+// watchIdentity returns a function that wraps a switchover. That function checks that clients see
+// the same server_id and server_uuid before and after the switchover. It prepares a query of both
+// variables through every node, and executes the query before and after it calls its argument.
 func watchIdentity(t *testing.T, ctx context.Context, c *drill.Cluster) func(switchover func()) {
 	var first string
 	check := func(statements []func() *sql.Row) {
@@ -186,8 +186,9 @@ func watchIdentity(t *testing.T, ctx context.Context, c *drill.Cluster) func(swi
 	}
 }
 
-// writeRows changes the tables through every node until stop is called. It ignores errors, because
-// the test compares the readers with the final tables, whichever writes have succeeded.
+// writeRows changes the tables through every node until stop is called. It ignores errors. It does
+// not matter which writes succeed, because the test compares each reader's copy with the final
+// contents of the tables.
 func writeRows(t *testing.T, ctx context.Context, c *drill.Cluster, seed uint64) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var writers sync.WaitGroup

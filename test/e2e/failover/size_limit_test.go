@@ -26,8 +26,9 @@ func transactionRowLimit(t *testing.T, c *drill.Cluster) {
 		large = "INSERT INTO sized.t SELECT a.i * 1000 + b.i FROM sized.n a, sized.n b WHERE a.i <= 101"
 	)
 	fixture.NoError(t, c.WaitHealthy(ctx))
-	// The stored function sized.hold exceeds the row limit and then waits for a row lock. Its
-	// CONTINUE handler must not hide the error from the client.
+	// The stored function sized.hold changes more rows than the limit allows, and then waits for a
+	// row lock. The function has a CONTINUE handler for all errors, but the client must still
+	// receive the error about the limit.
 	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE sized", "CREATE TABLE sized.t (id INT PRIMARY KEY)", "CREATE TABLE sized.n (i INT PRIMARY KEY)",
 		"INSERT INTO sized.n SELECT i + 1 FROM ("+fixture.Sequence(1)+") s", "CREATE TABLE sized.waits (i INT PRIMARY KEY)",
 		"INSERT INTO sized.waits VALUES (1)",
@@ -61,8 +62,8 @@ func transactionRowLimit(t *testing.T, c *drill.Cluster) {
 		requireValue(t, ctx, forwarded, count, "0")
 	}
 
-	// A client that ignores the error must not be able to commit the earlier statements of the
-	// transaction.
+	// Even if a client ignores the error about the row limit, it must not be able to commit the
+	// earlier statements of the refused transaction.
 	requireRefused(t, table.Exec(ctx, direct, "BEGIN", small, held))
 	requireRefused(t, table.Exec(ctx, direct, "COMMIT"))
 	// A transaction of many small statements is refused as well.

@@ -78,10 +78,11 @@ func spatialIndexWithoutKey(t *testing.T, c *drill.Cluster) {
 	followerShowsHiddenIndex(t, c)
 }
 
-// followerShowsHiddenIndex checks that SHOW CREATE TABLE on a follower shows a SPATIAL index as
-// visible, even while the agent has made the index invisible. The agent normally does that only
-// briefly, while the follower applies row changes. To avoid a race, the test creates a table with
-// an invisible index, and with the table attribute that the agent would set.
+// followerShowsHiddenIndex checks that SHOW CREATE TABLE on a follower shows a table's original
+// definition. While a follower applies row changes, its agent can make a SPATIAL index invisible,
+// and clients must not see that change. This state normally lasts only briefly. The test therefore
+// simulates it, by creating a table with an invisible index and with the table attribute that the
+// agent would set.
 func followerShowsHiddenIndex(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, time.Minute)
 	if err := c.Exec(ctx, `CREATE TABLE gis.hidden (g POINT NOT NULL SRID 0, SPATIAL (g) INVISIBLE)
@@ -121,9 +122,9 @@ func followerShowsHiddenIndex(t *testing.T, c *drill.Cluster) {
 }
 
 // TestKeylessTableWithSpatialIndexSurvivesFaults covers tables that have a SPATIAL index but no
-// primary key. To apply row changes to these tables, followers make the index invisible, and later
-// visible again. The test kills masters and followers during these changes. It also fails over
-// while readers lock a table, and finally restores the data from a backup.
+// primary key. A follower temporarily makes that index invisible, so that MySQL's applier does not
+// use it to find rows. The test kills masters and followers while rows are being changed. It also
+// fails over while readers lock a table, and finally restores the data from a backup.
 func TestKeylessTableWithSpatialIndexSurvivesFaults(t *testing.T) {
 	testenv.OnlyLong(t)
 	c, ctx := fixture.Start(t, drill.Options{Extra: fixture.LongLease}), fixture.Timeout(t, 10*time.Minute)

@@ -9,8 +9,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// Reads on the splitting port must not wait for a follower whose mysqld hangs. Replication lag does
-// not reveal the hang, because there are no writes, and the follower's agent still accepts queries.
+// Reads on the splitting port must not wait for a follower whose mysqld hangs. This hang is hard to
+// detect: the follower shows no replication lag, because the test makes no writes, and its agent
+// still accepts queries.
 func TestSplittingPortDoesNotWaitForHungFollower(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Nodes: 2, Split: true})

@@ -124,7 +124,8 @@ func (v virtualIP) awaitMaster(want *drill.Node) {
 	})
 }
 
-// The test also checks that the master moves to the preferred zone.
+// After the agent that holds the virtual IP is killed, another node must take over the address. The
+// test also checks that the master role moves to the preferred zone.
 func TestVirtualIPFailsOver(t *testing.T) {
 	fixture.Parallel(t)
 	v := startWithVirtualIP(t)
@@ -221,9 +222,9 @@ func (v virtualIP) rollsBack(t *testing.T) {
 	}
 }
 
-// awaitFollowerAsHolder waits until a follower serves clients on the virtual IP. It opens no
-// connection until a follower has the IP, because the master does not give up a virtual IP that
-// clients are using.
+// awaitFollowerAsHolder waits until a follower serves clients on the virtual IP. If the master
+// holds the IP, it passes the IP to a follower only while no client is connected. The function
+// therefore opens no connection until a follower has the IP.
 func (v virtualIP) awaitFollowerAsHolder(t *testing.T) (holder, master *drill.Node) {
 	testenv.Eventually(t, "a follower has the address", func() bool {
 		list := v.holders()

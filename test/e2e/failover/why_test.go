@@ -101,8 +101,8 @@ func TestWhyCommandExplainsFailovers(t *testing.T) {
 }
 
 // statusAfterKill kills the master, and polls the status of another member until there is a new
-// master. No response may show the killed node as elected, and the reported outage must begin at
-// the time of the kill.
+// master. During the outage, the status must never name the killed node as the newly elected
+// leader. It must also report that the outage began at the time of the kill.
 func statusAfterKill(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 3*time.Minute)
 	old := fixture.Master(t, c, ctx)
@@ -132,10 +132,10 @@ func statusAfterKill(t *testing.T, c *drill.Cluster) {
 		if st.Outage.Leader == dead.ID || strings.Contains(st.Problems[0].Hint, dead.Name+" was elected") {
 			t.Errorf("the killed master is reported as elected: %s", st.Problems[0].Hint)
 		}
-		// Members announce their status every second, so the reported outage must start at most one
-		// second after the old master was last seen. Check this only while the old master still
-		// holds the lease. After that, the reported start depends on when the queried member
-		// noticed that the lease had expired.
+		// The reported outage must start at most one second after the old master was last seen,
+		// because members announce their status every second. This applies only while the queried
+		// member still considers the old master the lease holder. Later, the reported start depends
+		// on when that member noticed that the lease had expired.
 		if st.Members[other.ID-1].Lease.Holder == dead.ID && lasted < time.Duration(dead.Heard)-time.Second-10*time.Millisecond {
 			t.Errorf("an outage of %v, but the master was last seen %v ago", lasted, time.Duration(dead.Heard))
 		}

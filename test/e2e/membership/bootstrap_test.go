@@ -72,8 +72,8 @@ func autoNodes(t *testing.T) ([]*autoNode, []string) {
 }
 
 // startBlank deletes the node's data, and starts the node without a configured node ID. Except in
-// the long suite, the node gets an already initialized MySQL data directory, to save CPU time. A
-// real node can start with the same files, if it crashed just before it created a cluster.
+// the long suite, the node gets an already initialized MySQL data directory, to save CPU time. This
+// state is realistic: a node has the same files after a crash just before it creates a cluster.
 func (n *autoNode) startBlank() {
 	fixture.NoError(n.t, os.RemoveAll(n.dir))
 	if !testenv.Long() {
@@ -151,7 +151,7 @@ func awaitVoters(t *testing.T, nodes []*autoNode, want ...paxos.NodeID) string {
 	return st.Cluster
 }
 
-func TestAutomaticMembershipManagement(t *testing.T) {
+func TestNodesFormClusterAndReplaceLostMembersAutomatically(t *testing.T) {
 	fixture.Parallel(t)
 	nodes, hosts := autoNodes(t)
 	a, b, c := nodes[0], nodes[1], nodes[2]
@@ -163,8 +163,8 @@ func TestAutomaticMembershipManagement(t *testing.T) {
 	cluster := awaitVoters(t, nodes, 1, 2, 3)
 	b.query("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY); INSERT INTO d.t VALUES (1); SELECT 1")
 
-	// Start two of the three hosts with empty disks. They must not form a new cluster, whether the
-	// third host is down or up.
+	// Start two of the three hosts with empty disks. Although they are a majority of the hosts,
+	// they must not create a new cluster, whether the third host is down or up.
 	for _, n := range nodes {
 		n.kill()
 	}

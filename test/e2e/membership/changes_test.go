@@ -36,8 +36,8 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 	w := fixture.Load(t, c)
 	ctx := fixture.Timeout(t, 5*time.Minute)
 	fixture.FillAndPurgeLog(t, c, 8)
-	// Restart the node to clear its in-memory log cache. The log on disk is already purged, so
-	// after the restart a new node can get the data only by cloning.
+	// Force new nodes to get their data by cloning. The log on disk is already purged, but the node
+	// still caches the entries in memory, so restart the node.
 	if err := w.AtFullSpeed(ctx, c.Nodes[0].KillAll); err != nil {
 		t.Fatal(err)
 	}

@@ -137,7 +137,7 @@ func medianLap(ls []lap) lap {
 	}
 }
 
-// ratios formats each figure of the receiver as a multiple of the same figure in another lap.
+// ratios formats the latencies and the commit rate of l as multiples of those of o.
 func (l lap) ratios(o lap) string {
 	return fmt.Sprintf("p50 x%.2f, p99 x%.2f, commits/s x%.2f", float64(l.p50)/float64(o.p50), float64(l.p99)/float64(o.p99), l.rate/o.rate)
 }

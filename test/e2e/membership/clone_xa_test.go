@@ -71,8 +71,8 @@ func TestClonesKeepPreparedXATransactions(t *testing.T) {
 	}
 }
 
-// writeMegabytes inserts the given amount of data, or slightly more if a lease expires under CPU
-// contention and an insert is retried.
+// writeMegabytes inserts the given amount of data. It can insert slightly more, because it retries
+// an insert that fails when the lease expires on a busy machine.
 func writeMegabytes(t *testing.T, c *drill.Cluster, megabytes int) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 3*time.Minute)

@@ -103,8 +103,8 @@ func TestClusterIsForkedOrMovedFromDiskCopies(t *testing.T) {
 	startNodes(nodes)
 	awaitVoters(t, nodes, 1, 2, 3)
 
-	// Nodes on the copied disks must refuse to start until the copies are forked into a separate
-	// cluster. The fork must not affect the original cluster or its backups.
+	// Nodes must refuse to start on the copied disks until 'phxsql fork' has turned the copies into
+	// a separate cluster. The fork must not affect the original cluster or its backups.
 	for i, c := range copies {
 		c.requireOutput("phxsql fork --from "+original, "server")
 		c.requireOutput("is still up", "member", "move", "--from", hosts[i])
@@ -146,8 +146,10 @@ func TestClusterIsForkedOrMovedFromDiskCopies(t *testing.T) {
 		t.Fatal("the cluster has changed")
 	}
 
-	// Test the loss of disks. First, one host loses its disk while its bootstrap member list names
-	// only itself. Afterward, all hosts lose their disks.
+	// Test that the loss of disks does not create a new, empty cluster. First, one host loses its
+	// disk while its bootstrap member list names only itself; it must get the existing data back.
+	// Then the host starts with an empty disk while the other hosts are down; it must refuse to
+	// create a cluster.
 	stopNodes(t, moved[:1])
 	moved[0].env = append(moved[0].env, "PHXSQL_BOOTSTRAP_MEMBERS="+newHosts[0], "PHXSQL_BACKUP_TARGET=", "PHXSQL_BACKUP_PUBLIC_KEY=")
 	moved[0].start()
@@ -194,9 +196,9 @@ func TestMemberWithConflictingHistoryIsFenced(t *testing.T) {
 	unaware := first.Dir() + ".snapshot"
 	fixture.NoError(t, drill.SaveDisk(ctx, first, unaware))
 	for round := range 3 {
-		// Revert the node's disk, so that the node forgets that it is fenced. It must be fenced
-		// again, although it cannot compare its log with the other members' logs, because they
-		// refuse its connections.
+		// In the second round, revert the node's disk, so that the node loses its record of being
+		// fenced. The other members now refuse its connections, so the node cannot compare logs
+		// with them. It must nevertheless learn that it is fenced, and stop.
 		if round == 1 {
 			fixture.NoError(t, drill.RevertDisk(ctx, first, unaware))
 		}

@@ -18,8 +18,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// slowChecks is a configuration that slows down consistency checks. A check then needs several
-// rounds to compare the table that fillItems creates.
+// slowChecks is a configuration that slows down consistency checks. A check then cannot compare the
+// table that fillItems creates in a single step.
 const slowChecks = "[audit]\nrate = 1000\nprove_rate = 1000\n"
 
 const sumOfItems = "SELECT SUM(v) FROM shop.items"
@@ -81,8 +81,9 @@ func latestEvent(t *testing.T, c *drill.Cluster, ctx context.Context, n *drill.N
 	return found
 }
 
-// savedRows counts the rows of shop.items that a repair has overwritten on the node, and whose
-// column v had the given value. A repair saves the old rows in the node's directory "repaired".
+// savedRows counts the rows of shop.items that a repair has overwritten on the node. It counts only
+// rows whose column v had the given value before the repair. It reads them from the node's
+// directory "repaired", where a repair saves the rows that it overwrites.
 func savedRows(t *testing.T, n *drill.Node, value int) int {
 	t.Helper()
 	files, _ := filepath.Glob(filepath.Join(n.Dir(), "repaired", "*.sql"))
@@ -119,9 +120,9 @@ func killDuringRepair(t *testing.T, c *drill.Cluster, ctx context.Context, m *dr
 	<-done
 }
 
-// The master is killed while a consistency check is repairing the rows of one follower. The other
-// follower must become the master, although it was down and has fewer log entries. The new master
-// must then finish the repair automatically.
+// The master is killed while a consistency check is repairing the rows of one follower. That
+// follower is ineligible, so the other follower must become the master, although it was down and
+// has fewer log entries. The new master must then finish the repair automatically.
 func TestRepairContinuesAfterFailover(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + slowChecks})
@@ -159,8 +160,8 @@ func TestRepairContinuesAfterFailover(t *testing.T) {
 
 // The master is killed while a consistency check is repairing the rows of both followers. Neither
 // follower may become the master, even after a restart, until an operator runs 'phxsql promote'.
-// The other members are then repaired from the promoted follower, and save the rows that the repair
-// overwrites.
+// The other members are then repaired to match the promoted follower. Each must save a copy of the
+// rows that the repair overwrites.
 func TestOperatorPromotesAnIneligibleMember(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + slowChecks})
@@ -209,8 +210,8 @@ func TestOperatorPromotesAnIneligibleMember(t *testing.T) {
 }
 
 // Both followers agree with each other but differ from the master. Nothing may be repaired until an
-// operator decides which data is right. The test first keeps the followers' data with a switchover,
-// and then keeps the master's data with 'phxsql audit now --accept-master'.
+// operator decides which data is right. The test tries both decisions: a switchover keeps the
+// followers' data, and 'phxsql audit now --accept-master' keeps the master's data.
 func TestOperatorDecidesWhenMasterDiffersFromBothFollowers(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})

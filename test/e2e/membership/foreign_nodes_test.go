@@ -104,8 +104,8 @@ func TestNodesFromOutsideClusterAreRejected(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
-	// Restart a node, so that the connections needed for a quorum are reopened. The new connections
-	// use certificates that were renewed during the test.
+	// Check that the certificates that were renewed during the test work. Restart a node, so that
+	// the members must open new connections to each other.
 	if err := c.Nodes[1].KillAll(); err != nil {
 		t.Fatal(err)
 	}
@@ -164,8 +164,8 @@ func invalidTokens(t *testing.T, c *drill.Cluster) {
 }
 
 // checkTokenHidden checks that a token on the command line of 'phxsql join' is not visible in the
-// process list. To keep the process running during the check, the first seed address accepts
-// connections but never responds. The join itself is refused.
+// process list. The first --seed address accepts the connection but never responds, which keeps the
+// process running during the check. Afterward, the join is expected to fail.
 func checkTokenHidden(t *testing.T, c *drill.Cluster, s *foreignNode, token string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

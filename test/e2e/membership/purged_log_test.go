@@ -13,8 +13,9 @@ import (
 )
 
 // TestMemberBehindPurgedLogIsRebuilt keeps a member down until the log entries that it needs are
-// purged. When the member restarts, it must clone another member. The master has failed by then, so
-// the only donor is a leader that cannot become the master without the recipient. The long suite
+// purged. When the member restarts, it must clone another member. The master is down by then, so
+// the only possible donor is the third member. That member is elected leader, but cannot become the
+// master until the clone is complete, because it needs the recipient for a quorum. The long suite
 // repeats the rebuild with all members up.
 func TestMemberBehindPurgedLogIsRebuilt(t *testing.T) {
 	fixture.Parallel(t)
@@ -59,8 +60,9 @@ func TestMemberBehindPurgedLogIsRebuilt(t *testing.T) {
 }
 
 // TestClonedMemberListsOnlyWholeBinlogFiles adds a member by cloning, so that the member lacks the
-// transactions at the beginning of binlog.000001. The cluster must rotate the binary log, and SHOW
-// BINARY LOGS on the new member must begin with binlog.000002.
+// transactions at the beginning of binlog.000001. The new member must not list that incomplete
+// file. The cluster must therefore start a new file, and SHOW BINARY LOGS on the new member must
+// begin with binlog.000002.
 func TestClonedMemberListsOnlyWholeBinlogFiles(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

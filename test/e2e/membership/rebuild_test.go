@@ -112,8 +112,10 @@ func TestBothFollowersAreRebuilt(t *testing.T) {
 	rebuildInReadOnlyMode(t, ctx, c, b, a)
 }
 
-// rebuildInReadOnlyMode rebuilds a member for the second time, from a donor with a harmless errant
-// transaction that the log cannot get before read-only mode ends.
+// rebuildInReadOnlyMode tests a rebuild from a donor that has a harmless errant transaction, a
+// FLUSH STATUS. The cluster is in read-only mode, so it cannot add that GTID to the replicated log
+// yet. The recipient must accept the GTID with the clone, and the master must get it once read-only
+// mode ends. The recipient must have been rebuilt exactly once before the call.
 func rebuildInReadOnlyMode(t *testing.T, ctx context.Context, c *drill.Cluster, donor, recipient *drill.Node) {
 	t.Helper()
 	fixture.MustRun(t, ctx, c, "read-only", "on")

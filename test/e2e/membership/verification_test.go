@@ -106,10 +106,11 @@ func watchReads(t *testing.T, c *drill.Cluster, n *drill.Node) func() int {
 	return func() int { cancel(); return <-seen }
 }
 
-// TestUnverifiedCloneServesNoReadsWhileMasterIsDown kills the master after the only follower has
-// cloned it, but before the cloned rows have been compared with the master's. The follower has a
-// quorum with the witness, but must serve no reads and must report the reason. When the killed node
-// returns, it becomes the master again, and the comparison completes.
+// TestUnverifiedCloneServesNoReadsWhileMasterIsDown uses a master, one follower and a witness. The
+// follower clones the master, and the master is killed before the cloned rows have been compared
+// with its own. The follower and the witness form a quorum, but the follower must serve no reads,
+// and must report why. When the killed node returns, it becomes the master again, and the
+// comparison completes.
 func TestUnverifiedCloneServesNoReadsWhileMasterIsDown(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Nodes: 2, Extra: fixture.SmallLog + "[audit]\nprove_rate = 100\n"}) // verification takes about 40 seconds

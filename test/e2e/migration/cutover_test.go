@@ -16,8 +16,9 @@ import (
 )
 
 // finishWhenCaughtUp requests the cut-over, and retries while the request is refused because of
-// replication lag. It tells the cut-over not to wait for the comparison of the cluster's rows with
-// the source server's, because a table lock would block that comparison.
+// replication lag. A cut-over normally waits until the cluster's rows have been compared with the
+// source server's. The request skips that wait, because a table lock held by the test would block
+// the comparison.
 func finishWhenCaughtUp(ctx context.Context, c *drill.Cluster) (res api.FollowResult, err error) {
 	_ = drill.Eventually(ctx, func() error {
 		res, err = api.FinishFollow.Call(ctx, c.API(), api.FollowFinish{Accept: []string{api.NotCompared}})
@@ -102,8 +103,8 @@ func TestMigrationWithoutGTIDsSurvivesKills(t *testing.T) {
 	old.start()
 	reached("after both kills")
 
-	// A lock keeps the source server from becoming read-only, so the cut-over fails. The source
-	// server continues to serve clients, and replication continues.
+	// Make the cut-over fail, by holding a lock that keeps the source server from becoming
+	// read-only. The source server must continue to serve clients, and replication must continue.
 	lock, err := old.DB.Conn(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -165,8 +166,8 @@ func TestMigrationWithoutGTIDsSurvivesKills(t *testing.T) {
 	}
 	var engine string
 	var size, children int
-	// Check that the cascading delete took effect, although older servers do not log cascading
-	// deletes.
+	// Check that ON DELETE CASCADE has also deleted the child rows on the cluster. Older MySQL
+	// servers write only the deletion of the parent row to the binary log.
 	if err := db.QueryRowContext(ctx, "SELECT COUNT(*) FROM shop.child").Scan(&children); err != nil || children != 1 {
 		t.Errorf("%d rows with a foreign key, want 1: %v", children, err)
 	}

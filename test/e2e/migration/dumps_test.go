@@ -130,7 +130,7 @@ func toolAccounts(t *testing.T, ctx context.Context, c *drill.Cluster) {
 			GRANT EXECUTE ON PROCEDURE mysql.phxsql_lock_instance TO backup;
 			GRANT ALL PRIVILEGES ON `+"`my\\_app`.* TO app1; GRANT ALL ON `my\\_%`.* TO app2;"+`
 			GRANT ALL PRIVILEGES ON *.* TO dba WITH GRANT OPTION;`, tls)
-		// The order matters: app2 drops the table that app1 creates.
+		// The accounts must run in this order, because app2 drops the table that app1 creates.
 		for _, tool := range []struct{ user, ask string }{
 			{"cdc", "FLUSH TABLES WITH READ LOCK; UNLOCK TABLES;"},
 			{"backup", "LOCK INSTANCE FOR BACKUP;"},

@@ -23,7 +23,7 @@ import (
 // and a failover. Its replication then stops at a statement that it cannot apply, and the test
 // removes the cause. Finally, 'phxsql failback finish' makes the former source server writable
 // again, with the same data as the cluster.
-func TestFailback(t *testing.T) {
+func TestFailbackReturnsWritesToSourceServer(t *testing.T) {
 	fixture.Parallel(t)
 	for _, series := range []string{"5.7", "8.0", "8.4"} {
 		for _, gtids := range []bool{false, true} {
@@ -141,8 +141,9 @@ func (r *failbackRun) refused(message string, args ...string) {
 	}
 }
 
-// abortIsRefusedWithClient tries to abort the import while a client reaches the source through the
-// cluster.
+// abortIsRefusedWithClient checks that 'import abort' is refused while the cluster forwards a
+// client's session to the source server. After an abort, that client would write to the cluster's
+// copy instead.
 func (r *failbackRun) abortIsRefusedWithClient() {
 	db := fixture.OpenAs(r.t, r.cluster.Nodes[len(r.cluster.Nodes)-1].RW, "mover", "secret-1")
 	defer db.Close()
@@ -243,9 +244,9 @@ func (r *failbackRun) write(statements ...string) {
 }
 
 // replicateManually makes the source server a replica of the cluster with CHANGE REPLICATION
-// SOURCE, as the PhxSQL manual describes. The cluster must never send the transactions from before
-// the cut-over, because they hold the source server's own data. It must refuse a start position
-// before the cut-over, and must skip those transactions with SOURCE_AUTO_POSITION.
+// SOURCE, as the PhxSQL manual describes. The source server already has all data from before the
+// cut-over, so the cluster must never send it those transactions. The cluster must refuse a file
+// position before the cut-over. With SOURCE_AUTO_POSITION, it must skip those transactions.
 func (r *failbackRun) replicateManually() {
 	st, err := api.GetFollowStatus.Call(r.ctx, r.cluster.API())
 	if err != nil {

@@ -102,8 +102,8 @@ func (m *partitionedImport) awaitOtherLeader(than *drill.Node) {
 	}
 }
 
-// partitionTime is the duration of the partitions that the test heals after a fixed time, instead
-// of waiting for a condition.
+// partitionTime is how long a network partition lasts, unless the test heals it when a condition is
+// met.
 const partitionTime = 2 * time.Second
 
 // TestImportSurvivesPartitions injects partitions in each step of a migration. It separates the

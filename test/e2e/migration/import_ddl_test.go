@@ -14,9 +14,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// The test alters a table on the source server after 'import finish' has run its checks, but before
-// that command sets super_read_only there. The cut-over must still compare the rows of the altered
-// table, and those of a table that was changed with sql_log_bin = 0.
+// 'import finish' first runs its checks, and then sets super_read_only on the source server. The
+// test changes tables on the source server between these two steps, with ALTER TABLE and with
+// sql_log_bin = 0. The cut-over must still compare the rows of these tables.
 func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	fixture.Parallel(t)
 	source := newSource(t, mysqltest.Template{Engine: mysqltest.Series(t, "5.7")}, "--skip-ssl", "--performance-schema=ON")
@@ -31,7 +31,8 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	fixture.ImportPassword(m.c, "secret-1")
 	m.run("import", "--from", "mover@"+addr)
 
-	// A reset of the binary log blocks even a cut-over that does not compare rows.
+	// After RESET MASTER on the source server, the cut-over must be refused, even if the operator
+	// skips the comparison of rows.
 	source.exec("RESET MASTER", "INSERT INTO shop.t VALUES (2, 'b')")
 	m.refused("binary log was reset", "import", "finish", "--accept", "not_compared")
 	m.sourceIsWritable()
@@ -91,8 +92,8 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	}
 	m.sourceIsWritable()
 
-	// The cut-over must detect unlogged DDL that changes only definitions, and leaves the names of
-	// all objects unchanged.
+	// The cut-over must detect unlogged DDL that changes the definition of an object, even if both
+	// servers still have the same list of object names.
 	source.exec("UPDATE shop.u SET c = 4", "UPDATE shop.u SET c = 3", "CREATE PROCEDURE shop.p() DO 1",
 		"SET sql_log_bin = 0", "ALTER TABLE shop.u ALTER c SET DEFAULT 9", "DROP PROCEDURE shop.p", "CREATE PROCEDURE shop.p() DO 2", "SET sql_log_bin = 1")
 	m.refused("column shop.u.c has a different default, procedure shop.p has a different body", "import", "finish")
@@ -113,9 +114,10 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	m.refused("time zone has changed", "import", "finish", "--accept", "not_compared,shop,shop.e,shop.p,shop.parts,shop.s,shop.u")
 	source.exec("SET GLOBAL time_zone = SYSTEM", "DROP TABLE shop.s, shop.parts", "DROP EVENT shop.e", "ALTER DATABASE shop COLLATE latin1_bin")
 
-	// The cluster computes the new generated columns with a different default_week_format than the
-	// source server, so their values differ. The replicated UPDATE then matches no row in
-	// shop.days, which has no key. The import must copy shop.days and shop.u again.
+	// Add generated columns whose values differ between the servers, because the source session
+	// uses another default_week_format than the cluster. The table shop.days has no key, so the
+	// replicated UPDATE looks for its row by all column values, and finds none. The import must
+	// recover by copying shop.days and shop.u again.
 	source.exec("ALTER TABLE shop.u ALTER c SET DEFAULT 9", "DROP PROCEDURE shop.p",
 		"CREATE TABLE shop.days (day DATE, n INT)", "INSERT INTO shop.days VALUES ('2027-01-01', 1)", "SET default_week_format = 3",
 		"ALTER TABLE shop.days ADD w INT AS (WEEK(day)) STORED", "UPDATE shop.days SET n = 2",

@@ -234,7 +234,8 @@ func TestImportFromMySQL57(t *testing.T) {
 	}
 	source.exec("USE shop", "CREATE TABLE a (id INT PRIMARY KEY)", "CREATE TABLE b (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES a (id))",
 		"CREATE TABLE c (id INT PRIMARY KEY, up INT, FOREIGN KEY (id) REFERENCES b (id), FOREIGN KEY (up) REFERENCES c (id))")
-	// Both statements must fail to drop the table shop.a, because a foreign key references it.
+	// Run two DROP TABLE statements that fail for shop.a, because a foreign key references that
+	// table. MySQL 5.7 logs such statements despite the error.
 	for _, statement := range []string{"DROP TABLE IF EXISTS shop.a", "DROP TABLE shop.a, shop.c, shop.missing, shop.b"} {
 		if _, err := source.DB.Exec(statement); err == nil {
 			t.Fatal("a referenced table was dropped")
@@ -270,8 +271,9 @@ func TestImportFromMySQL57(t *testing.T) {
 	m.run("import", "skip")
 	m.agrees(allRows)
 
-	// An abort must leave both the source server and the cluster writable, even while a reader
-	// holds a lock and a failing transaction is pending.
+	// 'import abort' must leave both the source server and the cluster writable. Test it while a
+	// client of the read-only port holds a table lock, and the source server has logged a
+	// transaction that the cluster cannot apply.
 	reader, err := c.Open(c.Nodes[0].RO, "")
 	if err != nil {
 		t.Fatal(err)

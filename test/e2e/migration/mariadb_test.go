@@ -102,7 +102,8 @@ func (m *mariaDBImport) requireSameResults(queries ...string) {
 	}
 }
 
-// mariaDBFindings lists texts that the findings about testdata/mariadb.sql must contain.
+// mariaDBFindings lists the findings that 'import --check' must report for testdata/mariadb.sql. It
+// maps the name of each finding to texts that the finding must contain.
 var mariaDBFindings = map[string][]string{
 	"mariadb":           {"--copy-only"},
 	"source_writable":   {"read_only"},
@@ -127,7 +128,7 @@ var mariaDBFindings = map[string][]string{
 	"options":           {"TIME_TRUNCATE_FRACTIONAL"},
 }
 
-// TestImportFromMariaDB imports objects and accounts that use the features of MariaDB.
+// TestImportFromMariaDB imports objects and accounts that use MariaDB-specific features.
 func TestImportFromMariaDB(t *testing.T) {
 	if !*migrationMariaDB {
 		testenv.RunBy(t, "migration-mariadb")
@@ -263,7 +264,8 @@ func (m *mariaDBImport) resetPassword(account, password string) {
 	fixture.MustRun(m.t, m.t.Context(), m.to, "accounts", "reset", account, "--password-file", file)
 }
 
-// checkAccounts checks that each account may do in the cluster what it may do on the source server.
+// checkAccounts checks that the cluster and the source server allow and deny the same statements
+// for each imported account.
 func (m *mariaDBImport) checkAccounts(nativePasswords bool) {
 	const password = "App-12345"
 	mustExec(m.t, m.from.db, "SET GLOBAL read_only = OFF")

@@ -41,7 +41,8 @@ func drawAction(r *rand.Rand) action {
 	return []action{noAction, restart, purgeRead}[r.IntN(3)]
 }
 
-// act performs the run's action. The load must be idle.
+// act performs the operator action that was selected for this test run, such as a restart of the
+// source server. No generated statements may be running.
 func (m *migration) act() {
 	switch m.action {
 	case restart:
@@ -116,10 +117,10 @@ func (m *migration) writeUnlogged() (written bool) {
 	return err == nil
 }
 
-// writeAfterComparison tests that the cut-over detects a change at the last moment. It waits until
-// the running 'import finish' has compared all rows, and then updates a row on the source server
-// with sql_log_bin = 0. If the source server is already read-only by then, the update fails, and
-// the test expects the cut-over to succeed.
+// writeAfterComparison makes an unlogged change just before the cut-over stops writes; the cut-over
+// must detect it. It waits until the running 'import finish' has compared all rows, and then
+// updates a row on the source server with sql_log_bin = 0. If the source server is already
+// read-only by then, the update fails, and the test expects the cut-over to succeed.
 func (m *migration) writeAfterComparison(c *command, began time.Time) {
 	m.await(c, func() bool {
 		st, _ := m.status() // ignore the error, because a member may be restarting

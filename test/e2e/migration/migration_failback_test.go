@@ -52,10 +52,10 @@ func (m *migration) failBack(events inventory.Inventory) {
 }
 
 // startFailback runs 'phxsql failback start'. It retries with --force if the command is refused
-// because the source server has committed transactions since the cut-over. Some of these
-// transactions are harmless: even a read-only server logs FLUSH statements, and logs the emptying
-// of its MEMORY table after a restart. Any other change is found when the test compares the data
-// after the failback.
+// because the source server has committed transactions since the cut-over. Even a read-only server
+// logs some harmless transactions: FLUSH statements, and the emptying of a MEMORY table after a
+// restart. Using --force hides no real change, because the test compares the data after the
+// failback.
 func (m *migration) startFailback() {
 	args := []string{"failback", "start", "--to", authorUser + "@" + m.from.addr}
 	out, err := m.to.Run(m.ctx, args...)

@@ -83,7 +83,7 @@ func (l *writeLedger) write(addr string) {
 }
 
 // hurry makes the clients write six times as often, until the returned function is called. Use it
-// while writes move between the source server and the cluster.
+// during a cut-over or a failback.
 func (l *writeLedger) hurry() (relax func()) {
 	l.hurried.Store(true)
 	return func() { l.hurried.Store(false) }
@@ -118,10 +118,10 @@ func (l *writeLedger) has(db *sql.DB, id int64) func() error {
 	}
 }
 
-// verify checks that the writable server has every acknowledged write. It also counts the
-// handovers, that is, how often client writes and the scheduled event moved between the source
-// server and the cluster. A cut-over is one handover, and a failback is another. More handovers
-// than expected would mean that both sides accepted writes at the same time.
+// verify checks that the writable server has every acknowledged write. It also checks how often the
+// writes switched between the source server and the cluster, both for the clients and for the
+// scheduled event. The parameter handovers is the expected count: 1 after a cut-over, and 2 after a
+// failback. A higher count means that both sides accepted writes at the same time.
 func (l *writeLedger) verify(db *sql.DB, schedulerOn bool, handovers int) {
 	l.t.Helper()
 	acknowledged := l.acknowledgedSoFar()

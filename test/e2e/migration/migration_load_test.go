@@ -36,8 +36,8 @@ var (
 var forMySQL57 = strings.NewReplacer(
 	"CAST(y AS JSON)", "CAST(id AS JSON)", "x''", "x'00'", // replace values that later releases cannot create, because the initial copy refuses those values
 	"CHARACTER SET ascii", "CHARACTER SET latin1", // avoid ascii columns: MySQL 5.7 accepts non-ASCII bytes in them, and the import's check refuses those bytes
-	// Keep CREATE DATABASE from failing, because MySQL 5.7 can lose a table in crash recovery after a
-	// RENAME TABLE into a missing database.
+	// Remove a clause that would make CREATE DATABASE fail on MySQL 5.7. A later RENAME TABLE into
+	// the missing database could make that server lose the table in crash recovery.
 	"DEFAULT ENCRYPTION 'N'", "",
 )
 
@@ -54,8 +54,9 @@ type sourceLoad struct {
 	number   int          // the number of the next session
 	drawn    uint64       // the number of tables generated so far
 	changes  []string     // statements that change the generated tables
-	// portable holds the statements in changes that a failback can replicate back to the source
-	// server. It omits statements on two kinds of tables:
+	// portable is the subset of the field changes that is safe to run on the cluster before a
+	// failback, because the source server can replicate it. It omits statements on two kinds of
+	// tables:
 	//
 	//   - Tables with a stored generated column that divides, because the precision of the result
 	//     differs between MySQL releases.
@@ -210,9 +211,8 @@ func (l *sourceLoad) omits(text string) bool {
 	if strings.Contains(text, "SPATIAL KEY") && !strings.Contains(text, "PRIMARY KEY") { // MySQL's applier cannot find the rows of this kind of table
 		return true
 	}
-	// Also omit a statement that names an object in a character set other than UTF-8, because
-	// MySQL's own replication would give the object a different name; see
-	// statements.NonASCIISchema.
+	// Also omit a statement that refers to statements.NonASCIISchema in a character set other than
+	// UTF-8. Even MySQL's own replication would give the object a different name on the replica.
 	return neverOnSource.MatchString(text) || !utf8.ValidString(text) && strings.Contains(text, statements.NonASCIISchema+".`")
 }
 

@@ -73,8 +73,8 @@ func (m *migration) background(args ...string) *command {
 	return c
 }
 
-// await waits until cond returns true, and then waits for an additional random time, up to the
-// given delay. It returns early if the command ends.
+// await waits until cond returns true, and then sleeps for a random time of at most delay. It
+// returns early if the background command c ends.
 func (m *migration) await(c *command, cond func() bool, delay time.Duration) {
 	delay = time.Duration(m.random.Int64N(int64(delay)))
 	for !cond() {
@@ -113,8 +113,8 @@ func (m *migration) settledStatus() (st api.FollowStatus) {
 }
 
 // copy runs 'phxsql import' until the initial copy is done and the cluster replicates from the
-// source server. It repeats the command only if a killed process or the generated load has made it
-// fail.
+// source server. A failed command is repeated only if the test itself caused the failure, by
+// killing a process or through its generated statements.
 func (m *migration) copy() {
 	c := m.background(m.importArgs()...)
 	if m.inCopy != noVictim {
@@ -132,8 +132,9 @@ func (m *migration) copy() {
 		if strings.Contains(c.err.Error(), "is already replicating") { // the killed attempt had succeeded
 			return
 		}
-		// Tolerate a failure that the generated statements have caused since 'import --check' ran.
-		// They may have prepared an XA transaction, or created an object that the import refuses.
+		// The generated statements keep running after 'import --check', and can make the import
+		// fail: they may prepare an XA transaction, or create an object that the import refuses.
+		// Tolerate these failures.
 		if m.load.idle(); !killed && !strings.Contains(c.err.Error(), "nothing was copied: xa_prepared") && !m.check() {
 			m.t.Fatalf("the import fails: %v\n%s", c.err, c.out)
 		}
@@ -254,8 +255,9 @@ func (m *migration) resetPasswords() {
 	}
 }
 
-// cutOver finishes the import without --force, and retries after a failure. After each failure,
-// either the source server or the cluster must accept writes without intervention.
+// cutOver finishes the import without --force, and retries after a failure. A failure must not
+// leave both sides read-only: the source server or the cluster must accept writes without an
+// operator's help.
 //
 // cutOver returns false if the cut-over is correctly refused, because the test has damaged the
 // source server on purpose; see refusalOf.

@@ -109,9 +109,9 @@ func (s *migrationSource) kill() {
 		return
 	}
 	s.rememberScheduler()
-	// Flush before the kill, to minimize the source server's crash recovery, which is not under
-	// test. Without the flush, open non-InnoDB tables would not survive, and MySQL 8.0.33 could
-	// crash while it recovers from the binary log.
+	// Flush before the kill, because the source server's own crash recovery is not under test.
+	// Without the flush, the kill would damage open non-InnoDB tables, and MySQL 8.0.33 could crash
+	// while it recovers from the binary log.
 	s.server.Exec(s.t, "FLUSH LOCAL TABLES", "FLUSH LOCAL ENGINE LOGS, BINARY LOGS")
 	s.server.Kill()
 }

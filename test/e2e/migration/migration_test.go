@@ -232,11 +232,12 @@ func (m *migration) requireEqual(what string, want inventory.Inventory, db *sql.
 }
 
 // requireSameData compares rows, definitions and accounts of the source server and every member.
-// Before it reads a member, it waits until that member has applied the ledger row with the given
-// ID.
+// The parameter written is the ID of a recent write by the test's application (see writeLedger).
+// Each member must have applied that write before it is compared.
 func (m *migration) requireSameData(when string, written int64) {
 	m.t.Helper()
-	// Clients and events continue to write to these tables.
+	// Do not compare the rows of these tables, because clients and scheduled events are still
+	// writing to them.
 	skipRows := []string{ledgerTable, ticksTable, statements.Schema + ".happened"}
 	if m.inCutOver == victimSource {
 		skipRows = append(skipRows, statements.MemoryTable) // the source server may have lost this table's rows after the cut-over

@@ -93,7 +93,8 @@ func TestPlannedSiteSwitchover(t *testing.T) {
 	}
 	progress()
 	w.end()
-	// This session will hold a table lock, so turning on read-only mode must end the session.
+	// This session will hold a table lock that would block read-only mode. Turning that mode on
+	// must therefore end the session.
 	locker := fixture.OpenAs(t, primary.Nodes[0].RW, "mover", "secret-1")
 	if _, err := locker.ExecContext(ctx, "LOCK TABLES shop.orders WRITE"); err != nil {
 		t.Fatal(err)

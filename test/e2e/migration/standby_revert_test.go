@@ -13,10 +13,10 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// After its disk is reverted to an earlier snapshot, a primary cluster assigns new transactions the
-// GTIDs that its standby has already applied. The standby must stop replicating and keep its rows.
-// This must hold both while the primary has fewer transactions than the standby, and once it has
-// more.
+// The primary cluster's disk is reverted to an earlier snapshot. The primary then reuses, for new
+// transactions, GTIDs that its standby has already applied. The standby must stop replicating and
+// keep its rows. The test checks this twice: while the primary has fewer transactions than the
+// standby, and after it has more.
 func TestStandbyStopsReplicatingAfterPrimaryRevertsToOldSnapshot(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

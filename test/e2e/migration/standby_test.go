@@ -18,8 +18,8 @@ import (
 )
 
 // A standby cluster replicates from a primary cluster, and takes over when the primary is lost. The
-// former primary can return as the standby without copying the data again. It cannot return in this
-// way if it has transactions that the new primary lacks.
+// former primary can then become the standby without copying the data again, unless it has
+// transactions that the new primary lacks.
 func TestStandbyClusterTakesOver(t *testing.T) {
 	fixture.Parallel(t)
 	first, second := fixture.Start(t, drill.Options{Nodes: 1}), fixture.Start(t, drill.Options{Nodes: 1})
@@ -143,7 +143,8 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 	}
 	rows(first, 3)
 
-	// Now kill the second cluster while it has a row that the first cluster has not received.
+	// Test an unplanned loss of the second cluster, which is now the primary. Kill it while it has
+	// a row that its standby, the first cluster, has not received.
 	if err := first.Nodes[0].KillAll(); err != nil {
 		t.Fatal(err)
 	}
@@ -170,8 +171,8 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 	}
 
 	// A standby sends SupersedeStatement to tell its primary that it is taking over. The primary
-	// must accept that statement only in read-only mode, so that the standby's account cannot stop
-	// the primary's writes.
+	// then refuses to leave read-only mode. A writable primary must reject the statement, because
+	// the standby's account could otherwise stop the primary's writes.
 	site := fixture.OpenAs(t, second.Nodes[0].RW, "site", "secret-1")
 	if _, err := site.ExecContext(ctx, binlogserver.SupersedeStatement); err == nil || !strings.Contains(err.Error(), "not in read-only mode") {
 		t.Errorf("superseding a writable cluster: %v", err)

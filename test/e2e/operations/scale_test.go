@@ -30,7 +30,8 @@ var (
 )
 
 const (
-	// scalePace gives each client of the load about 20 commits per second.
+	// scalePace is the upper limit of a client's random pause between writes. It gives each client
+	// about 20 commits per second.
 	scalePace = 100 * time.Millisecond
 	// scaleOptions keep the log short, so that new members must clone, and so that the log takes
 	// little disk space.
@@ -132,8 +133,8 @@ func (s *scaleRun) epoch() uint64 {
 }
 
 // measure runs an operation and adds a row for it to the report. The row compares the operation's
-// cost with that of the earlier operation named by baseline. The operation is allowed to cause the
-// given number of switchovers.
+// cost with that of the earlier operation named by baseline. The test fails if the master changes
+// more often than the parameter switchovers allows.
 func (s *scaleRun) measure(name, baseline string, switchovers uint64, operation func() error) {
 	before := s.epoch()
 	began, stop := time.Now(), watchProcesses()
@@ -163,9 +164,9 @@ func (s *scaleRun) print() {
 		s.report.String(), "\n")
 }
 
-// fill loads data into the single node, with binary logging off, and then has the log purged. Other
-// nodes can therefore get the rows only by cloning. The primary key is modeled on TPC-C's orders
-// table with one warehouse.
+// fill loads data into the single node with sql_log_bin = 0, so the rows are not in the replicated
+// log. It then makes the node purge that log, which forces other nodes to get their data by
+// cloning. The primary key is modeled on TPC-C's orders table with one warehouse.
 func (s *scaleRun) fill() {
 	const batch = 10_000
 	db := fixture.OpenSocket(s.t, s.c.Nodes[0])
