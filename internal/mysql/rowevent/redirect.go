@@ -34,10 +34,10 @@ func ReadMapHead(event binlog.Event) (MapHead, bool) {
 }
 
 // Reinsertion builds a transaction that makes a replica store the rows of a table in a given order,
-// without changing any values. Its input is the row events of two statements, each of which inserts
-// all rows of the target table into a scratch table with the same columns. In the output, the first
-// statement deletes those rows from the target table, and the second inserts them into the target
-// table again.
+// without changing any values. The input is the row events of two INSERT statements. Each statement
+// copies all rows of the target table into a scratch table with the same columns. Reinsertion
+// rewrites the first statement's events to delete the rows from the target table, and the second
+// statement's events to insert them there again.
 //
 // Reinsertion reads a stream of events, and buffers only table maps.
 type Reinsertion struct {
@@ -54,8 +54,9 @@ type Reinsertion struct {
 	out               []byte
 }
 
-// NewReinsertion returns a rewriter that redirects events from a scratch table to the named table.
-// It also returns the number of bytes by which the transaction grows, which can be negative.
+// NewReinsertion returns a Reinsertion that redirects events from a scratch table to the named
+// table. The result growth is the number of bytes that the rewriting adds to the transaction. It is
+// negative if the new names are shorter.
 func NewReinsertion(scratch MapHead, schema, name string) (r *Reinsertion, growth int) {
 	return &Reinsertion{schema: schema, name: name}, 2 * (len(schema) + len(name) - len(scratch.Schema) - len(scratch.Name))
 }

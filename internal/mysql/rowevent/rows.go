@@ -166,8 +166,8 @@ func (t *Table) readImage(row Image, c *wire.Cursor, columns bitmap, partial boo
 	return row
 }
 
-// diffs reads the bitmap that marks JSON columns with a partial update instead of a value. It
-// returns the result by column index.
+// diffs reads the bitmap that tells which JSON columns hold a partial update instead of a full
+// value. The result maps the index of each such column to true.
 func (t *Table) diffs(c *wire.Cursor, partial bool) map[int]bool {
 	if !partial || c.Lenenc()&1 == 0 {
 		return nil

@@ -43,7 +43,8 @@ func (d *SerialDetector) MustRunSerially(events []byte) bool {
 	return last != binlog.XID && last != binlog.Query && last != binlog.XAPrepare
 }
 
-// traits are the properties of a table that determine how its changes are sent to a replica.
+// traits are the properties of a table that determine whether this package may rewrite or merge the
+// table's row events, and whether a replica may apply them in parallel.
 type traits struct {
 	table      *Table // nil if the map cannot be read
 	documentID bool   // the table has an FTS_DOC_ID column

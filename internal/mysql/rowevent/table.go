@@ -175,8 +175,8 @@ func (col *Column) numeric() bool {
 	return false
 }
 
-// text reports whether the column's type has a collation in table maps. Strings, BLOBs and vectors
-// have a collation.
+// text reports whether a table map lists a collation for the column, as it does for strings, BLOBs
+// and vectors.
 func (col *Column) text() bool {
 	switch col.kind {
 	case typeVector, typeVarchar, typeString, typeVarString, typeBlob, typeTinyBlob, typeMediumBlob, typeLongBlob:

@@ -38,8 +38,9 @@ func MayCascade(events []byte, whole bool, recursive func(MapHead) bool) bool {
 	return referenced && (others && changes || maps > 1 && !whole || deletes && recursive(target))
 }
 
-// maxWritten limits the size of Writes.written, the set of rows whose text columns the transaction
-// has written. Once the set is full, every row is assumed to be in it.
+// maxWritten limits the number of rows in Writes.written, which remembers the rows whose text
+// columns the transaction has written. Beyond this limit, Writes assumes that the text of every row
+// was written.
 const maxWritten = 1 << 20
 
 // Writes infers from a transaction's row events how InnoDB has executed the changes: how many undo

@@ -35,8 +35,8 @@ type reference struct {
 	alias string // the alias, or else the table's name
 }
 
-// readBody summarizes the statements of a stored program. Instead of parsing the statements, it
-// searches the whole text for their keywords.
+// readBody summarizes the statements of a stored program. It does not parse the statements, but
+// searches the whole text for keywords such as UPDATE and CALL.
 func readBody(s sqltext.Tokens, schema string) *body {
 	b := &body{}
 	for i, t := range s {
@@ -106,8 +106,8 @@ func references(s sqltext.Tokens, schema string) (list []reference) {
 	return list
 }
 
-// add records a change to the table with the given alias. If the alias is empty, it records the
-// change for all of the tables.
+// add records a change to one table of a statement, which is selected from the list by its alias.
+// If the alias is empty, add records the change for every table in the list.
 func (b *body) add(tables []reference, alias, event, column string) {
 	for _, r := range tables {
 		if alias == "" || strings.EqualFold(alias, r.alias) {

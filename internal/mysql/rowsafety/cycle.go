@@ -24,10 +24,10 @@ func MayDefine(text string, mode sqltext.Mode) bool {
 }
 
 // CheckDefinitions returns the reason to reject the statements of a text, or "" if they are safe.
-// It rejects DDL that would let a BEFORE trigger change its own row through a foreign key cascade.
-// An example is a BEFORE UPDATE trigger that changes the key of its row's parent. The server would
-// log the triggering change with a stale before image, that is, with the row as it was before the
-// cascade.
+// It rejects DDL that would let a BEFORE trigger change the row that fired it, through a foreign
+// key cascade. For example, a BEFORE UPDATE trigger on a child table changes the parent's key, and
+// that change cascades back to the child row. The server would then log the outer UPDATE with a
+// stale before image: the row as it was before the cascade.
 func (s Session) CheckDefinitions(text string) (reason string, err error) {
 	statements := rewrite.Split(sqltext.Tokenize(text, s.Mode))
 	if !slices.ContainsFunc(statements, mayCloseCycle) {
@@ -81,9 +81,9 @@ func (c cycle) within(known cycle) bool {
 
 // warnOfReaders warns the client that external readers of the binary log can fail if an UPDATE
 // trigger changes its own row through a foreign key. Followers are not affected, because they get
-// corrected row events. Events for external readers must keep their size, so they are corrected
-// only if the row does not grow. The parameter subject names the trigger or statement in the
-// warning.
+// corrected row events. External readers get the correction only if it does not make the row
+// longer, because their events must keep the original size. The parameter subject names the trigger
+// or statement in the warning.
 func (s Session) warnOfReaders(subject string, c cycle) {
 	if s.Warn != nil && c.trigger.event == updates {
 		s.Warn(fmt.Sprintf("phxsql: if %s updates a row of %s also through the foreign key to %s, and the new key is a longer string, "+

@@ -49,11 +49,10 @@ func typeCalls(s sqltext.Tokens) (calls []string) {
 	return calls
 }
 
-// hasAmbiguousRows reports whether a table without a key has rows that a replica treats as equal,
-// but for which the given JSON_TYPE calls return different results. It runs a query that evaluates
-// the calls on the table's rows. The server refuses the query if a call refers to something outside
-// the table, such as another table of a join. hasAmbiguousRows then reports whether the table has
-// any duplicate rows.
+// hasAmbiguousRows reports whether a table without a key has rows that look equal to a replica, but
+// give different results in the given JSON_TYPE calls. It finds out by running the calls in a query
+// of that table alone. That query fails if a call refers to something else, such as another table
+// of a join. In that case, any duplicate rows count as ambiguous.
 func (s Session) hasAmbiguousRows(r reference, calls []string) (bool, error) {
 	columns, err := s.columns(r.table)
 	if err != nil || slices.ContainsFunc(columns, func(c column) bool { return c.key }) ||

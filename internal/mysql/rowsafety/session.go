@@ -20,8 +20,8 @@ type Session struct {
 	// Dynamic is set if the checked SQL calls a routine that uses dynamic SQL. The routine might
 	// execute its string arguments, so string literals are then checked as statements too.
 	Dynamic bool
-	// Prepares, if set, is called when the checked SQL begins with PREPARE ... FROM @variable. It
-	// receives the value of that variable.
+	// Prepares is an optional callback. If the checked SQL begins with PREPARE ... FROM @variable,
+	// the callback receives the variable's value, which is the statement to be prepared.
 	Prepares func(text string)
 }
 
@@ -39,8 +39,9 @@ func nameAt(s sqltext.Tokens, i int, schema string) (n name, next int) {
 	return n, next
 }
 
-// This package runs its queries in the client's session. selectClause and noLimit override that
-// session's max_execution_time, sql_big_selects and sql_select_limit.
+// This package runs its queries in the client's session, whose settings must not abort them or
+// truncate their results. selectClause overrides max_execution_time and sql_big_selects, and
+// noLimit overrides sql_select_limit.
 const (
 	selectClause = "SELECT /*+ MAX_EXECUTION_TIME(60000) SET_VAR(sql_big_selects = ON) */ "
 	noLimit      = " LIMIT 1000000000"

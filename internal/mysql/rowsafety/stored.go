@@ -8,8 +8,8 @@ import (
 )
 
 // ChangesSystemSchema reports whether an existing view or stored program can change the mysql
-// schema, so that Session.CheckSystemSchema would refuse its definition. The Queryer must be
-// connected to the server that has the object.
+// schema. If it can, Session.CheckSystemSchema would refuse a statement that creates the object.
+// The Queryer must be connected to the server that has the object.
 func ChangesSystemSchema(ctx context.Context, q table.Queryer, o objects.Object) (bool, error) {
 	s := Session{Schema: o.Schema, Mode: o.Mode(), Query: func(text string) ([][]string, error) {
 		return table.Strings(ctx, q, text)

@@ -82,9 +82,9 @@ func (f *systemFinder) text(tokens sqltext.Tokens, schema string) {
 		return
 	}
 	// Check each string literal as a statement, because dynamic SQL might execute it. Pass no
-	// default schema, so that only names with an explicit schema count. An unqualified name is
-	// unreliable, because the literal may be only a fragment: in CONCAT('DROP TABLE a', @rest), "a"
-	// may be the start of a schema name.
+	// default schema, so that only names of the form schema.table count. A literal may be only a
+	// fragment of a statement: in CONCAT('DROP TABLE a', @rest), "a" may be the start of a schema
+	// name rather than a table.
 	for _, t := range tokens {
 		if t.Kind == sqltext.String {
 			f.statement(sqltext.Tokenize(t.Value(), f.session.Mode), "")
@@ -110,9 +110,10 @@ func (f *systemFinder) body(s sqltext.Tokens, schema string) {
 	}
 }
 
-// grant checks whether a GRANT includes a dynamic privilege that clients cannot have, and records
-// that privilege. It ignores a GRANT that also includes a forbidden static privilege, such as
-// SUPER, because the server itself refuses that GRANT.
+// grant examines a GRANT statement. If the statement grants a dynamic privilege that clients cannot
+// have, grant stores that privilege in f.withheld. There is no need to do so if the statement also
+// grants a forbidden static privilege, such as SUPER, because the server itself then refuses the
+// statement.
 func (f *systemFinder) grant(s sqltext.Tokens, schema string) {
 	if all := systemschema.Withheld(s, schema); len(all) > 0 && !slices.ContainsFunc(all, systemschema.Privilege.Static) {
 		f.withheld = all[0]
@@ -159,7 +160,8 @@ func (f *systemFinder) rows(s sqltext.Tokens, schema string) {
 		if !strings.EqualFold(c.table.schema, systemschema.Name) {
 			continue
 		}
-		// In an UPDATE of several tables, an unqualified column can belong to any of them.
+		// In a multiple-table UPDATE, an unqualified column can belong to any of the tables. Count
+		// the change only if this system table has the column.
 		if c.event != updates || len(b.tables) == 1 || f.hasColumn(c.table, c.column) {
 			f.add(strings.ToUpper(c.event), c.table, "")
 		}

@@ -34,9 +34,8 @@ func (t *Tracker) Propose(p Position) {
 	t.pending = append(t.pending, p)
 }
 
-// Skip records that the binary log events ending at p are already in the replicated log, and so
-// need not be proposed to it. They can be acknowledged as soon as all entries that were proposed
-// earlier are committed.
+// Skip records that the events ending at p need not be proposed, because the replicated log already
+// has them. The position p can be acknowledged as soon as all earlier proposals are committed.
 func (t *Tracker) Skip(p Position) {
 	if p.After(t.sent) {
 		panic(fmt.Sprintf("semisync: skip %v, only %v was sent", p, t.sent))

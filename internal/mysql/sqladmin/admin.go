@@ -23,7 +23,7 @@ const (
 	// AgentUser is the agent's account. It has all privileges and its own random password.
 	AgentUser = "phxsql_agent"
 	// CopyUser is the account with which another server clones this server. The account has only
-	// the privileges for cloning, and its password is handed out for each clone.
+	// the privileges for cloning. The other server is given the password for each clone.
 	CopyUser = "phxsql_copy"
 	// AgentHost is the only host from which these accounts may log in. All sessions on the Unix socket
 	// count as "localhost".
@@ -61,8 +61,8 @@ type Config struct {
 
 // Supervisor gives access to the server process.
 type Supervisor struct {
-	// Work is a lock that is held while the server is being started or its data is being replaced.
-	// Other operations hold this lock to prevent a restart or a replacement of the data.
+	// Work is locked while the server is being started or its data is being replaced. Any operation
+	// can therefore lock Work to keep both from happening.
 	Work *sync.Mutex
 	// PID returns the process ID of the running server, or 0.
 	PID func() int

@@ -80,8 +80,8 @@ func (a *Alters) Hold(ctx context.Context, schema, table string, src Source) (*H
 // Holding reports whether a HeldAlter is in progress, that is, started and not yet closed.
 func (a *Alters) Holding() bool { return a.life.altering() }
 
-// Exclude prevents this follower from starting a HeldAlter: Hold returns ErrBusy until the caller
-// calls the returned function. Further calls of that function have no effect.
+// Exclude prevents this follower from starting a HeldAlter. Hold returns ErrBusy until the caller
+// calls the returned function, which is safe to call more than once.
 func (a *Alters) Exclude() (end func()) {
 	add := func(n int) {
 		a.mu.Lock()
@@ -238,7 +238,8 @@ func (h *HeldAlter) removeChannel(ctx context.Context) error {
 		}
 		_ = retry.Sleep(ctx, 5*lockPoll) // cannot fail, because ctx is never canceled
 	}
-	// Set a timeout, because a worker that has only just started could block STOP REPLICA.
+	// Set a timeout. A worker that started after the loop above was not killed, and could block
+	// STOP REPLICA.
 	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
 	err = ExecOn(ctx, conn, "stop channel", "STOP REPLICA FOR CHANNEL ?", AlterChannel)

@@ -122,8 +122,9 @@ func executionOf(variables map[string]string) (*queryevent.Execution, error) {
 	if err = errors.Join(append(errs, err)...); err != nil {
 		return nil, fmt.Errorf("read session variables: %w", err)
 	}
-	// Support only the default value of lc_time_names, en_US. A Query event in the binary log
-	// identifies the locale by a number, which no SQL statement returns.
+	// Support only the default value of lc_time_names, en_US. The Query event that is built from
+	// these settings needs the locale's internal number, and SQL offers no way to look that number
+	// up.
 	if locale := variables["lc_time_names"]; locale != "en_US" {
 		return nil, fmt.Errorf("read session variables: lc_time_names is %s", locale)
 	}

@@ -32,12 +32,14 @@ const ReadThreads = "innodb_parallel_read_threads"
 // restarts the applier, and then restores the global variables.
 //
 // The innodb_* variables are an exception, because a thread copies them on first use rather than at
-// its start. Their global values therefore stay changed until the applier next stops or restarts.
-// Clients inherit these values, but the values do not affect query results.
+// its start. Their global values are therefore restored only when the applier next stops or
+// restarts. Until then, new client sessions inherit the applier's values, which is harmless because
+// these variables do not affect query results.
 type ApplierVariables struct {
-	// Interrupt, if set, aborts a running HeldAlter, that is, an ALTER TABLE that this follower has
-	// started before the master has committed it. A HeldAlter runs with the global values of the
-	// session variables, so the Use method calls Interrupt when the applier needs other values.
+	// Interrupt, if set, aborts a running HeldAlter: an ALTER TABLE that this follower has started
+	// before the master has committed it. ApplierVariables.Use calls Interrupt when the applier
+	// needs values other than the global ones, because a HeldAlter always runs with the global
+	// values.
 	Interrupt func()
 
 	replica  *Replica

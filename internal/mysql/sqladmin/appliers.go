@@ -106,13 +106,13 @@ func (r *Replica) VariableColumns(ctx context.Context, executed string, name tab
 
 const errUnknownDatabase = 1049
 
-// ApplierBusy reports whether the applier is executing a long statement or waiting for a lock. In
-// either case, the caller should not clear super_read_only, because setting it again would block
-// until the applier finishes.
+// ApplierBusy reports whether the applier is executing a long statement or waiting for a lock. The
+// caller should then postpone any local write. Such a write clears super_read_only, and setting
+// that variable again would block until the applier's statement ends.
 //
-// A statement that ran long on the source is detected as soon as the applier starts it. For an
-// applier thread, the Time column of the process list counts from the statement's start on the
-// source.
+// For an applier thread, the Time column of the process list counts from the statement's start on
+// the source. A statement that ran long on the source is therefore detected as soon as the applier
+// starts it.
 func (r *Replica) ApplierBusy(ctx context.Context) (bool, error) {
 	ids, err := r.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isApplierSession+
 		" AND ("+waitsForLock+" OR time > 1 AND state NOT LIKE 'Waiting%' AND state NOT LIKE 'Replica has%')")

@@ -13,18 +13,19 @@ import (
 )
 
 const (
-	// storeEvery is the interval at which the GTIDs of committed batches are added to
-	// gtid_executed. They are added sooner if a caller is waiting for them.
+	// storeEvery is the interval at which Batches.Run adds the GTIDs of committed batches to
+	// gtid_executed. Run adds them sooner if a caller is waiting for these GTIDs.
 	storeEvery = 250 * time.Millisecond
-	// stalledAfter is how long the applier may go without committing a batch before it is checked
-	// for deadlocks and errors. It is shorter than the one second that a worker sleeps after a
+	// stalledAfter is the time without a committed batch after which the applier is checked for
+	// deadlocks and errors. It is shorter than the one second that a worker sleeps after a
 	// deadlock.
 	stalledAfter = 250 * time.Millisecond
 	// serialFor is how long the replica applies batches one at a time, rather than in parallel,
 	// after a deadlock among its worker threads.
 	serialFor = 10 * time.Minute
-	// settledFor is how long batching stays suspended after Batches.Settle returns. Batches leave
-	// temporary gaps in gtid_executed, so this pause lets a client read that variable without gaps.
+	// settledFor is how long transactions are applied without batching after Batches.Settle
+	// returns. Batches leave temporary gaps in gtid_executed. This pause gives a client time to
+	// read that variable before new gaps appear.
 	settledFor = 250 * time.Millisecond
 )
 
@@ -133,9 +134,9 @@ func (b *Batches) step(ctx context.Context) error {
 // among its workers. If so, batches are applied one at a time, rather than in parallel, for the
 // duration serialFor.
 //
-// Workers can deadlock because the master ignores the gap locks of unique indexes when it decides
-// which transactions may be applied in parallel. Gap locks conflict far more often between batches
-// than between single transactions.
+// Workers can deadlock on the gap locks of unique indexes, because the master ignores these locks
+// when it marks transactions as safe to apply in parallel. Batches conflict on gap locks far more
+// often than single transactions do.
 func (b *Batches) noteDeadlocks(ctx context.Context) error {
 	before := b.retries
 	err := b.replica.QueryRow(ctx, "count retried transactions",
@@ -177,10 +178,9 @@ func (b *Batches) ResetRetrievedSet(ctx context.Context, executed string) error 
 	return b.replica.restart(ctx, func(st ReplicaStatus) bool { return st.IO && st.SQL && b.Ledger().Stream() == stream }, nil)
 }
 
-// Settle is called before a client queries gtid_executed, to close the gaps that applying
-// transactions in batches leaves in that set. It briefly suspends batching, and waits for the
-// batches in progress. It stops waiting if the applier is blocked, for example by the client's
-// global read lock.
+// Settle closes the temporary gaps that batches leave in gtid_executed, before a client queries
+// that variable. It briefly suspends batching, and waits for the batches in progress. It stops
+// waiting if the applier is blocked, for example by the client's global read lock.
 func (b *Batches) Settle(ctx context.Context) error {
 	resume := b.Ledger().Pause()
 	defer func() { time.AfterFunc(settledFor, resume) }()

@@ -10,8 +10,8 @@ import (
 type Binlog struct {
 	*Client
 
-	// switching keeps DisableSemiSync from running while a localWriter changes semi-sync and
-	// super_read_only.
+	// switching is held by DisableSemiSync, and by a localWriter while it changes semi-sync and
+	// super_read_only. It keeps their statements from interleaving.
 	switching sync.Mutex
 
 	mu sync.Mutex
@@ -34,9 +34,9 @@ func (b *Binlog) Rotate(ctx context.Context) error {
 	return b.Exec(ctx, "rotate the binary log", "FLUSH LOCAL BINARY LOGS")
 }
 
-// SetReadOnly sets or clears both super_read_only and read_only. When they are set, the server
-// blocks new writers and waits until all pending commits have been acknowledged. If ctx ends first,
-// the server may still execute the statement later.
+// SetReadOnly sets or clears both super_read_only and read_only. Setting them blocks new writers,
+// and waits until all pending commits have been acknowledged. If ctx ends first, the server may
+// still execute the statement later.
 func (b *Binlog) SetReadOnly(ctx context.Context, on bool) error {
 	if on {
 		if err := b.Exec(ctx, "set super_read_only", "SET GLOBAL super_read_only = ON"); err != nil {

@@ -34,10 +34,10 @@ func (b *Binlog) recordReadOnlyPosition(ctx context.Context) error {
 	return nil
 }
 
-// FindHarmless searches the binary log for the given transactions, and returns the GTIDs of those
-// that it finds to be harmless. A transaction is harmless if it has no row events, and the callback
-// returns true for all of its statements. Only transactions that were logged after the server
-// became read-only are searched.
+// FindHarmless returns those of the given GTIDs whose transactions are harmless. A transaction is
+// harmless if it has no row events, and the callback returns true for each of its statements.
+// FindHarmless searches only the part of the binary log that was written after the server became
+// read-only.
 func (b *Binlog) FindHarmless(ctx context.Context, want *gtid.Set, harmless func(statement string) bool) (*gtid.Set, error) {
 	b.mu.Lock()
 	from := b.readOnlyAt

@@ -11,10 +11,9 @@ import (
 
 func harmlessFlush(q string) bool { return strings.HasPrefix(q, "FLUSH") }
 
-// On a read-only server, statements that are written to the binary log, such as FLUSH STATUS, do
-// not wait for a semi-sync acknowledgement. Binlog.FindHarmless finds these statements. On a
-// writable server, commits always wait, even if a delayed DisableSemiSync call reaches the server
-// after it has become writable.
+// A read-only server still writes statements such as FLUSH STATUS to its binary log, where
+// Binlog.FindHarmless finds them. These statements must not wait for a semi-sync acknowledgement.
+// On a writable server, every commit must wait, even after a late call of DisableSemiSync.
 func TestSemiSyncIsDisabledOnlyWhileReadOnly(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})

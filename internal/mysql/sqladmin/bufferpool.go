@@ -23,8 +23,8 @@ import (
 const bufferPoolName = "ib_buffer_pool"
 
 const (
-	// MaxPageSetBytes limits the bitmaps of a PageSet. It covers 4 TiB of tablespaces; pages beyond
-	// that are omitted.
+	// MaxPageSetBytes limits the total size of the bitmaps in a PageSet. At one bit per page, this
+	// is enough for 4 TiB of tablespaces. Further pages are omitted.
 	MaxPageSetBytes = 32 << 20
 	// dumpTimeout is how long the server may take to write its list of cached pages.
 	dumpTimeout = time.Minute
@@ -32,7 +32,8 @@ const (
 	bufferPoolPoll = 100 * time.Millisecond
 )
 
-// PageSet maps tablespace names to pages. Unlike tablespace IDs, the names are the same on all members.
+// PageSet maps the name of a tablespace to a set of page numbers. It uses names because they are
+// the same on all members, whereas tablespace IDs can differ.
 type PageSet map[string]innodb.Bitmap
 
 // BufferPool saves and loads the set of pages that a server caches. Its methods must not be called
@@ -110,8 +111,9 @@ func (b BufferPool) Save(ctx context.Context) (PageSet, error) {
 }
 
 // Load warms up the buffer pool with the given working set, which describes the data that another
-// member has cached. This server also loads the same pages after its next start. The pages enter
-// the old end of the LRU list, so they do not displace pages that are in frequent use.
+// member has cached. The pages enter the old sublist of InnoDB's LRU list, so they do not displace
+// pages that are in frequent use. Load overwrites ib_buffer_pool, so this server also loads these
+// pages after its next start.
 func (b BufferPool) Load(ctx context.Context, set WorkingSet) error {
 	spaces, err := b.tablespaces(ctx)
 	if err != nil {

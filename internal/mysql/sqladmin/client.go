@@ -104,8 +104,8 @@ func (c *Client) Exec(ctx context.Context, what, query string, args ...any) erro
 	return nil
 }
 
-// QueryRow scans the single row of a query, which must finish within QueryTimeout. The query
-// may read the process list; see table.Inspect.
+// QueryRow scans the single row of a query, which must finish within QueryTimeout. It uses
+// table.Inspect, so it is also safe for queries of the process list.
 func (c *Client) QueryRow(ctx context.Context, what, query string, into ...any) error {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
@@ -176,9 +176,8 @@ func (c *Client) ReadOnly(ctx context.Context) (bool, error) {
 }
 
 // Flush makes all transactions that were committed before the call durable, including their GTIDs.
-// It returns the executed GTID set as read before the flush. After a power failure, the storage
-// engine still has all transactions in that set. Flush waits for the disk, but not for semi-sync
-// acknowledgements.
+// It returns a GTID set whose transactions are sure to survive a power failure: the executed set
+// from just before the flush. Flush waits for the disk, but not for semi-sync acknowledgements.
 func (s *Admin) Flush(ctx context.Context) (executed string, err error) {
 	if executed, err = s.GTIDExecuted(ctx); err != nil {
 		return "", err

@@ -56,11 +56,11 @@ func (e Event) replicated() bool {
 // Events manages the scheduled events of a server.
 type Events struct{ *Client }
 
-// Enable lets scheduled events run on this server, which must be the writable master. The agent
-// must be connected to the server as its semi-sync replica. Enable runs ALTER EVENT for each
-// scheduled event with the status REPLICA_SIDE_DISABLED. That statement is written to the binary
-// log, and waits for a semi-sync acknowledgement. The callback returns true for the events that
-// must stay disabled. Enable can be called repeatedly.
+// Enable lets scheduled events run on this server, which must be the writable master. Enable runs
+// ALTER EVENT for each scheduled event with the status REPLICA_SIDE_DISABLED. These statements are
+// written to the binary log and wait for an acknowledgement, so the agent must already be connected
+// as the semi-sync replica. The callback returns true for the events that must stay disabled.
+// Enable can be called repeatedly.
 //
 // An event whose scheduled time has passed is left unchanged. If an event cannot be altered, the
 // error names it, and the other events still run. If the configuration disables the scheduler, the
@@ -92,10 +92,10 @@ func (e *Events) restoreStatus(ctx context.Context, disabled func(schema, name s
 	if err != nil {
 		return err
 	}
-	// Select the scheduled events to alter: those with the status REPLICA_SIDE_DISABLED, and those
-	// that are DISABLED on this server although the callback reports them as enabled. The second
-	// case can occur after an upgrade. Such an event stays disabled, and ALTER EVENT ... DISABLE
-	// records that status in the replicated log.
+	// Select the events that need an ALTER EVENT. These are the events with the status
+	// REPLICA_SIDE_DISABLED, and the DISABLED events that the callback does not know to be
+	// disabled, which can exist after an upgrade. The latter stay disabled: their ALTER EVENT ...
+	// DISABLE only records the status in the replicated log.
 	events = slices.DeleteFunc(events, func(e Event) bool { return !e.replicated() && (e.Status != "DISABLED" || disabled(e.Schema, e.Name)) })
 	err = AlterEvents(ctx, conn, events, func(e Event) bool { return e.replicated() && !disabled(e.Schema, e.Name) })
 	if !start {
@@ -151,8 +151,9 @@ func ListEvents(ctx context.Context, conn *sql.Conn) ([]Event, error) {
 	return events, nil
 }
 
-// AlterEvents enables or disables each event, and continues if an event cannot be altered. The
-// session keeps the settings of the last event, so the caller must discard the session afterward.
+// AlterEvents enables or disables each event, and continues if an event cannot be altered. It
+// leaves the session with the sql_mode, time zone and character sets of the last event, so the
+// caller must discard the session afterward.
 func AlterEvents(ctx context.Context, conn *sql.Conn, events []Event, enable func(Event) bool) error {
 	texts, failed := make([]string, len(events)), make([]error, len(events))
 	for i, e := range events { // build all statements while the session still uses utf8mb4
@@ -169,7 +170,8 @@ func AlterEvents(ctx context.Context, conn *sql.Conn, events []Event, enable fun
 	return errors.Join(failed...)
 }
 
-// Statement returns the ALTER EVENT that changes only the status, in the event's client character set.
+// Statement returns an ALTER EVENT that enables or disables the event and changes nothing else. The
+// text is encoded in the event's character_set_client.
 func (e Event) Statement(ctx context.Context, conn *sql.Conn, enable bool) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()

@@ -34,9 +34,10 @@ type PlanRow struct {
 }
 
 // Explain returns the query plan of a sampled client statement, without executing any part of that
-// statement. The optimizer reads only index statistics, the ends of index ranges, and single rows
-// by a unique key, and it locks no row. If that cannot be guaranteed, Explain returns an error of
-// the type Unexplainable. Other errors can quote the statement.
+// statement. The optimizer may read only index statistics, the ends of index ranges, and single
+// rows by a unique key, and must lock no row. If Explain cannot guarantee this for a statement, it
+// returns an error of the type Unexplainable. Errors of other types can contain the statement's
+// text, including its literals.
 //
 // The statement is untrusted text, and a plain EXPLAIN can execute its subqueries and functions.
 // Explain therefore never sends the client's text for execution. It checks the statement's tokens,
@@ -123,10 +124,10 @@ const errDigestParse, errDigestParseSilent = 3676, 3677
 // locks are held until the transaction ends, so no table can be replaced with a view.
 // lockBaseTables fails unless all locked objects are InnoDB tables outside the system schemas.
 //
-// The server first opens and locks all tables, views and stored functions of a statement, and only
-// then resolves its query blocks, one at a time. lockBaseTables therefore runs EXPLAIN on "SELECT
-// ... USE INDEX (none) UNION ALL (query)". The invalid index hint makes the statement fail before
-// the given query is resolved, but the locks remain.
+// To do so, it runs EXPLAIN on "SELECT ... USE INDEX (none) UNION ALL (query)". The server first
+// locks all tables, views and stored functions of that statement, and then resolves the query
+// blocks in order. The first block fails because of its invalid index hint. The given query is thus
+// never resolved, but its locks remain.
 func lockBaseTables(ctx context.Context, conn *sql.Conn, explain, query string) error {
 	const first = "setup_actors"
 	_, err := conn.ExecContext(ctx, explain+"SELECT 1 FROM performance_schema."+first+" USE INDEX (none) UNION ALL ("+query+")")

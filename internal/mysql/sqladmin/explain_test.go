@@ -15,9 +15,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// explained is a test server on which clients run the statements that are to be explained. Its
-// stored functions call d.mark, whose side effect reveals that a function was executed, even after
-// a rollback or in a read-only transaction.
+// explained is a test server with client statements for Explain to examine. All of its stored
+// functions call d.mark, which changes a global variable. The change reveals that a function was
+// executed, even after a rollback or in a read-only transaction.
 type explained struct {
 	*mysqltest.Server
 	sessions *Sessions

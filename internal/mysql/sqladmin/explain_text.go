@@ -120,9 +120,9 @@ func sampleTokens(x Sample) (tokens sqltext.Tokens, err error) {
 }
 
 // checkTokens returns an error if the tokens contain anything that the optimizer might execute. The
-// error includes a function's name only if that name also appears in the parameter normalized,
-// which is the statement's DIGEST_TEXT and has no literals. Otherwise the name might be part of a
-// misparsed literal, which the error must not reveal.
+// error must not reveal the client's literals, and an apparent function name might be part of a
+// misparsed literal. The error therefore names a function only if the name also appears in
+// normalized, the statement's DIGEST_TEXT, which has no literals.
 func checkTokens(tokens sqltext.Tokens, normalized string) error {
 	depth := 0
 	for i, t := range tokens {

@@ -25,7 +25,7 @@ const (
 	// fullTextName is the name of the file that records which tables had intact FULLTEXT indexes at
 	// the server's last start. The file is in the data directory, but a clone does not include it.
 	fullTextName = "phxsql_fulltext.json"
-	// minRebuildSize is the minimum number of bytes that each table counts toward
+	// minRebuildSize is a size in bytes. A smaller table counts as this size toward
 	// Config.FullTextRebuildLimit. Even a small table is costly to rebuild, because each rebuild
 	// creates a dozen files.
 	minRebuildSize = 1 << 20
@@ -160,8 +160,8 @@ func (f *FullTextIndexes) store() error {
 }
 
 // list returns the tables with FULLTEXT indexes, smallest first, with the modification times of
-// their files. Crash recovery has already written its changes to the files, so the times include
-// those changes.
+// their files. A file that crash recovery has changed already has its new modification time at this
+// point.
 func (f *FullTextIndexes) list(ctx context.Context) (tables []fullTextTable, err error) {
 	tables, err = table.Collect(ctx, f.db, "SELECT DISTINCT table_schema, table_name FROM information_schema.statistics WHERE index_type = 'FULLTEXT'", nil,
 		func(t *fullTextTable) []any {
@@ -201,8 +201,8 @@ var errRebuildUnsafe = errors.New("rebuilding the table on one member could make
 var introducer = regexp.MustCompile(`\b_([a-z0-9]+)\\'`)
 
 // checkRebuildSafe returns errRebuildUnsafe if a rebuild could change the table's data or
-// definition. ALTER TABLE reevaluates expressions, and converts their literals to the character
-// sets of the columns.
+// definition. This can happen because ALTER TABLE evaluates expressions, such as those of generated
+// columns, again. It also converts their literals to the character sets of the columns.
 func (f *FullTextIndexes) checkRebuildSafe(ctx context.Context, conn *sql.Conn, name table.Name) error {
 	shown, err := table.ShowCreate(ctx, conn, "TABLE "+name.Quoted())
 	if err != nil {
@@ -255,9 +255,9 @@ func (f *FullTextIndexes) rebuild(ctx context.Context, t fullTextTable) error {
 }
 
 // lockTimeout returns the SET statement that limits the lock waits of a FULLTEXT rebuild. Normally,
-// the limit is long enough for crash recovery to roll back a transaction that holds the lock. If a
-// prepared XA transaction exists, the limit is short, because that transaction keeps its locks
-// however long the rebuild waits.
+// the limit is long, because the table may be locked by a transaction that crash recovery is still
+// rolling back. If a prepared XA transaction exists, the limit is short, because waiting does not
+// make such a transaction release its locks.
 func lockTimeout(ctx context.Context, conn *sql.Conn) string {
 	if prepared, err := table.Records[map[string]string](ctx, conn, "XA RECOVER"); err != nil || len(prepared) > 0 {
 		return ShortLockWait + ", innodb_lock_wait_timeout = 1"

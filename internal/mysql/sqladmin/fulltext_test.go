@@ -12,8 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// TestFullTextFindsAllRowsAfterACrash covers two cases that InnoDB recovers incorrectly: the newest
-// row was deleted, and a row commits after the index cache was written to disk.
+// TestFullTextFindsAllRowsAfterACrash covers two cases in which InnoDB recovers a FULLTEXT index
+// incorrectly. In the first, the newest row was deleted before the crash. In the second, a row was
+// committed after the index cache had been written to disk.
 func TestFullTextFindsAllRowsAfterACrash(t *testing.T) {
 	t.Parallel()
 	var cfg sqltest.Config

@@ -4,9 +4,11 @@ import "context"
 
 // DropRevokedGrantOptions runs FLUSH PRIVILEGES if the server's privilege cache has a GRANT OPTION
 // that mysql.global_grants lacks. After REVOKE GRANT OPTION ON *.*, MySQL keeps the option cached
-// for dynamic privileges. The method avoids a needless FLUSH PRIVILEGES, because reloading can
-// change an account's privileges: if two of its grants have wildcard patterns that match the same
-// schema, the other grant may apply afterward.
+// for dynamic privileges.
+//
+// The method does not flush unconditionally, because a reload can change an account's privileges.
+// If two wildcard grants of an account match the same schema, MySQL uses only one of them, and may
+// pick the other one after a reload.
 func (c *Client) DropRevokedGrantOptions(ctx context.Context) error {
 	const query = `SELECT EXISTS (SELECT 1 FROM information_schema.user_privileges cached JOIN mysql.global_grants g
 		ON CAST(cached.grantee AS BINARY) = CAST(CONCAT('''', g.user, '''@''', g.host, '''') AS BINARY)

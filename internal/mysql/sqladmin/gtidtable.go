@@ -46,12 +46,13 @@ func (g *GTIDTable) Release() {
 	g.pid = 0
 }
 
-// protected reports whether Protect applies to the running process. The caller holds mu.
+// protected reports whether Protect was called for the running server process, and Release has not
+// been called since. The caller holds mu.
 func (g *GTIDTable) protected() bool { return g.pid != 0 && g.pid == g.life.PID() }
 
 // Changed reports whether mysql.gtid_executed has lost a GTID, or has one that the server has not
-// executed. It checks the table only from a call of Protect until Release or a server restart, and
-// returns false at other times.
+// executed. It returns false unless the table is being watched. Watching begins with Protect, and
+// ends with Release or a server restart.
 func (g *GTIDTable) Changed(ctx context.Context) (bool, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -74,8 +75,8 @@ func (g *GTIDTable) Changed(ctx context.Context) (bool, error) {
 }
 
 // Restore repairs the table mysql.gtid_executed, by replacing its rows with the value of
-// @@gtid_executed. It acts only from a call of Protect until Release or a server restart. The
-// caller must prevent a change of the server's role meanwhile.
+// @@gtid_executed. It does nothing unless the table is being watched; see Protect. The caller must
+// prevent a change of the server's role meanwhile.
 func (g *GTIDTable) Restore(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -18,9 +18,9 @@ import (
 const (
 	// blockedPoll is the interval at which Inspect checks whether its query is waiting for a lock.
 	blockedPoll = 20 * time.Millisecond
-	// inspectionTimeout limits a call of Inspect that is slow but not waiting for a lock. The agent
-	// may need the result before it can acknowledge a commit, so commits can be delayed for this
-	// long.
+	// inspectionTimeout is how long Inspect waits for a query that is slow but not blocked by a
+	// lock. It is also the longest delay that such a query can add to a commit, because the agent
+	// may need the result before it acknowledges the commit.
 	inspectionTimeout = 2 * time.Second
 )
 
@@ -35,8 +35,8 @@ var ErrBlocked = errors.New("the server cannot be inspected now")
 type Inspector struct {
 	*Client
 	// monitor is a connection that is reserved for checking whether the inspector's queries are
-	// waiting for a lock. If another query used it and blocked, the check could not open a new
-	// connection, because the ACL cache lock also blocks logins.
+	// waiting for a lock. The check needs a connection that is open and idle, because the ACL cache
+	// lock that blocks those queries also blocks new logins.
 	monitor *sql.DB
 	blocked atomic.Int32 // number of abandoned inspections that still wait for a lock
 }
@@ -136,9 +136,9 @@ func (i *Inspector) SessionVariables(ctx context.Context, connection uint32, nam
 // is given.
 //
 // The query has a short time limit and is retried, because it can cause a deadlock that the server
-// does not detect. The inspected thread's commit waits for mutexes that the query holds. The query
-// waits for the ACL cache lock, which a statement such as GRANT holds until it has committed. The
-// GRANT's commit in turn waits for the inspected thread's commit.
+// does not detect. The cycle has three steps. The inspected thread's commit waits for mutexes that
+// the query holds. The query waits for the ACL cache lock, which a statement such as GRANT holds
+// until it has committed. The GRANT cannot commit before the inspected thread does.
 func threadVariables(ctx context.Context, db *sql.DB, thread uint64, names ...string) (map[string]string, error) {
 	const minLimit, maxLimit = 50 * time.Millisecond, 400 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
@@ -165,9 +165,9 @@ func (i *Inspector) Activity(ctx context.Context, connection uint32) (schema, st
 	defer cancel()
 	err = i.db.QueryRowContext(ctx, "SELECT COALESCE(db, ''), COALESCE(info, '') FROM information_schema.processlist WHERE id = ?", connection).
 		Scan(&schema, &statement)
-	// This query fails while any statement has a character outside utf8mb3. Fall back to SHOW FULL
-	// PROCESSLIST. The function table.Inspect also works around this error, but would truncate the
-	// statement.
+	// The query above fails while any running statement has a character outside utf8mb3, such as an
+	// emoji. Fall back to SHOW FULL PROCESSLIST. The workaround in table.Inspect is not suitable
+	// here, because it truncates the statement.
 	if wire.HasCode(err, wire.CodeCannotConvert) {
 		var sessions []map[string]string
 		sessions, err = table.Records[map[string]string](ctx, i.db, "SHOW FULL PROCESSLIST")
@@ -231,10 +231,10 @@ func (i *Inspector) objectTexts(ctx context.Context, query string) (list []Objec
 }
 
 // StoredExpressions returns the expressions of stored generated columns, functional indexes and
-// check constraints. Those expressions can refer to virtual columns, so the result includes the
-// virtual columns of each table that has a stored generated column, a check constraint or an index
-// on a generated column. If the parameter virtual is true, it includes all virtual columns. Quotes
-// in the expressions are escaped with a backslash.
+// check constraints. These expressions can refer to virtual columns, so the result also has the
+// expressions of virtual columns. If the parameter virtual is true, it has those of all tables.
+// Otherwise it has only those of tables with a stored generated column, a check constraint or an
+// index on a generated column. Quotes in the expressions are escaped with a backslash.
 func (i *Inspector) StoredExpressions(ctx context.Context, virtual bool) ([]ObjectText, error) {
 	return i.objectTexts(ctx, `SELECT table_schema, table_name, generation_expression FROM information_schema.columns
 		WHERE generation_expression <> '' AND (`+strconv.FormatBool(virtual)+` OR (table_schema, table_name) IN

@@ -38,8 +38,9 @@ func (i *Inspector) UndoRecords(ctx context.Context, connection uint32) (int, er
 	if !complete || strings.Contains(list, "\n... truncated...\n") || !strings.Contains(list, "\nEND OF INNODB MONITOR OUTPUT\n") {
 		return 0, errors.New("read the InnoDB status: the list of transactions is truncated")
 	}
-	// The InnoDB status lists no undo log records for the session, so the session has either made
-	// no changes or ended. Zero is the correct result only if it is still committing.
+	// The InnoDB status lists no undo log records for the session. Either the transaction has
+	// changed nothing, or it has already ended. Return zero only in the first case, in which the
+	// session is still committing.
 	var commits bool
 	err = i.QueryRow(ctx, "read the process list", fmt.Sprintf(`SELECT COUNT(*) > 0 FROM information_schema.processlist
 		WHERE id = %d AND state RLIKE '%s'`, connection, committingState), &commits)

@@ -69,11 +69,13 @@ func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err e
 // function even after an error, because the statement may have taken effect. That function sets
 // super_read_only again, or else kills the server.
 //
-// Meanwhile, only read_only is set, which does not stop a client with CONNECTION_ADMIN. Semi-sync
-// is therefore enabled, so that a client's commit waits for an acknowledgement that never arrives.
-// The waiting commit blocks SET GLOBAL super_read_only = ON. The server is then killed, and its
-// next start rolls the write back. A FLUSH that waits for an acknowledgement can block the applier,
-// and so also get the server killed. The proxy therefore refuses both writes and such FLUSH
+// Meanwhile, only read_only is set, so a client with CONNECTION_ADMIN could write. To keep such a
+// write from committing, clearSuperReadOnly enables semi-sync. The client's commit then waits for
+// an acknowledgement that never arrives, and blocks SET GLOBAL super_read_only = ON. The returned
+// function kills the server, and the next start rolls the write back.
+//
+// A client's FLUSH can get the server killed too, because it can block the applier while it waits
+// for an acknowledgement. To avoid these kills, the proxy refuses both writes and such FLUSH
 // statements; see Admin.WritesLocally.
 //
 // All statements run to their end even if ctx is canceled. Otherwise the server might execute an
@@ -133,6 +135,6 @@ func IsLockTimeout(err error) bool {
 	return wire.HasCode(err, wire.CodeLockWaitTimeout)
 }
 
-// ShortLockWait limits a session's lock waits to one second. This bounds the duration of an
-// account change, during which super_read_only is off.
+// ShortLockWait limits a session's lock waits to one second. For example, the agent uses it when it
+// changes an account on a follower, so that super_read_only stays off only briefly.
 const ShortLockWait = "SET SESSION lock_wait_timeout = 1"

@@ -11,8 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// While the agent writes locally, a follower has only read_only, which does not stop a client with
-// CONNECTION_ADMIN. No other node would get that client's write.
+// The agent clears super_read_only on a follower in order to write to that server alone. A client
+// with CONNECTION_ADMIN can then write too. The client's write must never be acknowledged, because
+// no other node would get it.
 func TestClientWriteDuringLocalWriteIsNeverAcknowledged(t *testing.T) {
 	t.Parallel()
 	for statement, harmless := range map[string]bool{

@@ -18,9 +18,9 @@ const (
 )
 
 const (
-	// MaxRowWaits is the largest number of waiting transactions for which Contention looks up the
-	// blocking sessions. The cost of that lookup is quadratic, because the server lists every pair
-	// of transactions that wait for the same row.
+	// MaxRowWaits is a limit for Sessions.Contention: if more transactions wait for row locks, it
+	// does not look up who blocks them. The cost of that lookup is quadratic, because the server
+	// lists every pair of transactions that wait for the same row.
 	MaxRowWaits = 300
 	// maxBlockers limits the length of LockWait.Blockers. maxMetadataLocks limits the number of
 	// metadata locks that are read.
@@ -41,7 +41,7 @@ type LockWait struct {
 
 // Contention describes the transactions and lock waits of a server, by connection ID.
 type Contention struct {
-	// Transactions are the ages of the open InnoDB transactions in seconds.
+	// Transactions holds the age of each open InnoDB transaction, in seconds.
 	Transactions map[uint32]int64
 	Waits        map[uint32]LockWait
 	// Unattributed means that Blockers were not looked up, because more than MaxRowWaits
@@ -71,9 +71,10 @@ func (s *Sessions) Contention(ctx context.Context, processes map[uint32]Process)
 	return c, nil
 }
 
-// rowWaits adds the open transactions and their row lock waits to c. It matches locks to sessions
-// by transaction ID, because thread IDs can mislead: when a waiter makes another transaction's
-// implicit lock explicit, the lock gets the waiter's thread ID.
+// rowWaits adds the open transactions and their row lock waits to c. It finds the owner of a lock
+// by transaction ID, because the lock's thread ID can be wrong. When a waiting session converts the
+// owner's implicit lock to an explicit one, InnoDB labels the lock with the waiting session's
+// thread ID.
 func (s *Sessions) rowWaits(ctx context.Context, c *Contention) error {
 	sessionOf := map[uint64]uint32{}
 	err := s.inspect(ctx, "list transactions", `SELECT trx_id, trx_mysql_thread_id, trx_state = 'LOCK WAIT',
@@ -140,8 +141,8 @@ func (s *Sessions) rowBlockers(ctx context.Context, columns string, sessionOf ma
 	return err
 }
 
-// threads maps the Performance Schema's thread IDs to connection IDs. The map replaces an SQL join,
-// which would scan all threads for each lock.
+// threads maps the Performance Schema's thread IDs to connection IDs. Callers use this map instead
+// of joining performance_schema.threads, because a join would scan all threads for each lock.
 func (s *Sessions) threads(ctx context.Context) (map[uint64]uint32, error) {
 	sessionOf := map[uint64]uint32{}
 	err := s.inspect(ctx, "list threads",

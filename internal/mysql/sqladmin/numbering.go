@@ -19,8 +19,8 @@ const (
 	ScratchPrefix = "phxsql_scratch_"
 )
 
-// Layout describes parts of a table definition. When ALTER TABLE adds an AUTO_INCREMENT column,
-// these parts determine which values the existing rows get.
+// Layout holds the properties of a table that determine how its existing rows are numbered when
+// ALTER TABLE adds an AUTO_INCREMENT column.
 type Layout struct {
 	Exists        bool
 	Keyed         bool   // the rows are ordered by a primary key, or a unique key in its place
@@ -113,8 +113,8 @@ type TableHold struct {
 
 // Hold opens a session that requests a shared metadata lock on a table, which keeps DDL on the
 // table from committing. It returns as soon as the lock is requested, even if the lock is not
-// granted yet. Hold normally fails if the table does not exist. However, it succeeds if another
-// statement has locked the table's name, because that statement might be creating the table.
+// granted yet. Hold fails if the table does not exist, unless another statement, which might be
+// creating the table, holds a metadata lock on that name.
 func (i *Inspector) Hold(ctx context.Context, name table.Name) (*TableHold, error) {
 	h := &TableHold{tableLocker: tableLocker{i.Client, name.Schema, name.Name}}
 	var err error
@@ -145,11 +145,11 @@ func (h *TableHold) HasRows(ctx context.Context, n int) (has bool, err error) {
 	return has, err
 }
 
-// Scratch is a helper table with which the master writes the rows and the AUTO_INCREMENT counter of
-// a client's table to the binary log. When ALTER TABLE adds an AUTO_INCREMENT column, followers
-// need the rows and the counter to assign the same values as the master. A shared metadata lock
-// (TableHold) keeps the ALTER from committing meanwhile. The scratch table has the same column
-// types as the client's table, but no generated columns and no indexes.
+// Scratch is a helper table for an ALTER TABLE that adds an AUTO_INCREMENT column to a client's
+// table. To assign the same values as the master, followers need that table's rows and its
+// AUTO_INCREMENT counter. The master gets both into the binary log by copying them to the scratch
+// table. Meanwhile, a shared metadata lock (TableHold) keeps the ALTER from committing. The scratch
+// table has the same column types as the client's table, but no generated columns and no indexes.
 type Scratch struct {
 	hold       *TableHold
 	layout     Layout
@@ -204,13 +204,13 @@ func (s *Scratch) LogCounter(ctx context.Context) error {
 }
 
 // LogRows writes the rows of the client's table to the binary log, by inserting them into the
-// scratch table. Followers must delete the rows and insert them again in the master's order.
-// LogRows therefore runs the INSERT twice: rowevent.Reinsertion turns the row events of the first
-// INSERT into deletions, and those of the second into insertions. The final COMMIT releases the
-// metadata lock that blocks the client's ALTER TABLE.
+// scratch table. Followers must delete the rows and insert them again in the master's order, so
+// LogRows runs the INSERT twice. Later, rowevent.Reinsertion turns the row events of the first
+// INSERT into deletions from the client's table, and those of the second into insertions. The final
+// COMMIT releases the metadata lock that blocks the client's ALTER TABLE.
 //
-// The rows stay locked until that COMMIT. Otherwise, other sessions could change them if the ALTER
-// TABLE failed.
+// The rows of the client's table stay locked until that COMMIT. Without these locks, a failure of
+// the ALTER TABLE would let other sessions change the rows before the copy is logged.
 func (s *Scratch) LogRows(ctx context.Context) error {
 	insert := "INSERT INTO " + s.name + " SELECT " + strings.Join(s.layout.values, ", ") + " FROM " + s.hold.name().Quoted() + " USE INDEX () FOR SHARE"
 	err := table.Exec(ctx, s.hold.conn,

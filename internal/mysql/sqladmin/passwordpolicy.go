@@ -15,10 +15,10 @@ import (
 )
 
 // MySQL's component validate_password is enforced only while the server accepts writes. On a
-// replica, the component would also check the accounts that the applier creates, and could stop
-// replication. For example, it would reject an account without a password that the master had
-// accepted under an earlier policy. On a former master and in its clones, the component stays
-// installed, but is configured to accept every password.
+// replica, it could stop replication, because it also checks the accounts that the applier creates.
+// For example, it would reject an account without a password that the master had accepted under an
+// earlier policy. A former master and its clones keep the component installed, but configure it to
+// accept every password.
 
 // PasswordPolicy holds the variables of validate_password, by name without the component's prefix.
 // The values are spelled as the server shows them.
@@ -37,9 +37,9 @@ var anyPassword = PasswordPolicy{
 	"check_user_name": "OFF", "changed_characters_percentage": "0",
 }
 
-// statement returns the SET statement for the policy. It assigns validate_password.length last. The
-// server raises that length to a minimum that depends on the required character counts, so the new
-// counts must be in effect first.
+// statement returns the SET statement for the policy. It assigns validate_password.length last,
+// after the required counts of digits and other characters. The server raises the length to a
+// minimum that it computes from these counts, and must not use the old counts for that.
 func (p PasswordPolicy) statement() string {
 	var assignments []string
 	for _, name := range append(slices.DeleteFunc(slices.Sorted(maps.Keys(p)), func(n string) bool { return n == "length" }), "length") {

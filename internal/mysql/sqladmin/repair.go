@@ -20,11 +20,11 @@ const pendingName = "phxsql_repair.json"
 
 func (c Config) pending() string { return filepath.Join(c.DataDir, pendingName) }
 
-// SaveCleanup is a function with which a repair durably stores cleanup statements, such as CREATE
-// TRIGGER for a trigger that the repair drops temporarily. If the repair fails, the statements are
-// executed immediately. If the server or the agent exits during the repair, they are executed after
-// the server's next start; see Repairs.Finish. A successful repair must clear the statements, by
-// passing an empty list.
+// SaveCleanup durably stores the statements that must run if a repair does not finish. For example,
+// a repair that temporarily drops a trigger stores the CREATE TRIGGER statement. If the repair
+// fails, the statements are executed immediately. If the server or the agent exits during the
+// repair, they are executed after the server's next start; see Repairs.Finish. A successful repair
+// must clear the statements, by passing an empty list.
 type SaveCleanup func(statements []string) error
 
 // Repairs changes data on this server only, bypassing the binary log.

@@ -92,7 +92,8 @@ func (c *countdownContext) Done() <-chan struct{} {
 	return c.Context.Done()
 }
 
-// checkCanceledWrites checks that super_read_only is set again, wherever a local write is canceled.
+// checkCanceledWrites cancels a local write at each of its statements in turn. Each time,
+// super_read_only must be set again afterward.
 func checkCanceledWrites(t *testing.T, r *Repairs) {
 	t.Helper()
 	for name, write := range map[string]func(context.Context) error{

@@ -18,8 +18,9 @@ const (
 	// retryCount is the number of reconnection attempts, one per second. The number is large enough
 	// for any outage.
 	retryCount = 1_000_000_000
-	// waitStep limits each SQL statement that WaitForExecutedKillingClients uses to wait. If the
-	// caller cancels, the waiting session on the server therefore ends within this time.
+	// waitStep is the timeout of each SQL statement that waits for a GTID set. A longer wait
+	// repeats the statement. After the caller cancels, the statement therefore runs on the server
+	// for at most this time.
 	waitStep = 2 * time.Second
 )
 
@@ -66,8 +67,8 @@ func (r *Replica) Start(ctx context.Context, src Source) error {
 }
 
 // restart discards the relay logs and restarts replication, if the callback "wanted" returns true
-// for the current status. The second callback is optional, and is called just before replication
-// stops. Callers of Status do not see the interruption.
+// for the current status. The optional callback "before" is called just before replication stops.
+// Status never reports replication as stopped because of this restart.
 func (r *Replica) restart(ctx context.Context, wanted func(ReplicaStatus) bool, before func(ReplicaStatus)) error {
 	v := r.variables
 	v.mu.Lock()
@@ -109,9 +110,9 @@ func (c *Client) startThreads(ctx context.Context, channel string, src Source) e
 }
 
 // SetCredentials changes the user name and password that the replica uses for its source. It
-// restarts the receiver, while the applier keeps running. Once stopped, the receiver is started
-// again even if ctx is canceled. Nothing is restarted if the server is not a replica, or if its
-// receiver is not running.
+// restarts the receiver, while the applier keeps running. Canceling ctx does not interrupt that
+// restart, so the receiver is not left stopped. Nothing is restarted if the server is not a
+// replica, or if its receiver is not running.
 func (r *Replica) SetCredentials(ctx context.Context, src Source) error {
 	r.variables.mu.Lock()
 	defer r.variables.mu.Unlock()
@@ -303,8 +304,8 @@ func (r *Replica) AwaitExecuted(ctx context.Context, set string) error {
 	}
 }
 
-// waitFor waits up to waitStep for the server to execute the GTID set. Meanwhile, transactions are
-// sent to the applier at once, instead of being delayed to collect them into a batch.
+// waitFor waits up to waitStep for the server to execute the GTID set. During the wait, the agent
+// sends each transaction to the applier at once, instead of holding it back to form a batch.
 func (r *Replica) waitFor(ctx context.Context, set string) (late bool, err error) {
 	defer r.batches.AddWaiter()()
 	return r.waitOnce(ctx, set, waitStep)

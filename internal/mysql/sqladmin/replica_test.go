@@ -288,8 +288,9 @@ func TestEventsRunOnlyOnMaster(t *testing.T) {
 	if diff := cmp.Diff(want, eventStatus(t, source)); diff != "" {
 		t.Error(diff)
 	}
-	// This event is disabled on the server, but the replicated log does not record it as disabled.
-	// Enable must log the event's status again, and the event must stay disabled.
+	// The event now_off is disabled on the server, but the callback, which stands for the
+	// replicated log, reports it as enabled. Enable must keep the event disabled, and write that
+	// status to the binary log.
 	want, before := eventStatus(t, replica), executedSet(t, replica).Count()
 	if err := replica.Events.Enable(sqltest.Context(t), func(_, name string) bool { return name != "now_off" }); err != nil {
 		t.Fatal(err)

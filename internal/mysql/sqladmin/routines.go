@@ -22,9 +22,9 @@ func (r Routine) same(o Routine) bool {
 	return r.Type == o.Type && r.Schema == o.Schema && strings.EqualFold(r.Name, o.Name)
 }
 
-// OrphanedGrants returns the dropped routines on which accounts still have grants. These grants are
-// not always a fault: DROP DATABASE leaves them on all members. The list is empty if
-// automatic_sp_privileges is off.
+// OrphanedGrants returns the dropped routines on which accounts still have grants. Such grants do
+// not prove that a DROP was interrupted, because a complete DROP DATABASE also leaves them behind,
+// on all members. The list is empty if automatic_sp_privileges is off.
 func (r *Repairs) OrphanedGrants(ctx context.Context) ([]Routine, error) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()

@@ -19,8 +19,9 @@ const semiSyncOn = "SET GLOBAL rpl_semi_sync_source_enabled = ON"
 // the server is writable again.
 const semiSyncOff = "SET GLOBAL rpl_semi_sync_source_enabled = IF(@@GLOBAL.super_read_only AND @@GLOBAL.read_only, 0, 1)"
 
-// DisableSemiSync stops commits from waiting for acknowledgements. The server must be read-only,
-// and must have no transactions whose outcome is unknown.
+// DisableSemiSync stops commits from waiting for acknowledgements. The server must be read-only. No
+// commit may be waiting whose transaction might be missing from the replicated log, because
+// disabling semi-sync would complete that commit.
 func (b *Binlog) DisableSemiSync(ctx context.Context) error {
 	b.switching.Lock()
 	defer b.switching.Unlock()

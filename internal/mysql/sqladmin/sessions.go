@@ -19,7 +19,7 @@ const errNoSuchThread = 1094
 // Sessions inspects and kills client sessions.
 type Sessions struct{ *Client }
 
-// SessionsOf returns the sessions of a server that this process does not manage.
+// SessionsOf returns a Sessions for a server that this process does not manage.
 func SessionsOf(db *sql.DB) *Sessions {
 	return &Sessions{&Client{db: db, cfg: Config{Logger: slog.New(slog.DiscardHandler)}}}
 }
@@ -39,9 +39,10 @@ func (s *Sessions) InTransaction(ctx context.Context) (map[uint64]bool, error) {
 }
 
 // These SQL conditions classify the rows of the process list by properties that a client cannot
-// imitate. The user name alone is not enough, because a client account can be named "system user",
-// like the replication threads. A client can have any name that no localhost account already has.
-// However, the Host column of a client is never empty, and its Command column is never Daemon.
+// imitate. The user name alone is not enough. A client account can have any name that no localhost
+// account already has, even "system user", the name of the replication threads. The conditions
+// therefore also check Host, which is never empty for a client, and Command, which is never Daemon
+// for a client.
 const (
 	isApplierSession     = "(user = 'system user' AND COALESCE(host, '') = '')"
 	isReceiverSession    = "(user = 'system user' AND host = 'connecting host')"
@@ -67,9 +68,9 @@ const waitsForLock = "state LIKE 'Waiting for %lock'"
 
 // EndLockWaiters kills the client sessions that have waited at least the given time for a table,
 // metadata or global lock, and returns their number. It acts only if replication is also waiting
-// for a lock of these kinds. A waiting session can block replication because it keeps the locks
-// that it already has, and the server does not notice if its client disconnects. Sessions that hold
-// locks without waiting are not killed.
+// for a lock of these kinds. A waiting session can block replication, because it keeps the locks
+// that it already has. It keeps them even after its client disconnects, because the server does not
+// notice a disconnect during the wait. Sessions that hold locks without waiting are not killed.
 func (s *Sessions) EndLockWaiters(ctx context.Context, longer time.Duration) (int, error) {
 	return s.endLockWaiters(ctx, longer, isReplicationSession)
 }

@@ -31,9 +31,9 @@ var ErrNotInstrumented = errors.New("the Performance Schema is disabled or incom
 // owner, name and text. The owner is a thread ID, or a connection ID for a temporary table. Only
 // InnoDB's temporary tables are listed, because clients cannot create any others.
 //
-// The query returns rows of the kind "session" only if it sees its own metadata locks, which proves
-// that metadata locks are instrumented. The query avoids joins, because each index lookup in these
-// Performance Schema tables is a full scan.
+// The query also checks that metadata locks are instrumented, by looking for its own locks. If it
+// finds none, it returns no rows of the kind "session". The query avoids joins, because each index
+// lookup in these Performance Schema tables is a full scan.
 const inventoryQuery = `
 	SELECT _binary'session', thread_id, CAST(processlist_id AS BINARY), _binary'' FROM performance_schema.threads
 		WHERE instrumented = 'YES' AND type = 'FOREGROUND' AND processlist_id IS NOT NULL

@@ -25,9 +25,9 @@ func (c *Client) innodbStatus(ctx context.Context) (status string, err error) {
 }
 
 // Oversized returns the connections of the clients and scheduled events whose transactions have
-// changed more than the given number of rows. It omits connections that are committing, and those
-// that run DDL that changes only the data dictionary. It reads SHOW ENGINE INNODB STATUS, because
-// INNODB_TRX can be stale or unreadable.
+// changed more than the given number of rows. It omits connections that are committing. It also
+// omits those that run DDL such as ALTER or DROP, whose row changes are in the data dictionary. It
+// reads SHOW ENGINE INNODB STATUS, because INNODB_TRX can be stale or unreadable.
 func (s *Sessions) Oversized(ctx context.Context, rows int) ([]uint32, error) {
 	status, err := s.innodbStatus(ctx)
 	if err != nil {
@@ -65,9 +65,10 @@ func (s *Sessions) Oversized(ctx context.Context, rows int) ([]uint32, error) {
 }
 
 // transactionsAbove parses the output of SHOW ENGINE INNODB STATUS, and returns the connections
-// that have more than the given number of undo log records. The output includes the text of running
-// statements, which can imitate the lines that describe another connection. If a connection appears
-// several times, its lowest number of records therefore counts.
+// that have more than the given number of undo log records. The output also includes the text of
+// running statements, so a client could forge the lines that describe another connection. To keep a
+// forgery from raising a connection's count, the lowest count is used if the connection appears
+// several times.
 func transactionsAbove(status string, records int) map[uint32]bool {
 	_, list, complete := strings.Cut(status, transactionsHeading)
 	if !complete { // the server omits the beginning of a list that is too long

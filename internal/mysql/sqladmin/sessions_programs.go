@@ -31,8 +31,8 @@ func (s *Sessions) Programs(ctx context.Context) ([]Program, error) {
 			p.Definition = "CREATE VIEW " + sqltext.Name(p.name) + " AS " + p.Definition
 			continue
 		}
-		// Use SHOW CREATE, because INFORMATION_SCHEMA omits the escapes in the string literals of a
-		// body.
+		// Use SHOW CREATE, because INFORMATION_SCHEMA shows a program's body without the escape
+		// characters of its string literals.
 		row, err := table.FirstRecord(ctx, s.db, "SHOW CREATE "+p.kind+" "+sqltext.Name(p.Schema)+"."+sqltext.Name(p.name))
 		if err != nil {
 			return nil, fmt.Errorf("read %s %s.%s: %w", p.kind, p.Schema, p.name, err)

@@ -53,7 +53,7 @@ type hiddenRecord struct {
 	Original string   `json:"original"` // the attribute's value before the indexes were hidden
 }
 
-// Hidden reports whether an index may be hidden.
+// Hidden reports whether any index on this server might currently be hidden from the applier.
 func (s *SpatialIndexes) Hidden() bool { return s.hidden.Load() }
 
 // Hide waits until the server has executed the GTID set, and then hides the SPATIAL indexes that
@@ -201,8 +201,9 @@ func (s *SpatialIndexes) hide(ctx context.Context, name table.Name, indexes []st
 	if !slices.Contains(s.tables, name) {
 		s.tables = append(s.tables, name)
 	}
-	// Set s.hidden before changing any index. If a caller cancels ctx and then calls Hidden, either
-	// Hidden returns true, or the cancellation came early enough to prevent the change.
+	// Set s.hidden before changing any index, so that a caller can cancel ctx and then trust
+	// Hidden. If Hidden still returns false, the cancellation came early enough to prevent the
+	// change.
 	s.hidden.Store(true)
 	if st, err := s.server.Replica.Status(ctx); err != nil || !st.IO && !st.SQL {
 		return err // hide nothing if replication has stopped, because the server may become the master at any time
@@ -235,8 +236,8 @@ func (s *SpatialIndexes) show(ctx context.Context) error {
 }
 
 // restore makes a table's hidden indexes visible again. The parameter record lists them, as read
-// from the table's SECONDARY_ENGINE_ATTRIBUTE. Listed indexes that the table lacks are ignored: if
-// the table was loaded from a dump of a follower, the list can be outdated or edited.
+// from the table's SECONDARY_ENGINE_ATTRIBUTE. restore ignores listed indexes that do not exist.
+// The list can be outdated or edited if the table was loaded from a dump of a follower.
 func (s *SpatialIndexes) restore(ctx context.Context, name table.Name, record hiddenRecord) error {
 	parts, err := table.Records[map[string]string](ctx, s.server.db, "SHOW INDEX FROM "+name.Quoted())
 	if err != nil {
@@ -254,9 +255,8 @@ func (s *SpatialIndexes) restore(ctx context.Context, name table.Name, record hi
 	return s.alter(ctx, name, append(changes, setAttribute(record.Original))...)
 }
 
-// record reads which of a table's indexes this server has hidden, from the table's
-// SECONDARY_ENGINE_ATTRIBUTE. If no index is hidden, the field Original of the result holds the
-// attribute's current value.
+// record reads the list of a table's hidden indexes from its SECONDARY_ENGINE_ATTRIBUTE. If the
+// attribute holds no such list, record returns the whole attribute in hiddenRecord.Original.
 func (s *SpatialIndexes) record(ctx context.Context, name table.Name) (hiddenRecord, error) {
 	var attribute sql.NullString
 	err := s.server.db.QueryRowContext(ctx, `SELECT secondary_engine_attribute FROM information_schema.tables_extensions

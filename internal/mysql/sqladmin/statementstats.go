@@ -21,9 +21,9 @@ const maxDigests = 20_000
 // statements.
 const PreparedDigest = "prepared"
 
-// OwnSchema is the default database of the agent's sessions that access client tables. MySQL
-// records the default database with each digest, so the agent's statements can be distinguished
-// from those of clients.
+// OwnSchema is the default database that the agent selects before it accesses client tables. MySQL
+// records the default database with each statement digest, so this name marks a digest as the
+// agent's rather than a client's.
 const OwnSchema = "performance_schema"
 
 // Digest is a row of events_statements_summary_by_digest. Its sums wrap around at 2^64.
@@ -32,7 +32,8 @@ type Digest struct {
 	// Digest is empty in the overflow row, which sums the statements that did not fit into the
 	// table.
 	Digest string
-	// Text is empty unless the statement ran recently.
+	// Text is the normalized statement. It is set only if the statement ran within the duration
+	// that was passed to Sessions.Digests.
 	Text string
 	// FirstSeen is the Unix time at which the row's sums began to accumulate, or 0 if that time is
 	// unknown.
@@ -64,7 +65,7 @@ func (s *Sessions) Digests(ctx context.Context, recent time.Duration) (all []Dig
 		all = append(all, d)
 		return err
 	})
-	// An empty result means that digests are disabled. Otherwise it would include at least the
+	// An empty result means that digests are disabled, because enabled digests include at least the
 	// agent's own statements.
 	if err == nil && len(all) == 0 {
 		err = ErrNoDigests

@@ -39,7 +39,7 @@ func (t *Tables) AutoIncrementColumn(ctx context.Context, schema, name string) (
 	return "", nil
 }
 
-// Cascades returns the child tables to which the foreign keys of each parent table cascade a change.
+// Cascades maps each parent table to the child tables that it changes through foreign key actions.
 // The names have the form schema.table.
 func (t *Tables) Cascades(ctx context.Context) (children map[string][]string, err error) {
 	return t.cascades(ctx, "TRUE")

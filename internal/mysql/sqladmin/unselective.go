@@ -15,8 +15,9 @@ const (
 	// selectivitySample is the number of rows that are sampled to compare the selectivity of
 	// indexes.
 	selectivitySample = 2000
-	// moreSelective is the threshold for hiding a table's first index, so that the applier searches
-	// a later index. The later index must have this many times as many distinct values.
+	// moreSelective is the factor by which another index must have more distinct values than a
+	// table's first index. Only then is the first index hidden, so that the applier searches the
+	// other one.
 	moreSelective = 10
 )
 

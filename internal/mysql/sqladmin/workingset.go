@@ -16,9 +16,9 @@ import (
 // ranges of integer keys. Pages beyond the limit are listed by page number instead.
 const MaxRangeBytes = 16 << 20
 
-// smallBitmap is the size in bytes of a bitmap that covers the first 64 pages of a tablespace. If
-// all cached pages of a tablespace are among those 64, Describe lists them by number, and does not
-// open the file to convert them to key ranges.
+// smallBitmap is the size in bytes of a bitmap for 64 pages. It is a threshold for Describe: if no
+// page after the first 64 of a tablespace is cached, Describe lists the cached pages by number.
+// This saves opening the file to convert them to key ranges.
 const smallBitmap = 8
 
 // WorkingSet describes the contents of a server's buffer pool to other members. It uses ranges of
@@ -53,8 +53,8 @@ func (b BufferPool) Describe(ctx context.Context, pages PageSet) (WorkingSet, er
 	return set, nil
 }
 
-// locate converts a working set, which describes another server's cached data, to pages of this
-// server's given tablespaces.
+// locate finds the pages that hold a working set's data on this server. The working set comes from
+// another server. Only the given tablespaces are searched.
 func (set WorkingSet) locate(ctx context.Context, spaces map[uint64]tablespace) (PageSet, error) {
 	pages := PageSet{}
 	for _, space := range spaces {

@@ -171,8 +171,8 @@ func TestPreparedXATransactionsWithManyFormatIDsAreRecovered(t *testing.T) {
 		t.Fatalf("promoted with %v, %v; want %v", prepared(t, replica), err, want)
 	}
 
-	// A master loses some prepared transactions in a crash. The GTIDs of the lost transactions must
-	// be removed from gtid_executed.
+	// Crash the master. Its crash recovery rolls back some prepared transactions, but keeps their
+	// GTIDs. Those GTIDs must be removed from gtid_executed.
 	prepare(t, source, "'not in the log'", 100)
 	if err := source.Kill(); err != nil {
 		t.Fatal(err)

@@ -16,8 +16,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// ErrPreparedLost means that the server had lost prepared XA transactions, and was killed so that
-// it receives them again after a restart.
+// ErrPreparedLost means that the server had lost prepared XA transactions. The server has been
+// killed, so that replication delivers these transactions again after the restart.
 var ErrPreparedLost = errors.New("prepared XA transactions were rolled back; mysqld restarts to receive them again")
 
 // ReconcilePrepared makes the server's prepared XA transactions agree with the replicated log. It
@@ -106,9 +106,10 @@ func (s *Admin) WaitsForPrepared(ctx context.Context) (bool, error) {
 		// applier counts.
 		case w.Lock == RowLock && (slices.Contains(w.Blockers, 0) || !s.cfg.PerformanceSchema):
 			return true, nil
-		// The server shows a prepared transaction's metadata locks as owned by the worker that
-		// applied the transaction. DDL is never applied in parallel with other transactions, so a
-		// worker that appears to block DDL stands for a prepared transaction.
+		// The applier waits for a metadata lock that no client holds. If the blocker seems to be
+		// another worker, it is really a prepared transaction, whose locks the server shows under
+		// the worker that applied it. A worker itself never blocks DDL, because DDL is not applied
+		// in parallel with other transactions.
 		case w.Lock == MetadataLock && !slices.ContainsFunc(w.Blockers, isSession):
 			return true, nil
 		}

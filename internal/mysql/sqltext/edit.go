@@ -24,8 +24,8 @@ func (e *Editor) ReplaceRange(from, to int, with string) {
 	e.edits = append(e.edits, edit{from, to, with})
 }
 
-// Replace replaces one or more consecutive tokens. It keeps the comments between them, so that
-// executable comments stay balanced.
+// Replace replaces one or more consecutive tokens. It keeps the comments between them, so that no
+// /*! is separated from its closing */.
 func (e *Editor) Replace(tokens Tokens, with string) {
 	e.ReplaceRange(tokens[0].From, tokens[0].To(), with)
 	e.Remove(tokens[1:])

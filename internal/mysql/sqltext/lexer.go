@@ -20,8 +20,8 @@ type Lexer struct {
 	unterminated bool
 }
 
-// context is the kind of token that ends exactly at the current position. It affects how the next
-// token is read.
+// context tells what kind of token directly precedes the current position, without white space in
+// between. It affects how the next token is read.
 type context uint8
 
 const (

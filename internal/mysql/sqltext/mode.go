@@ -69,8 +69,8 @@ func EncodingOf(charset string) Encoding {
 }
 
 // EncodingOfCollation returns the Encoding with which to tokenize text, given the ID of a collation
-// of the text's character set. It returns UTF8 in place of OtherASCII, because both are tokenized
-// alike.
+// of the text's character set. Where EncodingOf would return OtherASCII, it returns UTF8, which is
+// tokenized in the same way.
 func EncodingOfCollation(id uint16) Encoding {
 	switch id {
 	case 28, 87, 248, 249, 250:
