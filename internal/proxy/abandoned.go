@@ -5,12 +5,13 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// Abandoned rolls back the transactions of clients that an unreachable member had forwarded to this
-// node. A machine that loses power or freezes does not close its connections, so these transactions
-// stay open. They would hold their locks until TCP gives up on the connection. That takes a minute
-// with TCP keepalive, or 15 minutes if a response was in flight.
+// Abandoned rolls back abandoned transactions: those of clients that are connected through a member
+// that has become unreachable. A machine that loses power or freezes does not close its
+// connections, so the transactions that it forwarded to this node stay open. They would hold their
+// locks until TCP gives up on the connection. That takes a minute with TCP keepalive, or 15 minutes
+// if a response was in flight.
 //
-// It is not safe for concurrent use.
+// An Abandoned is not safe for concurrent use.
 type Abandoned struct {
 	proxy *Proxy
 	idle  map[*session]uint64 // the sessions that the next Sweep may end, with their last session.activity
@@ -22,8 +23,8 @@ func (p *Proxy) Abandoned() *Abandoned { return &Abandoned{proxy: p} }
 // Sweep ends the forwarded sessions that appear to be abandoned. The callback "lost" reports
 // whether a member is unreachable. A session is ended if the member that forwards it was
 // unreachable at this Sweep and at the previous Sweep, and the session's transaction has had no
-// traffic in between. Sessions with traffic continue, because a member can be partitioned from its
-// peers and still forward clients.
+// traffic in between. A session with traffic is kept, because a member can be unreachable on its
+// peer port and still forward its clients' traffic.
 func (a *Abandoned) Sweep(lost func(member uint64) bool) {
 	idle, ended := map[*session]uint64{}, map[uint64]int{}
 	for _, s := range a.proxy.rw.all() {

@@ -94,8 +94,9 @@ func sendLateHeader(t *testing.T, port string) {
 	c.logIn("sha2", "sha2")
 }
 
-// The proxy uses the client address from a trusted load balancer's header, and refuses a connection
-// from the load balancer's network that has no header.
+// A trusted load balancer sends the client's address in a header, and the proxy must use that
+// address. If a connection from the load balancer's network has no such header, the proxy must
+// refuse the connection.
 func TestTrustedLoadBalancerMustSendClientAddress(t *testing.T) {
 	s := realMysqld(t)
 	seen := &dialRecorder{}

@@ -24,9 +24,9 @@ func QuoteReserved(text string, mode Mode, version int) string {
 	return e.String()
 }
 
-// isOldKeyword reports whether token i is used as a keyword in syntax that MySQL 5.7 already had,
-// such as ROW in FOR EACH ROW. Words that became reserved after 5.7 are quoted where they are
-// identifiers, but must not be quoted in such a place.
+// isOldKeyword reports whether token i is a keyword in syntax that MySQL 5.7 already had. For
+// example, ROW became reserved only in 8.0, but 5.7 already had FOR EACH ROW. QuoteReserved must
+// not quote such a keyword as if it were an identifier.
 func isOldKeyword(s Tokens, i int) bool {
 	switch s[i].Lower() {
 	case "row":

@@ -7,10 +7,10 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// FoldRoutineName returns the same text for all spellings of a routine's name in UTF-8. The server
-// compares these names in utf8mb3_general_ci, which ignores case. That collation also ignores the
-// accents of most Latin, Greek and Cyrillic letters. FoldRoutineName treats a few rare letters as
-// equal although the server distinguishes them.
+// FoldRoutineName normalizes a routine's name, given in UTF-8, so that all spellings of the name
+// are equal. It follows utf8mb3_general_ci, the collation in which the server compares these names.
+// That collation ignores case, and the accents of most Latin, Greek and Cyrillic letters. Unlike
+// the server, FoldRoutineName also treats a few distinct rare letters as equal.
 func FoldRoutineName(name string) string {
 	return strings.Map(func(r rune) rune {
 		switch {

@@ -33,8 +33,8 @@ func (p Privilege) Refusal() *wire.Error {
 		" privilege (hint: remove it from the statement; SHOW GRANTS for an administrator lists the available privileges)"}
 }
 
-// Withheld returns the privileges in a global GRANT statement that clients cannot have, including
-// unknown ones. The parameter current is the default schema.
+// Withheld examines a GRANT of global privileges, and returns those privileges that clients cannot
+// have. An unknown privilege counts as one of them. The parameter current is the default schema.
 //
 // The check is needed because MySQL lets an account with UPDATE on the mysql schema grant any
 // dynamic privilege, even one that the account does not have.

@@ -16,9 +16,9 @@ import (
 type Checksum int
 
 const (
-	// ChecksumCRC32 is used with cluster members that support no other version. It cannot detect
-	// three kinds of difference: different low digits in floating-point numbers, different types
-	// inside JSON documents, and text that has moved from one column to the next.
+	// ChecksumCRC32 is the oldest version. It is used only with members that support no newer one.
+	// It cannot detect three kinds of difference: different low digits in floating-point numbers,
+	// different types inside JSON documents, and text that has moved from one column to the next.
 	ChecksumCRC32 Checksum = iota
 	// ChecksumSHA256 is the first 64 bits of a SHA-256 over all values and their boundaries.
 	ChecksumSHA256
@@ -43,8 +43,8 @@ func (d Definition) RowChecksum(version Checksum) string {
 	if version == ChecksumCRC32 {
 		return d.rowCRC32()
 	}
-	// ChecksumSHA256Raw uses CONCAT_WS, which omits NULL values. A NULL still cannot be confused
-	// with another value, because any other value adds at least one character to the hashed text.
+	// ChecksumSHA256Raw uses CONCAT_WS, which skips NULL values. That is unambiguous: a NULL adds
+	// nothing to the hashed text, whereas every other value adds at least one character.
 	concat, field, parts := "CONCAT_WS", "%s, ','", []string{"_binary''"}
 	if version == ChecksumSHA256 {
 		concat, field, parts = "CONCAT", "COALESCE(%s, 'N'), ','", []string{"''"}

@@ -68,8 +68,8 @@ func (d Definition) chunkKeyOf(key Key) chunkKey {
 
 // chooseKey selects the key that divides a table into chunks. It prefers a unique index whose
 // columns can all be used in a chunk boundary, and falls back to the leading columns of the primary
-// key. If the parameter extended is false, it uses only the primary key, in ascending order; see
-// AscendingPrimaryKey.
+// key. If the parameter "extended" is false, chooseKey follows the rule of AscendingPrimaryKey: it
+// uses only the primary key, and only in ascending order.
 func chooseKey(keys []chunkKey, extended bool) (key chunkKey) {
 	if i := slices.IndexFunc(keys, func(k chunkKey) bool { return !k.partial && (extended || k.index == PrimaryKey) }); i >= 0 {
 		key = keys[i]
@@ -84,9 +84,9 @@ func chooseKey(keys []chunkKey, extended bool) (key chunkKey) {
 }
 
 // throughPrefix truncates the key after its first column that is indexed only by a prefix. For
-// example, the index (a, b(10), c) gives the key (a, b). The server cannot use the later columns to
-// start a range scan. If they were kept, the query for each chunk would also read all earlier rows
-// with the same prefix.
+// example, the index (a, b(10), c) gives the key (a, b). The server cannot use c to start a range
+// scan. If a chunk boundary included c, the chunk's query would also read all earlier rows that
+// have the same a and the same prefix of b.
 func (k chunkKey) throughPrefix() chunkKey {
 	if i := slices.IndexFunc(k.parts, func(p keyColumn) bool { return p.prefix > 0 }); i >= 0 && i+1 < len(k.parts) {
 		k.parts, k.partial = k.parts[:i+1], true
@@ -95,8 +95,8 @@ func (k chunkKey) throughPrefix() chunkKey {
 }
 
 // exact reports whether dividing a table by this key gives chunks with about the requested number
-// of rows. The key must be unique, and nearly every key value must be usable as a chunk boundary.
-// The result is therefore false for a key with a prefix index or with very long values.
+// of rows. That is true only if the key is unique, and nearly every key value is usable as a chunk
+// boundary. It is false for a key with a prefix index or with very long values.
 func (k chunkKey) exact() bool {
 	return len(k.parts) > 0 && !k.partial && !slices.ContainsFunc(k.parts, func(p keyColumn) bool { return p.prefix > 0 || p.long() })
 }
@@ -126,8 +126,8 @@ func (k chunkKey) expressions() (list []string) {
 }
 
 // query returns the clauses of a query that selects the candidates for chunk boundaries, in key
-// order. Boundaries are transmitted as UTF-8, so the query skips strings that do not survive a
-// round trip through UTF-8.
+// order. Boundaries are sent as UTF-8, so the query skips strings that would change if they were
+// converted to UTF-8 and back.
 func (k chunkKey) query() (columns, condition, order string) {
 	selected, ordered := k.expressions(), make([]string, len(k.parts))
 	for i, p := range k.parts {

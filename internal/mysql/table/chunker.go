@@ -58,9 +58,9 @@ func NewChunker(ctx context.Context, s Session, name Name, choice KeyChoice) (*C
 }
 
 // NextChunk reads the table's current definition, and returns it together with the next range (see
-// Chunker.Next). It is meant for callers that keep a digest of each row in memory, and therefore
-// need chunks of limited size. Only a complete unique index can guarantee that limit, so NextChunk
-// uses no other key. It returns ErrNoChunkKey for a large table without such an index.
+// Chunker.Next). It is meant for callers that keep a digest of each row in memory, so the number of
+// rows in a chunk must be limited. Only a complete unique index guarantees such a limit (see
+// WholeKey). NextChunk returns ErrNoChunkKey for a large table without one.
 func NextChunk(ctx context.Context, s Session, name Name, rest Range, size int) (Definition, Range, error) {
 	c, err := NewChunker(ctx, s, name, WholeKey)
 	if err != nil {
@@ -77,9 +77,10 @@ func NextChunk(ctx context.Context, s Session, name Name, rest Range, size int) 
 func (c *Chunker) Exact() bool { return c.key.exact() }
 
 // Next returns the table's next chunk, as a key range, and an estimate of its row count. The
-// parameter rest is the part of the table that remains. The chunk begins where rest begins, and
-// holds about the requested number of rows. If rest refers to different key columns than the
-// Chunker uses, Next starts again with the table's first chunk. The last chunk has no upper bound.
+// parameter "rest" is the range that earlier chunks have not covered; see Range.Rest. The new chunk
+// begins at the start of that range, and holds about the requested number of rows. If that range
+// was made for a different key than the Chunker uses, Next starts again with the table's first
+// chunk. The last chunk has no upper bound.
 func (c *Chunker) Next(ctx context.Context, s Session, rest Range, size int) (r Range, rows int, err error) {
 	if r.Key = c.key.names(); len(r.Key) > 0 {
 		if r.Secondary = c.key.index != PrimaryKey; rest.fits(c.key.parts) {
@@ -108,8 +109,8 @@ func (c *Chunker) bound(ctx context.Context, s Session, r Range, size int) (key 
 	where, args := r.bounds()
 	if slices.ContainsFunc(c.key.parts, func(k keyColumn) bool { return k.prefix > 0 }) {
 		// Omit ORDER BY if the key has a prefix index, because the server would have to sort the
-		// rest of the table. Reading in index order is good enough: any key value above the chunk's
-		// lower bound is a valid upper bound.
+		// rest of the table. The unsorted order of the index is good enough, because the chunk size
+		// need not be exact. Any key value above the chunk's lower bound is a valid upper bound.
 		advances, more := r.boundsOf(c.key.expressions())
 		where, args, order = where+" AND "+advances, append(args, more...), ""
 	}
@@ -121,8 +122,9 @@ func (c *Chunker) bound(ctx context.Context, s Session, r Range, size int) (key 
 	return key, err
 }
 
-// Split divides a range into about the given number of parts. It returns nil if the range has no key
-// or only one key value, or if the table lacks a column of the key.
+// Split divides a range into about the given number of parts. It returns nil if the range cannot be
+// divided: Range.Key is empty or names a column that the table lacks, or the range contains fewer
+// than two distinct key values.
 func (d Definition) Split(ctx context.Context, s Session, r Range, parts int) ([]Range, error) {
 	var key chunkKey
 	stored, bound := d.Stored(), slices.Concat(r.After, r.Through)

@@ -8,8 +8,8 @@ import (
 	"sync"
 )
 
-// ErrOriginal is wrapped in the error that Matches returns if the original table cannot be read. An
-// error in reading the copy does not wrap ErrOriginal.
+// ErrOriginal tells which side of a comparison has failed. An error from Matches wraps ErrOriginal
+// if the original table could not be read, but not if the copy could not be read.
 var ErrOriginal = errors.New("read the original rows")
 
 // Matches reports whether the selected rows are the same in the original table and in a copy. It

@@ -57,9 +57,10 @@ func (c Column) HasAmbiguousMembers() bool {
 	return mayBeConverted(c.Type)
 }
 
-// CreateStatement returns the CREATE TABLE statement, with exact defaults and the exact members of
-// ENUM and SET columns. For a column with ambiguous members, the session must be able to create
-// temporary tables.
+// CreateStatement returns the table's CREATE TABLE statement. Unlike SHOW CREATE TABLE, it always
+// gives the exact defaults, and the exact permitted values of ENUM and SET columns. If
+// Column.HasAmbiguousMembers is true for a column, the session must be able to create temporary
+// tables.
 func (d Definition) CreateStatement(ctx context.Context, s Session) (string, error) {
 	shown, err := ShowCreate(ctx, s, "TABLE "+d.Name.Quoted())
 	if err != nil {
@@ -97,9 +98,9 @@ func (d Definition) withExactMembers(ctx context.Context, s Session, create stri
 }
 
 // members returns the permitted values of an ENUM or SET column as hexadecimal literals. To find
-// them, it creates a temporary table with the same column, and inserts the number of each possible
-// member: 1, 2, 3 for an ENUM, and 1, 2, 4 for a SET. A number that matches no member is stored as
-// 0 and skipped.
+// them, it creates a temporary table with the same column, inserts each possible value by number,
+// and reads the stored strings back. The numbers are 1, 2, 3 and so on for an ENUM, and 1, 2, 4 and
+// so on for a SET. A number beyond the last permitted value is stored as 0 and skipped.
 func (d Definition) members(ctx context.Context, s Session, c Column) (members []string, err error) {
 	var numbers []string
 	for i := range uint64(strings.Count(c.Type, ",") + 1) {

@@ -55,9 +55,10 @@ func sameFloat(a, b string) bool {
 }
 
 // storedDefault returns the exact default value of a column. It needs only the SELECT privilege.
-// The function DEFAULT() needs a row, but the table may be empty, so the query uses an outer join
-// to produce a row of NULLs. DEFAULT() returns NULL if it is applied directly to such a row. The
-// query therefore copies the row into a derived table, and applies DEFAULT() to the copy.
+//
+// The SQL function DEFAULT() needs a row, but the table may be empty. The query therefore produces
+// a row of NULLs with an outer join. Applied directly to that row, DEFAULT() would return NULL, so
+// the query first copies the row into a derived table.
 func (d Definition) storedDefault(ctx context.Context, s Session, c Column) (string, error) {
 	name := sqltext.Name(c.Name)
 	value := "DEFAULT(" + name + ")"

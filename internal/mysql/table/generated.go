@@ -69,13 +69,13 @@ func (g Group) with(ctx context.Context, s Session, f func() error) error {
 	return errors.Join(f(), Exec(ctx, s, resetEnvironment))
 }
 
-// Reopen makes the group's div_precision_increment take effect before Write. The server reads that
-// variable only when it opens a table. If a generated column uses division, Reopen therefore closes
-// the table, and opens it again with the group's session variables set. The parameter closeTable is
-// the SQL statement that closes the table, such as FLUSH TABLES.
+// Reopen prepares a table for Group.Write, if a generated column uses division. The server reads
+// div_precision_increment only when it opens a table. Reopen therefore closes the table, and opens
+// it again with the group's session variables set. The parameter closeTable is the SQL statement
+// that closes the table, such as FLUSH TABLES.
 //
-// Reopen must be called outside a transaction. Calling it on the zero Group restores the server's
-// default.
+// Reopen must be called outside a transaction. Call it on the zero Group to reopen the table with
+// the server's default div_precision_increment.
 func (g Group) Reopen(ctx context.Context, s Session, d Definition, closeTable string) error {
 	if !d.UsesDivision() {
 		return nil
@@ -164,8 +164,8 @@ func (p *Planner) match(ctx context.Context, s Session, e environment, rows []Ro
 	return g, rest, nil
 }
 
-// search finds session variables with which the server computes the row's stored generated values
-// again, and adds that combination to p.known. It varies one variable at a time, and keeps the
+// search finds a combination of session variables that reproduces the row's stored generated
+// values, and adds the combination to p.known. It varies one variable at a time, and keeps the
 // value that gives the fewest mismatched columns.
 func (p *Planner) search(ctx context.Context, s Session, row Row) error {
 	var best environment

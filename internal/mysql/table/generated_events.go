@@ -11,8 +11,8 @@ import (
 // Replicas and most clients evaluate expressions with these values.
 const serverDefaults = resetEnvironment + ", time_zone = DEFAULT"
 
-// Variables holds the session variables for applying row events. These variables matter because the
-// server recomputes generated columns, even if an event already contains the column values. The
+// Variables holds the session variables with which a row event must be applied. They matter because
+// the server recomputes generated columns, even if the event already contains their values. The
 // zero value selects the server's defaults.
 type Variables struct {
 	environment environment
@@ -36,9 +36,9 @@ func (v Variables) With(ctx context.Context, s Session, f func() error) error {
 // values. It prefers the server's defaults. It is meant for rows that are applied as row events, in
 // order and within one transaction.
 //
-// PlanEvents returns ErrInexact if no settings reproduce a row, or if a row needs a different
-// sql_mode or div_precision_increment. Changing div_precision_increment requires reopening the
-// table, which is impossible within a transaction.
+// PlanEvents returns ErrInexact if no settings reproduce a row. It also does so if a row needs an
+// sql_mode other than SQLMode, or a div_precision_increment other than the global one. Changing
+// div_precision_increment requires reopening the table, which is impossible within a transaction.
 func (p *Planner) PlanEvents(ctx context.Context, s Session, rows []Row) ([]Variables, error) {
 	positions, rest, err := p.tryDefaults(ctx, s, rows)
 	list := make([]Variables, len(rows))
@@ -66,9 +66,9 @@ func (p *Planner) Replicates(ctx context.Context, s Session, rows []Row) (bool, 
 	return len(others) == 0, err
 }
 
-// tryDefaults finds the rows whose generated columns get different values when they are computed
-// with the server's default variables. It returns these rows as "rest". The result "positions" maps
-// &row[0] of each such row to the row's index in the input.
+// tryDefaults returns, as "rest", the rows whose generated values the server's default variables do
+// not reproduce. The map "positions" gives the input index of each of these rows. A slice cannot be
+// a map key, so the key is the address of the row's first value, &row[0].
 func (p *Planner) tryDefaults(ctx context.Context, s Session, rows []Row) (positions map[*[]byte]int, rest []Row, err error) {
 	if err := p.prepare(ctx, s); err != nil {
 		return nil, nil, err

@@ -9,9 +9,9 @@ import (
 )
 
 // PlanZones returns, for each row, the time zone that reproduces the row's stored generated values.
-// It is meant for row events in the replicated log. The log can record time_zone for such events,
-// but none of the other session variables that a Planner varies. A row's zone is empty if the
-// server's defaults reproduce the row, or if no time zone does.
+// It is meant for row events in the replicated log. Of the session variables that can affect
+// generated columns, the log can record only time_zone for such events. The result for a row is ""
+// in two cases: the server's defaults already reproduce the row, or no time zone reproduces it.
 func (p *Planner) PlanZones(ctx context.Context, s Session, rows []Row) (zones []string, err error) {
 	zones = make([]string, len(rows))
 	if !p.table.HasStoredGenerated() {

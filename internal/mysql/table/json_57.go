@@ -13,11 +13,11 @@ const storageSizeVersion = 50722
 // handles at most 4,096 object members and 4,096 array elements; parseDocument rejects an
 // incomplete list of type codes.
 //
-// To save time, a document gets no type codes if parsing its text gives the same types again. The
-// expression assumes this if JSON_STORAGE_SIZE is the same for the stored document and for the
-// parsed text. A DECIMAL can have the same size as a DOUBLE, so a short document that contains a
-// fraction always gets its codes. The size does not show whether an integer is unsigned, so
-// integers never get a type code.
+// To save time, the expression returns no type codes for a document whose text alone gives the
+// right types. It assumes this if JSON_STORAGE_SIZE is the same for the stored document and for its
+// text. That test can miss a DECIMAL that has the size of a DOUBLE, so a document of up to 2,048
+// bytes always gets type codes if it contains a fraction. The test also cannot tell signed from
+// unsigned integers, so integers never get a type code.
 func jsonTypes57(name string, version int) string {
 	parts := []string{typeCode(name, scalarTypes)}
 	for _, path := range descendantPaths {

@@ -96,9 +96,9 @@ func parseDocument(v []byte) (*jsonValue, error) {
 	return &root, nil
 }
 
-// assignCodes takes JSON type codes from the start of the given list, and assigns them to values in
-// the document, at every depth. If the parameter container is '{', it assigns them to object
-// members; if it is '[', to array elements. It returns the unused codes.
+// assignCodes gives type codes to the document's object members, at every depth, if the parameter
+// "container" is '{'. If it is '[', assignCodes gives them to the array elements. It takes the
+// codes from the start of the given list, and returns the unused ones.
 func (v *jsonValue) assignCodes(container byte, codes []byte) []byte {
 	if v.text[0] == container {
 		for i := range v.children {

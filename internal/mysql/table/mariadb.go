@@ -11,10 +11,10 @@ import (
 // the copy of the table on MySQL. Its queries must therefore be valid on both servers, and return
 // the same values.
 
-// exactFloat returns an expression that prints a floating-point value with all its digits. Without
-// the cast, a FLOAT would print only six digits, and MySQL would round a DOUBLE to 22 characters.
-// The two servers need different casts, which executable comments select: only MySQL executes
-// /*!50700, and only MariaDB executes /*M!.
+// exactFloat returns an expression that prints a floating-point value with all its digits. The
+// expression is a CAST, because a plain FLOAT prints only six digits, and MySQL rounds a plain
+// DOUBLE to 22 characters. MySQL and MariaDB need different casts, which executable comments
+// select: only MySQL executes /*!50700, and only MariaDB executes /*M!.
 func (c Column) exactFloat(value string) string {
 	if c.mariaDB {
 		return "CAST(" + value + " AS /*!50700 JSON */ /*M! DOUBLE */)"
@@ -42,7 +42,8 @@ func (c Column) scratchEngine() string {
 	return ""
 }
 
-// withQuotedDefault puts the default of a FLOAT column in quotes, as MySQL prints it.
+// withQuotedDefault adds quotes around the default of a FLOAT column in a CREATE TABLE statement
+// from MariaDB, because MySQL prints such a default in quotes.
 func (c Column) withQuotedDefault(create string) string {
 	if !c.mariaDB || c.DataType != "float" {
 		return create

@@ -7,12 +7,14 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// PinnedVariable is a session variable that a session must not change while it uses a table whose
-// stored expressions depend on the variable. An example is div_precision_increment, for a generated
-// column with a division. The server takes the value from whichever session opens the table, even
-// for a read. The open table stays in the table cache with that value, and later sessions and the
-// applier reuse it. A replica therefore cannot apply each row with the value of the session that
-// wrote the row, so all sessions must use the global value.
+// PinnedVariable is a session variable that must keep its global value in every session that uses a
+// table whose expressions depend on the variable. An example is div_precision_increment, for a
+// table with a generated column that divides.
+//
+// The reason is that the server reads such a variable only when it opens the table, in whichever
+// session opens it first, even for a SELECT. The table cache keeps the open table with that value,
+// and later sessions and the applier reuse it. A replica therefore cannot apply each row with the
+// value of the session that wrote the row.
 type PinnedVariable struct {
 	Name string
 
@@ -30,8 +32,9 @@ var PinnedVariables = [...]PinnedVariable{
 
 var localizedFormat = regexp.MustCompile(`%[MWab]`)
 
-// Affects reports whether the value of an expression depends on the variable. Text in double quotes
-// is treated as a string, even if it was tokenized as an identifier.
+// Affects reports whether the value of an expression depends on the variable. The result can depend
+// on a date format string in the expression. Text in double quotes counts as a possible format
+// string, even if it was tokenized as an identifier.
 func (v PinnedVariable) Affects(expression sqltext.Tokens) bool {
 	isLocalized := func(t sqltext.Token) bool {
 		return (t.Kind == sqltext.String || t.Kind == sqltext.Quoted && t.Text[0] == '"') && localizedFormat.MatchString(t.Text)

@@ -13,8 +13,9 @@ import (
 )
 
 // Row holds one value for each column of a table, except virtual generated columns (see
-// Definition.Stored). A nil value is NULL. Any further values are ignored. Cluster members exchange
-// rows during a repair, so the encoding must stay compatible between releases.
+// Definition.Stored). A nil value is NULL. A Row may have extra values at its end, as from
+// Definition.Read; this package ignores them. Cluster members exchange rows during a repair, so the
+// encoding must stay compatible between releases.
 type Row [][]byte
 
 // Clone returns a copy that shares no memory with the row.
@@ -58,9 +59,8 @@ func (d Definition) Select(list string, f Filter) string {
 }
 
 // rangeHint returns an optimizer hint that forces an index range scan whenever the condition allows
-// a range scan. The hint is needed if the statistics say that the table is nearly empty: the server
-// would then scan a covering index from its beginning, despite FORCE INDEX. MySQL 5.7 ignores the
-// hint.
+// a range scan. FORCE INDEX is not enough if the statistics say that the table is nearly empty: the
+// server would then scan a covering index from its beginning. MySQL 5.7 ignores the hint.
 func (n Name) rangeHint() string {
 	if strings.Contains(n.Name, "*/") { // this name would end the hint's comment early
 		return ""

@@ -9,7 +9,8 @@ import (
 )
 
 // Storage extends a Column with the attributes that are needed to encode its values in a row event.
-// The server neither converts nor validates the values in a row event.
+// The encoding must match the column exactly, because the server neither converts nor validates the
+// values in a row event.
 type Storage struct {
 	Column
 	Nullable   bool

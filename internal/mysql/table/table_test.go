@@ -100,7 +100,8 @@ func TestRandomTablesAreCopiedAndChecksummedExactly(t *testing.T) {
 }
 
 // checkPlannedZones checks that PlanZones finds the time zone that reproduces each row's generated
-// values. This must work even if the table uses division, or if another row cannot be reproduced.
+// values. This must work even if another generated column uses division, and even if no zone
+// reproduces one of the rows.
 func checkPlannedZones(t *testing.T, conn *sql.Conn) {
 	tablegen.Exec(t, conn, "SET GLOBAL time_zone = '+00:00'",
 		"CREATE TABLE source.zoned (id INT PRIMARY KEY, ts TIMESTAMP, d DATETIME AS (ts) STORED, q DECIMAL(9,4) AS (id / 3) STORED)")

@@ -18,8 +18,9 @@ func ZoneDependence(definition string) (columns []string, depends bool) {
 }
 
 // VariableColumns returns the generated columns that may depend on the time zone (see
-// ZoneDependence) or on one of the PinnedVariables. It includes every column that formats a date,
-// because the format string might not be a literal, and its effect is then unknown.
+// ZoneDependence) or on one of the PinnedVariables. To be safe, it includes every column that
+// formats a date. Whether such a column depends on a variable is decided by the format string,
+// which need not be a literal.
 func VariableColumns(definition string) []string {
 	operations := zoneFunctions
 	for _, v := range PinnedVariables {

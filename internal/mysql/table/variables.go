@@ -30,8 +30,8 @@ var variables = [...]variable{
 }
 
 // defaultOr returns the values to try for a PinnedVariable: DEFAULT, which is the global value,
-// followed by the given values. The global value comes first, because a cluster refuses any other
-// value for a table that depends on the variable.
+// followed by the given values. The global value comes first because it is the most likely one: a
+// cluster allows no other value for a table that depends on the variable.
 func defaultOr(others []string) []string { return append([]string{"DEFAULT"}, others...) }
 
 func numbers(from, to int) []string {

@@ -179,9 +179,9 @@ func (b *statement) utf8(v []byte) {
 	b.add(" USING utf8mb4)")
 }
 
-// opaque adds a spatial value or a vector to the statement. An empty value is written as DEFAULT,
-// because the server does not accept it as a literal. An empty value occurs only as the implicit
-// default of a NOT NULL column.
+// opaque adds a spatial value or a vector to the statement. The server does not accept an empty
+// literal for these types, so an empty value is written as DEFAULT. That gives the same value,
+// because an empty value occurs only as the implicit default of a NOT NULL column.
 func (b *statement) opaque(v []byte) {
 	if len(v) == 0 {
 		b.add("DEFAULT")

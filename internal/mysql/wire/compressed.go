@@ -148,8 +148,9 @@ func (c *Compressed) end() {
 }
 
 // chunkReader reads the uncompressed data of one chunk, exactly as many bytes as the chunk's header
-// specifies. It returns io.EOF together with the last bytes, rather than in a later call. The
-// decompressor can therefore be returned to its pool before the session becomes idle.
+// specifies. It returns io.EOF together with the last bytes, so the caller can return the
+// decompressor to its pool at once. If io.EOF came only in the next call, an idle session would
+// keep the decompressor.
 type chunkReader struct {
 	unpacked io.Reader
 	left     int64
@@ -205,7 +206,8 @@ func (c *Compressed) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// appendChunk appends a chunk with its header to out.
+// appendChunk appends a chunk with its header to c.out. It compresses the chunk if that saves
+// space.
 func (c *Compressed) appendChunk(chunk []byte) error {
 	at := c.out.Len()
 	c.out.Write(make([]byte, compressedHeader))

@@ -11,8 +11,10 @@ import (
 const NativePassword = "mysql_native_password"
 
 // BridgedPassword lets a client log in with mysql_native_password although the server lacks that
-// plugin. For the client's password p, it returns the plugin's hash SHA1(SHA1(p)), and a second
-// password that is derived from SHA1(p). The account on the server is given this derived password.
+// plugin. The account on the server then has a derived password instead of the client's password p.
+// BridgedPassword returns the plugin's hash, SHA1(SHA1(p)), and the derived password, which is made
+// from SHA1(p).
+//
 // At each login, RecoverBridgedPassword computes the derived password from the hash and the
 // client's authentication response. The hash alone does not reveal the derived password.
 func BridgedPassword(p string) (hash []byte, derived string) {

@@ -58,9 +58,10 @@ func (e *Error) Error() string {
 // maxMessage limits the text of an ERR packet, as the server does.
 const maxMessage = 511
 
-// AppendError appends an ERR packet: ff, code u16, '#', state, text. An ERR packet with sequence
-// number 0 replaces the server's initial handshake packet, and omits the SQLSTATE. Clients do not
-// expect an SQLSTATE before the handshake: libmysqlclient would show it as part of the message.
+// AppendError appends an ERR packet: ff, code u16, '#', state, text. With sequence number 0, the
+// packet is sent in place of the server's initial handshake packet. AppendError then omits the
+// SQLSTATE, because clients do not expect one before the handshake: libmysqlclient would show it as
+// part of the message.
 func AppendError(b []byte, seq byte, e Error) []byte {
 	text := e.Message
 	if len(text) > maxMessage {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Payloads are split into packets correctly, including a payload that ends with a maximum-size
-// packet.
+// Payloads are split into packets correctly, including a payload whose length is an exact multiple
+// of the maximum packet size.
 func TestPayloadsAreSplitIntoPackets(t *testing.T) {
 	var out bytes.Buffer
 	p := PacketWriter{W: bufio.NewWriter(&out), Seq: 255}

@@ -72,8 +72,8 @@ func TestPasswordEncryptionRoundTrip(t *testing.T) {
 	if got, err := DecryptPassword(key, blob, nonce); err != nil || string(got) != "a long enough password, longer than the nonce" {
 		t.Errorf("%q, %v", got, err)
 	}
-	// The password is XORed with the nonce, and decryption detects a wrong nonce only if the result
-	// does not end in NUL. Therefore, change the nonce byte that is XORed with that NUL.
+	// The password and its terminating NUL are XORed with the nonce. DecryptPassword notices a
+	// wrong nonce only if it garbles that NUL, so change the nonce byte at the NUL's position.
 	other := slices.Clone(nonce)
 	other[len("a long enough password, longer than the nonce")%NonceSize] ^= 1
 	if _, err := DecryptPassword(key, blob, other); err == nil {

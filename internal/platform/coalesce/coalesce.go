@@ -7,8 +7,9 @@ import (
 )
 
 // Queries lets callers that need the same query at the same time share one execution. Queries run
-// one at a time. A caller joins only an execution that has not begun yet, so its result is never
-// older than its call. The zero value is ready for use.
+// one at a time. A caller shares only an execution that is still queued, never one that is running.
+// The result therefore always comes from a query that began after the call. The zero value is ready
+// for use.
 type Queries[K comparable, V any] struct {
 	// Pause, if set, returns the delay before the next query, given the duration of the previous
 	// query.

@@ -9,9 +9,9 @@ import (
 
 // CheckClaim returns an error if the node could not start with the given data directory, for
 // example because the directory belongs to another node. It changes nothing. The parameter
-// automatic is true if the node is configured with bootstrap.members. In that case, CheckClaim also
-// accepts an incomplete restore, and a directory whose content the next start will move aside (see
-// Discard).
+// "automatic" is true if the node is configured with bootstrap.members. Such a node calls Settle at
+// its start, so CheckClaim then also accepts an incomplete restore, and a directory that Discard
+// has marked.
 func CheckClaim(dir string, node paxos.NodeID, automatic bool) error {
 	if !automatic {
 		if err := checkRestored(dir); err != nil {

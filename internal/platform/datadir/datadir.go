@@ -31,8 +31,9 @@ const nodeFileName = "node.json"
 var ErrOtherNode = errors.New("the directory belongs to another node")
 
 // Claim creates the data directory and records this node as its owner. It rejects a directory that
-// belongs to another node (ErrOtherNode), contains unrelated files, or holds an incomplete restore.
-// Another node may take the directory over as long as its replicated log is empty; see Blank.
+// contains unrelated files, or holds an incomplete restore. It also rejects a directory that
+// belongs to another node (ErrOtherNode), unless the replicated log in that directory is empty; see
+// Blank.
 func Claim(dir string, node paxos.NodeID) error {
 	if err := CheckClaim(dir, node, false); err != nil {
 		return err
@@ -60,8 +61,8 @@ func Owner(dir string) (paxos.NodeID, error) {
 }
 
 // isContent reports whether a directory entry counts as data. It ignores the lost+found directory
-// of a dedicated file system. It also ignores hidden entries, because the data directory may be the
-// home directory of the node's user and hold a downloaded MySQL.
+// of a dedicated file system. It also ignores names that begin with a dot. The data directory may
+// be the home directory of the node's user, with hidden files such as a downloaded MySQL.
 func isContent(e fs.DirEntry) bool {
 	return e.Name() != "lost+found" && !strings.HasPrefix(e.Name(), ".")
 }

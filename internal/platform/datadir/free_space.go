@@ -12,8 +12,8 @@ import (
 const reserve = 256 << 20
 
 // CheckFreeSpace returns an error unless the directory's volume has space for the given number of
-// bytes of MySQL data, plus a margin for mysqld's own writes. The parameter next tells the user
-// what to do about the error, and is attached to it as a hint.
+// bytes of MySQL data, plus a margin for mysqld's own writes. The parameter "next" is the error's
+// hint, which tells the user what to do next.
 func CheckFreeSpace(dir string, bytes int64, next string) error {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {

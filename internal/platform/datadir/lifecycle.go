@@ -24,11 +24,13 @@ const JoinFileName = "join.json"
 // Settle prepares the data directory at the start of a node that is configured with
 // bootstrap.members. It returns the node's ID, or 0 if the node must choose a new ID.
 //
-// If Discard was called or the replicated log is missing, Settle moves the directory's content to
-// the subdirectory ".former", and returns 0. However, if ".former" already holds the data of an
-// earlier ID, the current content comes from an incomplete join. Settle then deletes the current
-// content, and keeps ".former". Settle also returns 0 after an interrupted restore, join or cluster
-// creation.
+// Settle returns 0 after an interrupted restore, join or cluster creation. It also returns 0 if
+// Discard was called or the replicated log is missing. In these last two cases, it moves the
+// directory's content to the subdirectory ".former".
+//
+// There is one exception. If ".former" already holds the data of an earlier ID, the node has not
+// finished joining under its current ID. Settle then deletes the current content, and keeps
+// ".former".
 func Settle(dir string) (paxos.NodeID, error) {
 	id, err := Owner(dir)
 	switch {
@@ -36,7 +38,8 @@ func Settle(dir string) (paxos.NodeID, error) {
 		return 0, err
 	case has(dir, discardName):
 		// If both dir and ".former" have a node.json, the content of dir comes from an incomplete
-		// join. An interrupted setAside would leave that file in only one of them.
+		// join. It cannot be the rest of an interrupted setAside, because setAside renames
+		// node.json, so the file is never in both places.
 		if id != 0 && has(filepath.Join(dir, formerName), nodeFileName) {
 			if err := abandonJoin(dir); err != nil {
 				return 0, err
@@ -77,8 +80,8 @@ func Creating(dir string) bool { return has(dir, creatingName) }
 func EndCreation(dir string) error { return os.RemoveAll(filepath.Join(dir, creatingName)) }
 
 // Discard marks a data directory, so that the next call of Settle moves the directory's content to
-// a hidden subdirectory. Discard also deletes any content that was moved there earlier. However, it
-// keeps that content if the node is still joining its cluster.
+// a hidden subdirectory. Discard deletes what that subdirectory holds from an earlier move, unless
+// the node has not finished joining its cluster since then.
 func Discard(dir string) error {
 	if has(dir, discardName) {
 		return nil // Settle may have begun to move or delete the content
@@ -124,10 +127,10 @@ func setAside(dir string) error {
 	return Sync(dir)
 }
 
-// abandonJoin cleans up after a node that began to join a cluster, but stopped before it had
-// created its replicated log, or lost its ID before it had joined. It deletes the files of that
-// attempt, and keeps the older data in ".former". It removes node.json last, so that the deletion
-// is repeated after a crash.
+// abandonJoin deletes the files of a failed attempt to join a cluster, and keeps the older data in
+// ".former". The node either stopped before it had created its replicated log, or had to give up
+// its ID before the join was complete. It removes node.json last, so that the deletion is repeated
+// after a crash.
 func abandonJoin(dir string) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestReuseOfNodeIDDependsOnStateOfDirectory(t *testing.T) {
+func TestStateOfDataDirDecidesWhetherNodeKeepsItsID(t *testing.T) {
 	claim := func(dir string) error { return Claim(dir, 7) }
 	log := func(dir string) error { return os.Mkdir(LogDir(dir), 0o750) }
 	halfMoved := func(dir string) error {

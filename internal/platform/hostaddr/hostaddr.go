@@ -25,8 +25,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// MaxLifetime is the longest lifetime that Add accepts. If an interface has an address with a
-// longer lifetime, another program must have configured it.
+// MaxLifetime is the longest lifetime that Add accepts. An existing address with a longer lifetime
+// is therefore known to come from another program.
 const MaxLifetime = time.Minute
 
 // ErrNoNetwork means that an address belongs to none of this machine's networks.

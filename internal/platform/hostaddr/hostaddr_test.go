@@ -187,7 +187,7 @@ func TestUnusableVirtualIPIsRefused(t *testing.T) {
 	})
 }
 
-func TestMissingCapabilitiesAreReported(t *testing.T) {
+func TestMissingNetAdminCapabilityIsReported(t *testing.T) {
 	result := make(chan error)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so the thread without capabilities ends
@@ -200,7 +200,7 @@ func TestMissingCapabilitiesAreReported(t *testing.T) {
 	}
 }
 
-func TestDamagedPacketsAreHarmless(t *testing.T) {
+func TestMalformedARPAndNeighborPacketsAreParsedSafely(t *testing.T) {
 	v4, v6 := Address{ip: netip.MustParseAddr("192.0.2.1")}, Address{ip: netip.MustParseAddr("2001:db8::1")}
 	rapid.Check(t, func(t *rapid.T) {
 		for ip, valid := range map[netip.Addr][]byte{v4.ip: v4.arpRequest(v4.ip), v6.ip: v6.neighborMessage(neighborAdvertisement, 0, targetLinkOption)} {

@@ -59,7 +59,8 @@ func (a Address) Probe() (net.HardwareAddr, error) {
 	return nil, nil
 }
 
-// awaitOwner reads packets for probeInterval, until one shows that another machine has the address.
+// awaitOwner waits up to probeInterval for a packet that shows that another machine has the IP
+// address. It returns that machine's MAC address, or nil if no such packet arrives.
 func (a Address) awaitOwner(fd int) (net.HardwareAddr, error) {
 	buf := make([]byte, 256)
 	for end := time.Now().Add(probeInterval); ; {
@@ -171,7 +172,8 @@ func solicitedNode(ip netip.Addr) netip.Addr {
 	return netip.AddrFrom16([16]byte{0: 0xff, 1: 0x02, 11: 0x01, 12: 0xff, 13: b[13], 14: b[14], 15: b[15]})
 }
 
-// ownerOf returns the hardware address that a packet gives for ip, or nil.
+// ownerOf returns the MAC address of the machine that has ip, according to an ARP packet or a
+// neighbor advertisement. It returns nil if the packet does not say who has ip.
 func ownerOf(ip netip.Addr, p []byte) net.HardwareAddr {
 	if ip.Is4() {
 		if len(p) < arpSize || !bytes.HasPrefix(p, []byte(arpHeader)) || toAddr(p[14:18]) != ip {

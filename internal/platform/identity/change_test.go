@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// An online rotation of the cluster secret has three steps: a node also accepts the new secret,
-// then authenticates with the new secret, and finally drops the old one. Nodes that are one step
-// apart must accept each other.
+// An online rotation of the cluster secret has three steps. First, a node accepts the new secret in
+// addition to the old one. Second, it authenticates itself with the new secret. Third, it drops the
+// old secret. Nodes that are one step apart must accept each other.
 func TestNodesOneRotationStepApartAcceptEachOther(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, first, second string) *Secret {
@@ -64,8 +64,9 @@ func TestNodesOneRotationStepApartAcceptEachOther(t *testing.T) {
 	}
 }
 
-// An unreadable second secret is an error, because ignoring it would disconnect the node from its
-// cluster.
+// During a rotation of the cluster secret, a node has a second secret file. If that file is
+// invalid, LoadSecret must fail. Ignoring the file would disconnect the node from the peers that
+// use the second secret.
 func TestSecondSecretIsRejectedIfInvalid(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
 	if _, err := CreateSecret(path); err != nil {

@@ -33,8 +33,9 @@ const (
 	// MaxCertificateLifetime is the longest allowed lifetime.
 	MaxCertificateLifetime = 10 * 365 * 24 * time.Hour
 	// backdate is subtracted from a certificate's issue time to give the start of its validity.
-	// Peers thus accept the certificate even if the issuer's clock is ahead by this much. The
-	// margin is enough for a clock that is wrongly set to local time instead of UTC.
+	// Peers thus accept a new certificate even if the issuing node's clock is ahead of theirs by up
+	// to this duration. That is enough for a clock that is wrongly set to local time instead of
+	// UTC.
 	backdate = 24 * time.Hour
 )
 
@@ -174,8 +175,8 @@ func (c *Credentials) certificate() (*tls.Certificate, error) {
 
 // CertificateFor returns a client certificate that the requesting TLS server accepts, if possible.
 // It is meant for programs that connect on behalf of a node. While the cluster secret is being
-// rotated, this node has two secrets, and the server may trust only the second one (see
-// Secret.Second). CertificateFor then issues a certificate from the CA of that secret.
+// rotated, the server may trust only this node's second secret (see Secret.Second), not its primary
+// one. CertificateFor then issues a certificate from the second secret's CA.
 func (c *Credentials) CertificateFor(info *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	cert, err := c.certificate()
 	if err != nil || info.SupportsCertificate(cert) == nil {
@@ -191,9 +192,9 @@ func (c *Credentials) CertificateFor(info *tls.CertificateRequestInfo) (*tls.Cer
 }
 
 // fresh reports whether a certificate can be used without renewal. A certificate needs renewal in
-// the last third of its lifetime. It also needs renewal if its NotBefore time is in the future,
-// because peers would reject it. That happens if the clock is set back by more than a day (the
-// constant backdate).
+// the last third of its lifetime. It also needs renewal if it is not valid yet, because peers would
+// reject it. A certificate becomes valid one day before it is issued (see backdate), so this
+// happens only if the clock is set back by more than a day.
 func fresh(leaf *x509.Certificate, now time.Time) bool {
 	life := leaf.NotAfter.Sub(leaf.NotBefore) - backdate
 	return !now.Before(leaf.NotBefore) && now.Before(leaf.NotAfter.Add(-life/3))

@@ -159,8 +159,8 @@ func ProofOf(cs *tls.ConnectionState) Proof {
 	return Proof{key, strings.TrimPrefix(chain[len(chain)-1].Subject.CommonName, authorityName(""))}
 }
 
-// Proves reports whether a peer has authenticated with the public key p. The Proof comes from that
-// peer's TLS handshake.
+// Proves reports whether the given Proof, which comes from a peer's TLS handshake, shows that the
+// peer owns the key p.
 func (p PublicKey) Proves(by Proof) bool {
 	sign, _, err := p.parts()
 	return err == nil && sign.Equal(by.Key)

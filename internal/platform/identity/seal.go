@@ -27,9 +27,9 @@ func (s *Secret) Open(label string, sealed []byte) ([]byte, error) {
 	return plain, err
 }
 
-// Outdated reports whether the primary secret cannot decrypt the given output of Seal. During a
-// rotation, that applies to data that was encrypted with the second secret. The data becomes
-// unreadable when the rotation ends and removes the second secret.
+// Outdated reports whether data from Seal cannot be decrypted with the primary secret. During a
+// rotation of the cluster secret, Open may still decrypt such data with the second secret. Unless
+// the data is sealed again, it becomes unreadable when the rotation ends.
 func (s *Secret) Outdated(label string, sealed []byte) bool {
 	_, err := s.open(label, sealed)
 	return err != nil

@@ -19,8 +19,8 @@ type Token struct {
 	Maker     uint64            `json:"n"` // ID of the node that created the token
 	Secret    string            `json:"s"`
 	Authority ed25519.PublicKey `json:"a"`
-	// Role is the role for the joining node; empty means any. It is not a security restriction: the
-	// token's holder could take any role.
+	// Role is the role for the joining node; empty means any. The role is not enforced as a
+	// security measure, because whoever has the token could join in any role.
 	Role string `json:"r,omitempty"`
 }
 

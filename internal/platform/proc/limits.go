@@ -11,8 +11,9 @@ import (
 	"strings"
 )
 
-// cpus is the number of usable CPUs, taken from GOMAXPROCS before AdaptGOMAXPROCS changes that
-// setting. The runtime derives the initial GOMAXPROCS from the CPU limit of the cgroup.
+// cpus is the number of usable CPUs. It is based on the initial GOMAXPROCS, which the runtime
+// derives from the CPU limit of the cgroup. It is read at startup, because AdaptGOMAXPROCS later
+// changes GOMAXPROCS.
 var cpus = min(runtime.GOMAXPROCS(0), runtime.NumCPU())
 
 // CPUs returns how many processors this process and its children can keep busy.

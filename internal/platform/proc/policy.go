@@ -34,7 +34,8 @@ func UseBatchPolicy(pid int) (restore func() error, err error) {
 // replacePolicy changes the scheduling policy of those threads of a process that have the old
 // policy. It is not an error if the process has exited.
 func replacePolicy(pid int, old, policy uint32) error {
-	// Change the main thread before listing the threads, because new threads inherit its policy.
+	// Change the main thread first. A thread that it starts later is missing from the list below,
+	// but inherits the new policy.
 	if err := replaceThreadPolicy(pid, old, policy); err != nil {
 		return err
 	}

@@ -53,7 +53,7 @@ func AdaptGOMAXPROCS(ctx context.Context) {
 	}
 }
 
-// load tracks whether one processor is enough.
+// load tracks this process's CPU usage, to decide whether GOMAXPROCS can be 1.
 type load struct {
 	one     bool
 	samples int // consecutive samples below idleLoad

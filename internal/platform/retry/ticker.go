@@ -46,10 +46,9 @@ func NewTicker(period time.Duration) Ticker { return Ticker{time.NewTimer(UntilT
 // Again schedules a tick at the next period boundary.
 func (t Ticker) Again() { t.Reset(UntilTick(t.period)) }
 
-// early sets the tolerance for timers that fire too soon: 1/16 of the period. A timer can fire
-// slightly before its period boundary, because the monotonic clock and the wall clock drift apart.
-// UntilTick skips a boundary that is within the tolerance. Otherwise the same boundary would cause
-// a second tick.
+// early is a divisor: UntilTick skips the next period boundary if it is at most period/early away.
+// A timer can fire slightly before its boundary, because the monotonic clock and the wall clock
+// drift apart. Without the skip, the same boundary would then cause a second tick.
 const early = 16
 
 // UntilTick returns the time until the next period boundary. Boundaries are at multiples of the period,

@@ -5,8 +5,9 @@ package socket
 import "syscall"
 
 // Builds with the race detector do their socket I/O through the regular functions of package
-// syscall, as package net does. The detector must know that a socket write happens before the
-// matching read. It learns this only if both the write and the read go through the same package.
+// syscall, as package net does. To avoid false reports, the detector must know that a socket write
+// happens before the matching read. Package syscall tells it so, but only if both the write and the
+// read go through that package.
 
 func read(fd uintptr, b []byte) (int, error) { return syscall.Read(int(fd), b) }
 

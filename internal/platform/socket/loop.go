@@ -15,12 +15,12 @@ import (
 
 // Loop is an event loop that reads many connections in one goroutine. See Watched.ServeReads.
 //
-// A goroutine per connection would be slower for two reasons. That goroutine's stack has often been
-// evicted from the CPU cache by the time it runs, and it makes one read that fails with EAGAIN
-// before each wait. The loop has its own epoll descriptor, which Go's poller watches like a
-// connection. Unlike Go's poller, the loop reports whether a peer has closed its stream
-// (EPOLLRDHUP). A reader can therefore stop after a short read, without another read to check for
-// EOF.
+// A goroutine per connection would be slower for two reasons. First, its stack has often left the
+// CPU cache by the time it runs. Second, before each wait it makes one extra read, which fails with
+// EAGAIN. The loop avoids that read, because it learns from epoll whether the peer has closed its
+// stream (EPOLLRDHUP), which Go's poller does not report. After a short read, a reader therefore
+// need not read again to check for EOF. The loop has its own epoll descriptor, which Go's poller
+// watches like a connection.
 //
 // The goroutine that runs the loop is called the worker. If a read callback has to block, a new
 // goroutine takes over as the worker; see Watched.HandOff.
@@ -44,8 +44,8 @@ const (
 	loopBatch = 64
 	// loopYield is the number of events after which the worker yields the processor.
 	loopYield = 32
-	// loopStall is the watchdog interval. A worker that blocks for that long without calling
-	// HandOff is replaced.
+	// loopStall is the watchdog interval. If a callback blocks for that long without calling
+	// HandOff, a new goroutine takes over the event loop.
 	loopStall = 10 * time.Millisecond
 )
 

@@ -87,9 +87,8 @@ func (l *Loop) add(w *Watched) error {
 }
 
 // Pair declares that data read from either connection is written to the other, as in a proxy. The
-// read callback of one connection can then block in a write to the other. When a write to a paired
-// connection has to wait, another goroutine takes over the event loop, so that the loop does not
-// stall.
+// read callback of one connection writes to the other, and that write can block. Because of Pair,
+// such a write first hands the event loop to another goroutine, so that the loop does not stall.
 func Pair(a, b net.Conn) {
 	x, y := watched(a), watched(b)
 	if x != nil && y != nil {

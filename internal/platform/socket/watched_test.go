@@ -31,9 +31,9 @@ func watchedPair(t *testing.T, network, addr string) (a, b net.Conn) {
 	return a, b
 }
 
-// lend calls ServeReads on c, and keeps reading until the callback returns false. The first
-// returned channel receives the data, with "" for EOF. The second receives the result of
-// ServeReads.
+// lend lets the event loop read c, by calling ServeReads in a new goroutine. Reading continues
+// until the callback "take" returns false. The channel "got" receives the data, with "" for EOF.
+// The channel "over" receives the result of ServeReads.
 func lend(c net.Conn, take func(b []byte) bool) (got chan string, over chan error) {
 	got, over = make(chan string, 1000), make(chan error, 1)
 	w := watched(c)
@@ -101,7 +101,7 @@ func TestEventLoopReportsEOFToReadCallback(t *testing.T) {
 
 // ServeReads ends when the callback returns false, at the deadline, or on Close. In the first two
 // cases the connection remains usable.
-func TestReadLoopStopConditions(t *testing.T) {
+func TestServeReadsEndsOnCallbackResultDeadlineOrClose(t *testing.T) {
 	a, b := watchedPair(t, "tcp", "127.0.0.1:0")
 	got, over := lend(b, func(b []byte) bool { return string(b) != "enough" })
 	send(t, a, "enough")

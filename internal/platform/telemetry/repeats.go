@@ -9,8 +9,8 @@ import (
 )
 
 // These constants limit the rate of repeated log records. Two records count as equal if they differ
-// only in numbers, such as ports and log positions. The node IDs in the attributes "node", "member"
-// and "peer" are an exception: records that differ in them are counted separately.
+// only in numbers, such as ports and log positions. However, records with different node IDs in the
+// attributes "node", "member" or "peer" are not equal.
 const (
 	repeatWindow = 10 * time.Minute
 	repeatInfo   = 100  // maximum number of equal Info records per window
@@ -18,9 +18,9 @@ const (
 	repeatKeys   = 1000 // distinct records tracked; beyond that, all counts are reset
 )
 
-// repeats is a log handler that rate-limits repeated records. When a record reaches its limit, the
-// handler adds the time until which further repetitions are suppressed. To the first repetition
-// after that time, it adds the number of suppressed records.
+// repeats is a log handler that rate-limits repeated records. The last repetition that it lets
+// through gets an attribute with the time until which further repetitions are suppressed. The first
+// repetition after that time gets an attribute with the number of suppressed records.
 type repeats struct {
 	out   slog.Handler
 	seen  *seenRecords

@@ -43,7 +43,7 @@ func TestInvalidOptionsAreRejected(t *testing.T) {
 	}
 }
 
-func TestInfoEventsAreKeptAtAnyLogLevel(t *testing.T) {
+func TestEventBufferKeepsInfoRecordsAtAnyLogLevel(t *testing.T) {
 	var b bytes.Buffer
 	es := NewEvents(0)
 	l, err := NewLogger(&b, LogOptions{Level: "error", Events: es})

@@ -45,8 +45,8 @@ func Supply(name, path string) (tz string, err error) {
 	return ":" + path, nil
 }
 
-// onMachine reports whether the C library finds the zone's file, or needs none because the zone is UTC
-// or the machine's own.
+// onMachine reports whether the C library can use a time zone without a generated file. That is
+// true if the machine has the zone's file, or if the name is "UTC" or empty.
 func onMachine(name string) bool {
 	if name == "UTC" || name == "" {
 		return true

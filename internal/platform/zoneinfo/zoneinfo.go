@@ -55,8 +55,8 @@ const (
 	// horizon is the year up to which transitions are generated for daylight saving rules that have
 	// no end date. For all later times, MySQL uses the offset of the last transition.
 	horizon = 2100
-	// maxTransitions limits the transitions of a zone. MySQL allows at most 280 transitions in a
-	// zone that has repeated or skipped hours.
+	// maxTransitions limits the transitions of a zone. It stays below MySQL's limit of 280, which
+	// applies to a zone that has repeated or skipped hours.
 	maxTransitions = 270
 	// earliest is the earliest time that MySQL's own loader writes.
 	earliest = -1 << 31
@@ -212,9 +212,9 @@ func convert(loc *time.Location, year, limit int) Zone {
 		if end.IsZero() || end.Year() >= year || len(z.Transitions) == limit {
 			return z
 		}
-		// Make sure that the loop advances. ZoneBounds can report the end of a year as the end of a
-		// period, even without a transition. On the last day of a leap year, that end time can be
-		// equal to or earlier than t. Skip one day in that case.
+		// Make sure that the loop advances. ZoneBounds can return the end of a year as "end", even
+		// without a transition. If t is on the last day of a leap year, "end" can then be t or
+		// earlier. Move on by one day in that case.
 		if !end.After(t) {
 			end = t.Add(24 * time.Hour)
 		}

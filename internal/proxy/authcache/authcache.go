@@ -25,8 +25,8 @@ import (
 // proxies therefore store each password from its first full authentication, and send it to every
 // server on the client's behalf.
 //
-// A stored password can be decrypted only while a client that knows it logs in. For a password p, a
-// record holds
+// The proxy can decrypt a stored password only during the login of a client that knows the
+// password. For a password p, a record holds
 //
 //	verifier = SHA256(SHA256(p))       the same value that the server caches in memory
 //	sealed   = AES-GCM(SHA256(p), p)   with a key derived from SHA256(p)
