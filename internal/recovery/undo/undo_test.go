@@ -107,7 +107,7 @@ func (f *fixture) valueOn(conn *sql.Conn, query string) string {
 	return v.String
 }
 
-// replicated returns a session of the replica once it has caught up.
+// replicated waits until the replica has caught up, and returns a session on the replica.
 func (f *fixture) replicated() *sql.Conn {
 	f.Helper()
 	conn := connect(f.T, f.replica)
@@ -118,7 +118,7 @@ func (f *fixture) replicated() *sql.Conn {
 	return conn
 }
 
-// expect checks the result of a query on both servers.
+// expect checks the result of a query on the source server and on its replica.
 func (f *fixture) expect(query, want string) {
 	f.Helper()
 	if got, replica := f.value(query), f.valueOn(f.replicated(), query); got != want || replica != want {
@@ -126,8 +126,8 @@ func (f *fixture) expect(query, want string) {
 	}
 }
 
-// undo runs an undo, and also returns the GTID of the transaction that it commits. It checks that
-// the undo commits at most one transaction.
+// undo runs an undo request. It returns the result, and the GTID of the transaction that the undo
+// has committed, if any. It fails the test if the undo commits more than one transaction.
 func (f *fixture) undo(req api.UndoRequest) (res api.UndoResult, committed string, err error) {
 	f.Helper()
 	before, conn, scratch := f.since(""), connect(f.T, f.source), connect(f.T, f.source)

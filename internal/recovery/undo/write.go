@@ -17,8 +17,9 @@ import (
 // edit is a row change to write.
 type edit struct {
 	before, after rowevent.Image // see rowevent.Encoder.Add
-	// result is the logged before-image, if this edit restores the row to exactly that image. It is
-	// nil if the edit deletes the row, or keeps values that later transactions have written.
+	// result is the row's original image: the before-image of the change that is being undone. It
+	// is set only if this edit restores exactly that image. It is nil if the edit deletes the row,
+	// or keeps column values that later transactions have written.
 	result rowevent.Image
 }
 
@@ -42,8 +43,9 @@ func (a *attempt) write(ctx context.Context, t *target, edits []edit) error {
 	return err
 }
 
-// variables returns the session variables, such as time_zone, with which each edit must be written,
-// so that the server computes the original values of the row's stored generated columns.
+// variables returns, for each edit, the session variables to set while the edit is written. The
+// server recomputes a row's stored generated columns, and the result can depend on variables such
+// as time_zone. The returned variables make it compute the original values.
 func (a *attempt) variables(ctx context.Context, t *target, edits []edit) ([]table.Variables, error) {
 	all := make([]table.Variables, len(edits))
 	rows, positions := t.results(edits)

@@ -31,8 +31,9 @@ func (s *Server) statement(ctx context.Context, x Session, text string) error {
 	case statementGTIDMode:
 		return s.showGTIDMode(x, st.column)
 	case statementSnapshot:
-		// Return no rows, as MySQL does. Percona Server would return a position in its local binary
-		// log, which is not valid in the cluster's binary log.
+		// The client asks for the binary log position of its snapshot, which is a Percona Server
+		// feature. Return no rows, as MySQL does. Percona Server would return a position in its
+		// local binary log, which is not valid in the cluster's binary log.
 		return writeResultSet(x, []column{{"Variable_name", false}, {"Value", false}}, nil)
 	case statementSupersede:
 		return s.supersede(ctx, x)

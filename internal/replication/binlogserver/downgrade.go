@@ -67,8 +67,8 @@ type downgrader struct {
 	header   binlog.Header
 	buffered []byte // the beginning of the event, collected for conversion
 	want     int    // number of bytes to collect in the buffered field; 0 once those bytes have been sent
-	// These fields are the running checksums of the current event: as it was logged, and as it is
-	// sent after the conversion.
+	// These fields are two running checksums of the current event. The field logged covers the
+	// original bytes, and the field sent covers the converted bytes.
 	logged, sent uint32
 
 	events  int      // number of events started in the current transaction
@@ -116,8 +116,8 @@ func (d *downgrader) body(b []byte) error {
 	return d.emit(d.correct(slices.Clone(b[n:]), binlog.ChecksumSize-(left-n)))
 }
 
-// correct adjusts the event's checksum to match the converted event. The slice b holds a part of
-// the checksum, starting at the given offset within the checksum.
+// correct changes an event's original checksum into the checksum of the converted event. The
+// checksum can arrive in parts: b is the part that starts at the given byte offset.
 func (d *downgrader) correct(b []byte, offset int) []byte {
 	for i := range b {
 		b[i] ^= byte((d.logged ^ d.sent) >> (8 * (offset + i)))

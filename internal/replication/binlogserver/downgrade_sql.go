@@ -67,18 +67,18 @@ func (f *FormerSource) changesExcluded(q queryevent.Query) bool {
 		slices.ContainsFunc(d.Objects, func(n ddl.Name) bool { return !f.Migrated.Schema(n.Schema) })
 }
 
-// liftsRestrictions reports whether a statement is a GRANT with which the PhxSQL agent removes an
-// account's partial revokes on the mysql schema. The server that the cluster was migrated from has
-// no partial revokes, and may lack that account.
+// liftsRestrictions reports whether a statement is a GRANT that the PhxSQL agent runs to remove an
+// account's partial revokes on the mysql schema. Such a GRANT must not reach the server that the
+// cluster was migrated from: that server has no partial revokes, and may lack the account.
 func liftsRestrictions(s sqltext.Tokens, account int) bool {
 	return s.Is(0, "grant") && s.Is(account+3, "as") && rewrite.Reserved(s.At(account+4).Value(), s.At(account+6).Value()) &&
 		!slices.ContainsFunc(privileges(s[1:max(s.Find(1, "on"), 1)]), func(p string) bool { return !slices.Contains(rewrite.SystemWrites, p) })
 }
 
-// setsUpDefinerAccount reports whether a statement is one with which the PhxSQL agent sets up the
-// locked account root@'%'. The agent runs these statements whenever it creates an administrator.
-// The server that the cluster was migrated from must not apply them, because they would change its
-// own root account.
+// setsUpDefinerAccount reports whether a statement is part of the setup of the locked account
+// root@'%'. The PhxSQL agent runs this setup whenever it creates an administrator. The server that
+// the cluster was migrated from must not apply the setup, which would change that server's own root
+// account.
 func setsUpDefinerAccount(s sqltext.Tokens) bool {
 	switch {
 	case s.Match(0, "create", "user", "if"):

@@ -218,7 +218,7 @@ func (s *Server) purged(r *request, err error) error {
 	return fatal("Cannot replicate because the source purged required binary logs: the reader lacks %s", trimmed.Missing.Abbreviated())
 }
 
-// reaches reports whether the binlog extends to a position.
+// reaches reports whether this member's copy of the cluster's binary log extends to position p.
 func (s *Server) reaches(p journal.Position) bool {
 	files := s.o.Journal.Binlog().Files
 	if len(files) == 0 {
@@ -229,8 +229,8 @@ func (s *Server) reaches(p journal.Position) bool {
 }
 
 // containsReaderSet reports whether this member's log has caught up with the GTID set that a binary
-// log reader has sent. It ignores server UUIDs that do not occur in the log, because a replica may
-// also have its own transactions.
+// log reader has sent. It ignores server UUIDs that do not occur in the log, because the reader may
+// be a replica that has also executed local transactions.
 func (s *Server) containsReaderSet(set *gtid.Set) bool {
 	executed := maps.Collect(s.o.Journal.Binlog().Executed.Sources())
 	for src, theirs := range set.Sources() {
@@ -399,9 +399,9 @@ func (d *dump) startOf(number uint64) (_ fileStart, err error) {
 	return d.start, err
 }
 
-// closeFile sends the rotate event that ends the current file. It first waits until the local
-// server has executed the first transaction of the next file, because SHOW BINARY LOGS does not
-// list that file before then.
+// closeFile sends the rotate event that ends the current file and names the next file. It first
+// waits until the local mysqld has executed the next file's first transaction. Otherwise the reader
+// would learn of a file that SHOW BINARY LOGS does not list yet.
 func (d *dump) closeFile(next journal.Files) error {
 	start, err := d.startOf(next.Number)
 	if err == nil && next.End > next.Start() && start.gtid.GNO != 0 {

@@ -161,8 +161,9 @@ func TestDumpResumesAtAnyPosition(t *testing.T) {
 	}
 }
 
-// Only the very first event of a dump lacks a checksum. The rotate event of a later file must keep
-// its checksum, whichever of the 256 packet sequence numbers it is sent with.
+// In a dump, only the first rotate event can lack a checksum. Later rotate events must keep
+// their checksum. The packet sequence number wraps around at 256, so it does not identify the first
+// event. The test therefore tries all 256 sequence numbers.
 func TestLaterRotateEventsKeepTheirChecksum(t *testing.T) {
 	for events := range 256 {
 		l := newLog()
@@ -177,8 +178,9 @@ func TestLaterRotateEventsKeepTheirChecksum(t *testing.T) {
 	}
 }
 
-// The sequence_number in GTID events restarts when the master rotates its own binary log, but must
-// keep increasing in the cluster's binary log. Otherwise a MySQL 8.4 replica stops at that point.
+// The sequence_number in GTID events starts again at 1 when the master's mysqld rotates its local
+// binary log. The cluster's binary log does not rotate at that point, so its sequence numbers must
+// keep increasing. A MySQL 8.4 replica would stop if they restarted within a file.
 func TestSequenceNumbersContinueAcrossRotation(t *testing.T) {
 	l := newLog()
 	l.master()
@@ -214,8 +216,8 @@ func TestDumpDeliversLargeEventsIntact(t *testing.T) {
 	}
 }
 
-// A reader gets only the transactions that are missing from its GTID set. They have the same
-// positions as for any other reader.
+// A reader gets only the transactions that are missing from its GTID set. Skipping the other
+// transactions does not change the binary log positions of those that are sent.
 func TestDumpSkipsExecutedGTIDs(t *testing.T) {
 	s := newTestServer(t, busyLog())
 	all, err := received(t, s, dumpGTIDCommand(&gtid.Set{}, flagNonBlock))
@@ -252,9 +254,9 @@ func TestDumpSkipsExecutedGTIDs(t *testing.T) {
 	}
 }
 
-// A dump does not send a transaction until the local server has executed it. If the transaction
-// begins a new file, the start of that file is delayed too. The list of binary log files ends at
-// the same position as the dump.
+// A dump does not send a transaction until the local mysqld has executed it. If the transaction is
+// the first in a new file, the rotation to that file is delayed too. SHOW BINARY LOGS must end at
+// the position that the dump has reached.
 func TestDumpIsNotAheadOfLocalServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newTestServer(t, busyLog())
@@ -284,7 +286,8 @@ func TestDumpIsNotAheadOfLocalServer(t *testing.T) {
 	})
 }
 
-// Entries without transactions send nothing to a reader, so they must not postpone its heartbeats.
+// Log entries without transactions produce no events for a binary log reader. They must therefore
+// not postpone the reader's heartbeats.
 func TestLogEntriesWithoutTransactionsDoNotDelayHeartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, x := busyLog(), &session{grants: reads, checksum: "CRC32", heartbeat: []byte("1000000000")}
@@ -311,9 +314,9 @@ func TestLogEntriesWithoutTransactionsDoNotDelayHeartbeats(t *testing.T) {
 	})
 }
 
-// The format description event of a file has the commit time of the file's first transaction, and
-// the final rotate event also has a timestamp. A reader can resume at the file size that SHOW
-// BINARY LOGS reports.
+// The first event of a file (the format description) and the last event (the rotate event) must
+// have a timestamp. The first event has the commit time of the file's first transaction. The test
+// also checks that a reader can resume at the end of a file, as reported by SHOW BINARY LOGS.
 func TestFirstAndLastEventsOfFileHaveTimestamps(t *testing.T) {
 	s := newTestServer(t, busyLog())
 	x := &session{grants: reads, checksum: "CRC32"}

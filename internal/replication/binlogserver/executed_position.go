@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// executedPosition is the binlog position just before the first transaction that a server lacks. A
-// client that copies the server's tables and then reads from this position misses nothing, even if
-// the server lags.
+// executedPosition finds the binary log position just before the first transaction that a mysqld
+// has not executed. A client can copy that mysqld's tables and then replicate from this position.
+// The client misses no transaction, even if the mysqld lags.
 type executedPosition struct {
 	executed *gtid.Set
 	at       journal.Position
@@ -48,10 +48,10 @@ func (s *Server) findExecutedPosition(ctx context.Context, x Session) (executedP
 	return r, nil
 }
 
-// File implements journal.Visitor. It is called when the log continues in another binary log file.
-// If the new file is empty, the result (r.at) moves to that file immediately. Otherwise the
-// Transaction method moves it there, provided that mysqld has executed the file's first
-// transaction.
+// File implements journal.Visitor. It is called when the scan reaches the next binary log file. If
+// that file is empty, File moves the result (r.at) to the file's start. If the file has
+// transactions, r.at moves only once the Transaction method finds that mysqld has executed the
+// first of them.
 func (r *executedPosition) File(f journal.Files) error {
 	if f.End == f.Start() {
 		r.at = journal.Position{File: f.Number, Pos: f.End}

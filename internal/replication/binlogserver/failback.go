@@ -14,9 +14,9 @@ import (
 type FormerSource struct {
 	// UUID is the former source's server_uuid, by which its requests for the log are recognized.
 	UUID string
-	// Users are the accounts with which the former source may log in to the cluster. A replica
-	// queries gtid_mode before it sends its UUID, so for that query the former source can be
-	// recognized only by its account.
+	// Users are the accounts with which the former source may log in to the cluster. They identify
+	// the former source when it queries gtid_mode, because a replica runs that query before it
+	// sends its UUID.
 	Users []string
 	// Version is the former source's MySQL version, as a number such as 50720.
 	Version int

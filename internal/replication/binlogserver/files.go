@@ -71,7 +71,7 @@ func closingEvent(next uint64, serverID uint32, at time.Time, pos uint64) []byte
 	return binlog.AppendEvent(nil, h, body, uint32(pos))
 }
 
-// closingSize returns the size of the rotate event that ends the file before the given file.
+// closingSize returns the size of a rotate event that points to the file with the number next.
 func closingSize(next uint64) uint64 { return uint64(len(closingEvent(next, 0, time.Time{}, 0))) }
 
 // filesThrough returns the list of files for SHOW BINARY LOGS, cut off at the given position. The

@@ -10,11 +10,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
 
-// withoutGrantor removes the clause "AS account WITH ROLE ..." from a logged GRANT, if the account
-// is that of the PhxSQL agent. mysqld adds this clause to a global GRANT, and the agent is the
-// grantor for a cluster's first accounts. A replica would stop at such a statement, because the log
-// never creates the agent's account. The clause is overwritten with spaces, so that binary log
-// positions do not change.
+// withoutGrantor removes the clause "AS account WITH ROLE ..." from a logged GRANT, if the clause
+// names the PhxSQL agent's account. mysqld adds this clause when it logs a global GRANT, and the
+// agent grants the privileges of a cluster's first accounts. An external replica would stop at the
+// clause, because the agent's account does not exist there: no statement in the log creates it. The
+// clause is overwritten with spaces, so that binary log positions do not change.
 //
 // The slice b must start at the beginning of the transaction. It is not modified.
 func withoutGrantor(b []byte, agent string) []byte {
@@ -26,7 +26,8 @@ func withoutGrantor(b []byte, agent string) []byte {
 	})
 }
 
-// newPrivileges are those privileges of an administrator that MySQL 8.0 does not have.
+// newPrivileges are the privileges that a cluster administrator holds, but that do not exist in
+// MySQL 8.0.
 var newPrivileges = []string{"ALLOW_NONEXISTENT_DEFINER", "FLUSH_PRIVILEGES", "SET_ANY_DEFINER"}
 
 // withNewPrivilegesInComment rewrites a global GRANT for Debezium versions before 3.3, which fail

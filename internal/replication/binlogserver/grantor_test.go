@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-func TestAgentAccountIsBlankedOutOfGrantStatements(t *testing.T) {
+func TestAgentAccountIsRemovedFromGrantorClause(t *testing.T) {
 	const grant, note = "GRANT SELECT ON *.* TO 'app'@'%'", " AS 'phxsql_agent'@'localhost' WITH ROLE NONE"
 	for _, c := range []struct {
 		kind       binlog.Type

@@ -31,8 +31,7 @@ type Reader struct {
 	NonBlocking bool
 }
 
-// progress is the position up to which a reader has been sent the log. It is safe for concurrent
-// use.
+// progress records how much of the log has been sent to a reader. It is safe for concurrent use.
 type progress struct {
 	mu      sync.Mutex
 	at      journal.Position
@@ -51,7 +50,7 @@ func (p *progress) get() journal.Position {
 	return p.at
 }
 
-// setThrough notes that everything through an instance has been sent.
+// setThrough records that the log has been sent to the reader up to and including position i.
 func (p *progress) setThrough(i paxos.Instance) {
 	p.mu.Lock()
 	p.through = i
@@ -100,7 +99,8 @@ func (s *Server) Readers() []Reader {
 	return list
 }
 
-// Behind returns the number of bytes in files after a Reader's file and position.
+// Behind returns a Reader's lag in bytes: the size of the listed files from the reader's file and
+// position to the end.
 func Behind(files []journal.File, file string, position uint64) uint64 {
 	n, _ := parseFileName(file)
 	return behind(files, journal.Position{File: n, Pos: position})

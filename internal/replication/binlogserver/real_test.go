@@ -230,12 +230,13 @@ func openSession(t *testing.T, user, addr string) *sql.DB {
 	return db
 }
 
-// purged is a GTID that is in mysqld's own gtid_purged, but not in the gtid_purged that the cluster
-// reports.
+// purged is a GTID that mysqld has in its gtid_purged. Clients must not see it, because they get
+// the cluster's gtid_purged instead.
 const purged = "dd000000-0000-0000-0000-000000000000:1"
 
-// logVariables queries the variables that describe the binary log, in many spellings. Each query
-// must return the cluster's values, with the same column names and order as on the server itself.
+// logVariables queries the variables that describe the binary log, such as server_id, in many
+// syntactic forms. Each query must return the cluster's values. The names and the order of the
+// result columns must be the same as for a direct query to mysqld.
 func logVariables(t *testing.T, source *server, addr string) {
 	reader, plain := openSession(t, "reader", addr), openSession(t, "plain", addr)
 	var own, base string
@@ -315,8 +316,9 @@ func otherStatements(t *testing.T, addr string) {
 	}
 }
 
-// earlierResults checks that ROW_COUNT(), FOUND_ROWS() and the warning counts still describe the
-// client's previous statement in a query that also reads one of the cluster's variables.
+// earlierResults checks queries that read both a cluster-wide variable, such as @@server_id, and
+// ROW_COUNT(), FOUND_ROWS() or a warning count. The latter must still describe the client's
+// previous statement.
 func earlierResults(t *testing.T, addr string) {
 	db := openSession(t, "reader", addr)
 	for _, variable := range []string{"@@server_id", "@@gtid_purged"} {

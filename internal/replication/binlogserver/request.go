@@ -47,7 +47,8 @@ func (r *request) String() string {
 	return fmt.Sprintf("%s:%d", r.file, r.pos)
 }
 
-// parseRequest reads the argument of COM_BINLOG_DUMP or of COM_BINLOG_DUMP_GTID:
+// parseRequest reads the argument of a dump command. The first line below is the layout of
+// COM_BINLOG_DUMP, and the second line is the layout of COM_BINLOG_DUMP_GTID:
 //
 //	position u32 | flags u16 | server id u32 | file name, the rest
 //	flags u16 | server id u32 | length u32, file name | position u64 | length u32, GTID set

@@ -56,9 +56,9 @@ type Options struct {
 	// Agent is the user name of the agent's MySQL account. The log contains no statement that
 	// creates this account.
 	Agent string
-	// CaughtUp returns the log instance that this member must have processed to count as up to
-	// date, or false if that instance is not known yet. Until the member is up to date, a reader
-	// that is ahead of its log gets a retryable error instead of a fatal one.
+	// CaughtUp returns the log position from which this member counts as up to date, or false if
+	// that position is not known yet. This decides which error a reader gets if it is ahead of the
+	// member's log: a retryable error while the member lags, and a fatal error otherwise.
 	CaughtUp func() (paxos.Instance, bool)
 	// FormerSource, if set, returns the server that the cluster was migrated from, or nil if there
 	// is no such server.
@@ -136,9 +136,9 @@ func (s *Server) Handles(command byte, argument []byte) bool {
 	return false
 }
 
-// takesStatement reports whether this package handles a statement. Some statements, such as SHOW
-// GRANTS and SELECT @@GLOBAL.port, can also be answered by mysqld. This package leaves them to
-// mysqld if the client prepares them, or sends them as part of a multi-statement query.
+// takesStatement reports whether this package, rather than mysqld, answers a statement. For some
+// statements, such as SHOW GRANTS and SELECT @@GLOBAL.port, that depends on how the client sends
+// them: mysqld answers them if they are prepared, or are part of a multi-statement query.
 func (s *Server) takesStatement(st statement, command byte) bool {
 	switch st.kind {
 	case statementOther:

@@ -59,8 +59,8 @@ func mayBeStatement(text []byte) bool {
 	return bytes.Contains(text[:min(len(text), maxHead)], []byte("@@")) || beginsWithShow(text)
 }
 
-// maxHead is the number of bytes in which a statement's first words are expected. Some tools begin
-// a statement with a long comment.
+// maxHead is how many bytes of a statement are searched for its first keywords. The limit is
+// generous, because some tools begin a statement with a long comment.
 const maxHead = 4096
 
 // beginsWithShow reports whether the first word of a text is SHOW.

@@ -33,8 +33,9 @@ func mayUseVariables(text []byte) bool {
 	return beginsWithShow(text)
 }
 
-// variableQuery is a parsed query, which can have several statements. It holds the statements that
-// may read a variable for which clients must get the cluster's value; see clusterVariables.
+// variableQuery is a client's query, parsed to find the variables for which clients must get the
+// cluster's value instead of mysqld's value; see clusterVariables. The query can have several
+// statements. Only those that may read such a variable are kept.
 type variableQuery struct {
 	text       string
 	statements []sqltext.Tokens
@@ -65,8 +66,9 @@ func parseVariableQuery(text string) variableQuery {
 	if len(tokens) == maxQueryTokens || certain < len(text) {
 		tokens = append(tokens, incomplete)
 	}
-	// Leave statements that read warnings unchanged. Replacing variables requires additional
-	// statements in the session, which would clear the warnings.
+	// Do not rewrite SHOW WARNINGS, GET DIAGNOSTICS and similar statements. To replace a variable,
+	// the node must first run its own statements in the session, and these would clear the
+	// warnings.
 	if tokens.Is(0, "get") || tokens.Is(0, "show") && tokens.Is(1, "warnings", "errors", "count") {
 		return q
 	}
@@ -167,8 +169,8 @@ func cutShowVariables(s sqltext.Tokens) (head, filter sqltext.Tokens, ok bool) {
 	return head, filter, len(filter) == 0 || filter.Is(0, "like", "where")
 }
 
-// listedBy returns the clusterVariables that the LIKE or WHERE clause of SHOW VARIABLES might
-// select.
+// listedBy returns those clusterVariables whose names might match the filter, which is the LIKE or
+// WHERE clause of SHOW VARIABLES.
 func listedBy(filter sqltext.Tokens) []string {
 	return slices.DeleteFunc(slices.Clone(clusterVariables), func(name string) bool { return !sqltext.MayShowVariable(filter, name) })
 }
@@ -287,7 +289,8 @@ func editReferences(e *sqltext.Editor, s sqltext.Tokens, list []reference, from 
 	}
 }
 
-// selectItems returns the expressions of the select list with which s begins, each with its alias.
+// selectItems splits the select list at the start of s into its items. Each item is an expression
+// with its alias, if it has one.
 func selectItems(s sqltext.Tokens) []sqltext.Tokens {
 	if end := s.Find(1, "from", "into", "where", "group", "having", "window", "order", "limit",
 		"union", "except", "intersect", "for", "lock", "on", ")"); end >= 0 {

@@ -133,9 +133,9 @@ func (s *Server) Bind(variables []string, run func(sql string) (rows [][][]byte,
 
 func userVariable(name string) string { return "@phxsql_" + strings.Trim(name, "@()") }
 
-// source is a function that returns the SQL expression, of string type, that replaces a variable or
-// function such as gtid_purged or ROW_COUNT() in a client's query. It returns "" to keep mysqld's
-// own value. Its second argument is an SQL expression for mysqld's value.
+// source supplies the replacement for a variable or function in a client's query, such as
+// gtid_purged or ROW_COUNT(). The replacement is an SQL expression of string type, or "" to keep
+// mysqld's value. The parameter own is an SQL expression that yields mysqld's value.
 type source func(name, own string) string
 
 // typed returns the SQL expression that replaces a reference to the named variable or function in a

@@ -173,8 +173,8 @@ func TestBinlogWithoutTransactionsIsNotSaved(t *testing.T) {
 	}
 }
 
-// Listing the saved binary logs (Folder.Pending) removes the leftovers of an interrupted Save. It
-// must not remove the files of a Save that is still running.
+// Folder.Pending lists the saved binary logs, and also removes the files that an interrupted Save
+// has left behind. It must not remove the files of a Save that is still running.
 func TestListingDoesNotRemoveBinlogThatIsBeingSaved(t *testing.T) {
 	f := Folder{Dir: t.TempDir()}
 	name := filepath.Join(t.TempDir(), "binlog.000007")

@@ -38,7 +38,8 @@ type Origin struct {
 	File  string    `json:"file"` // name of the binary log in the data directory
 	Taken time.Time `json:"taken"`
 	Epoch uint64    `json:"epoch"` // the latest epoch in which this node was the master; 0 if unknown
-	// Acked is the file offset up to which everything was acknowledged, or 0 if it is unknown.
+	// Acked is the offset in the binary log file up to which all transactions were acknowledged, or
+	// 0 if the offset is unknown.
 	Acked int64 `json:"acked"`
 }
 
@@ -203,9 +204,9 @@ func (f *Folder) Compare(p Pending, known Known, through uint64, now time.Time) 
 	return k, path, errors.Join(p.drop(), f.prune())
 }
 
-// writeTail creates a file that holds the header of a binary log and the transactions from offset
-// j.From onward. It writes as many complete transactions as maxOne allows, and returns their total
-// size.
+// writeTail copies the header of binary log r to a new file, followed by the transactions from
+// offset j.From onward. It copies only complete transactions, up to maxOne bytes in total, and
+// returns their total size.
 func writeTail(r *os.File, path string, j Comparison) (int64, error) {
 	end := j.From
 	if _, err := r.Seek(0, io.SeekStart); err != nil {

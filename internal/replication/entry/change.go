@@ -9,9 +9,10 @@ import (
 // MaxChange is the maximum size of an encoded Change in bytes.
 const MaxChange = 64 << 10
 
-// Change is the body of a Settings value: one change of the cluster-wide settings. It works like a
-// compare-and-swap: it takes effect only if no other change has taken effect since it was computed;
-// see Change.After. Otherwise two changes that are each valid could combine into invalid settings.
+// Change is the body of a Settings value: one change of the cluster-wide settings. A Change works
+// like a compare-and-swap: it takes effect only if the settings are still the version on which it
+// is based; see Change.After. Without this check, two concurrent changes that are each valid could
+// combine into invalid settings.
 //
 // It is encoded as JSON. Older releases ignore unknown fields, so any new field must be safe to
 // ignore.

@@ -32,9 +32,10 @@ const (
 	Chunk        Kind = 3 // a part of one transaction that is too large for one value
 	Settings     Kind = 4 // a change of the cluster-wide settings; see Change
 
-	// FirstNotice and all higher kinds are notices. A notice is a value that contains no
-	// transaction, is not tied to a master's epoch, and has no effect on whether other values are
-	// valid. A reader can therefore skip notices of unknown kinds.
+	// FirstNotice is the lowest Kind of a notice; all higher kinds are notices too. A notice is a
+	// message for the members, such as the announcement of a consistency check. It contains no
+	// transaction, belongs to no epoch, and does not affect whether other values are valid. A
+	// reader can therefore skip notices of unknown kinds.
 	FirstNotice Kind = 128
 	Event       Kind = 128 // a cluster event and its cause; see package events
 	Audit       Kind = 129 // marks the log position at which a consistency check compares rows; see package consistency

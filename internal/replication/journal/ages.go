@@ -57,8 +57,8 @@ func (a *Ages) Before(t time.Time) (through paxos.Instance, err error) {
 	return all[later-1].first - 1, nil
 }
 
-// first returns the time of the first commit in the given consecutive sections, or zero if they
-// contain no commit.
+// first returns the time of the first commit in a list of consecutive log sections, or zero if the
+// sections contain no commit.
 func (a *Ages) first(all []section) (time.Time, error) {
 	for _, s := range all {
 		c := a.cache[s.first]

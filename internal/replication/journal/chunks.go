@@ -19,8 +19,8 @@ type Chunks struct {
 	rest       []byte // unread part of the current chunk, for Read
 }
 
-// newChunks returns a reader for the chunks of transaction t, whose final chunk is at the instance
-// last. The classifier f must just have processed that final chunk.
+// newChunks returns a reader for the chunks of transaction t. The parameter last is the log
+// position of the final chunk, which must be the last value that the classifier f has processed.
 func newChunks(log Log, f classifier, t entry.Txn, last paxos.Instance) *Chunks {
 	f.open, f.txn, f.next = true, t, 0
 	return &Chunks{log: log, classifier: f, at: f.first, last: last}

@@ -69,10 +69,10 @@ func (f *classifier) apply(i paxos.Instance, v *entry.Value) valueClass {
 	return f.chunk(i, v)
 }
 
-// chunk classifies a chunk that the current master has proposed. A chunk at offset 0 always starts
-// a new transaction, and discards any unfinished transaction. This is necessary because the
-// master's node proposes a transaction again from the start after it loses the connection to
-// mysqld.
+// chunk classifies a chunk (a part of a large transaction) from the current master. A chunk at
+// offset 0 always starts a new transaction, and discards any unfinished transaction. That case
+// occurs when the master's node loses its connection to mysqld in the middle of a transaction:
+// after reconnecting, the node proposes the transaction again from its first chunk.
 func (f *classifier) chunk(i paxos.Instance, v *entry.Value) valueClass {
 	if v.Offset == 0 {
 		f.open, f.txn, f.first, f.next = true, v.Txns[0], i, 0

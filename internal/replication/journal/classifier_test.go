@@ -206,8 +206,8 @@ func TestReplicaCannotResumeFromTrimmedLog(t *testing.T) {
 	if c, _, _, err := j.start(j.Executed()); err != nil || c.next < 50 {
 		t.Errorf("start with everything: %d, %v", c.next, err)
 	}
-	// If the replica has a later transaction, the missing earlier transactions are reported as lost
-	// GTIDs, not as an error.
+	// This replica lacks a trimmed transaction, but has later ones. It must therefore have executed
+	// the transaction and lost only the GTID. The journal reports the lost GTID, and no error.
 	hole := &gtid.Set{}
 	hole.Add(memlog.GTID(7))
 	set := j.Executed()
@@ -255,9 +255,9 @@ func TestUnreadableValueStopsTheJournal(t *testing.T) {
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-// AppliedBefore reports whether the given epoch is the newest, and the given set contains all valid
-// transactions from before that epoch. A server that has executed such a set may accept writes in
-// the epoch.
+// AppliedBefore reports whether a server with the given GTID set may accept writes in the given
+// epoch. That requires two things: the epoch is the newest, and the set contains all valid
+// transactions of earlier epochs.
 func (j *Journal) AppliedBefore(epoch uint64, set *gtid.Set) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()

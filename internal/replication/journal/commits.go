@@ -76,13 +76,13 @@ func EpochEnd(ctx context.Context, j *Journal, i paxos.Instance) (paxos.Instance
 	}
 }
 
-// Commits returns, in log order, the transactions that the master's connections committed strictly
-// between the two given instances. It omits void transactions, and transactions whose GTID has
-// another server's UUID. The journal must already have processed the log up to the higher instance.
+// Commits lists the transactions that client connections committed on the master, in log order. It
+// covers the log positions between the parameters after and before, both exclusive. It omits void
+// transactions, and transactions whose GTID has a UUID other than the master's. The journal must
+// already have processed the log up to the position before.
 //
-// Commits scans the log from the nearest earlier checkpoint, so the list may also include
-// transactions that precede the requested range. The result from is the instance at which the scan
-// started.
+// The scan starts at the nearest earlier checkpoint, so the list may also include transactions that
+// precede the requested range. The result from is the position at which the scan started.
 func Commits(ctx context.Context, j *Journal, after, before paxos.Instance) (from paxos.Instance, list []Commit, err error) {
 	first := j.log.First()
 	j.mu.Lock()

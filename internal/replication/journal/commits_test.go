@@ -28,9 +28,9 @@ func epochValue(n uint64) *entry.Value {
 	return &entry.Value{Kind: entry.Epoch, Epoch: n, Node: n, ServerUUID: gtid.UUID{byte(n)}}
 }
 
-// Commits omits values that an old master added after the next epoch began, because they are void.
-// It also omits transactions that originate on another server, because no connection of the master
-// committed them.
+// Commits omits two kinds of transactions. A deposed master's transactions are void if they entered
+// the log after the next epoch began. Transactions that originate on another server were not
+// committed by any of the master's connections.
 func TestCommitListHasOnlyTransactionsOfCurrentMaster(t *testing.T) {
 	l := memlog.New(t)
 	j := New(l, Base{}, quiet())

@@ -43,9 +43,9 @@ func Resume(j *Journal, executed *gtid.Set) (*Cursor, error) {
 	}, nil
 }
 
-// LostGTIDs returns the GTIDs that a crash has removed from the replica's gtid_executed, although
-// the replica had executed the transactions. The result includes only transactions that have since
-// been trimmed from the log.
+// LostGTIDs returns the GTIDs of trimmed transactions that the replica has executed, but that a
+// crash has removed from its gtid_executed. Lost GTIDs whose transactions are still in the log are
+// not included.
 func (c *Cursor) LostGTIDs() *gtid.Set { return c.forgotten }
 
 // Next returns the instance that the next call of Read will consume.
@@ -96,16 +96,16 @@ func (c *Cursor) Chunks() *Chunks { return newChunks(c.log, c.classifier, c.valu
 // transaction. It must be called for every transaction that Read returns, in order.
 func (c *Cursor) Pass(g gtid.GTID) (has bool) { return c.gaps.has(g) }
 
-// InGap reports whether the cursor is in a gap of the replica's GTID set. In a gap, the replica has
-// already executed a transaction that comes later in the log. Empty and errant transactions do not
-// count as later transactions, because a replica can have them out of order.
+// InGap reports whether the replica has already executed a transaction that comes later in the log
+// than the cursor. Any transaction that the replica lacks here is thus a gap in its GTID set. Empty
+// and errant transactions are ignored, because a replica can have them out of log order.
 func (c *Cursor) InGap() bool { return c.gaps.within() }
 
 // Undecided returns the GTIDs of the XA PREPAREs that must be sent to the replica again. At a
-// restart, a replica loses the GTIDs of its XA PREPAREs, and rolls back the transactions that are
-// still prepared. An XA PREPARE in a gap of the replica's GTID set is therefore returned, unless
-// the replica has executed the matching XA COMMIT or XA ROLLBACK. A completed XA transaction must
-// not be sent again.
+// restart, a replica loses the GTIDs of all its XA PREPAREs, and rolls back the XA transactions
+// that are still prepared. Those transactions must be sent again, but completed ones must not.
+// Undecided therefore returns an XA PREPARE only if the replica has later transactions, and has
+// neither the XA PREPARE nor its XA COMMIT or XA ROLLBACK.
 func (c *Cursor) Undecided() (*gtid.Set, error) {
 	return findUndecided(c.log, c.start, c.gaps.have, c.gaps.ordered, Voided(c.journal))
 }

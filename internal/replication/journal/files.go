@@ -21,10 +21,12 @@ import (
 // fileSize is the size at which a file is rotated.
 const fileSize = 128 << 20
 
-// FilesKey is a replicated setting that rotates the cluster's binary log, like FLUSH BINARY LOGS. A
-// member cannot serve the current file if it lacks the file's beginning, or does not know the
-// binary log coordinates (see Files). After a rotation, the member can serve the new file. The
-// value is the new file's number, and has no effect unless it exceeds the current file's number.
+// FilesKey is a replicated setting that rotates the cluster's binary log, like FLUSH BINARY LOGS.
+// Its value is the number of the new file, and has no effect unless it exceeds the current number.
+//
+// A rotation helps a member that cannot serve the current file to readers, because the member lacks
+// the file's beginning or does not know the binary log coordinates (see Files). Such a member can
+// serve the new file.
 const FilesKey Key[uint64] = "binlog.file"
 
 // FileName returns the name under which clients see a file.
@@ -69,8 +71,8 @@ func (f Files) Position() Position {
 	return Position{f.Number, f.End}
 }
 
-// with returns the coordinates after a transaction of the given size and epoch is appended. The
-// last argument is the set of all valid transactions before that transaction.
+// with returns the binary log coordinates that result from appending a transaction of the given
+// size and epoch. The parameter executed holds all valid transactions that precede the new one.
 func (f Files) with(size, epoch uint64, executed *gtid.Set) Files {
 	if f.Number == 0 {
 		return f
@@ -162,8 +164,7 @@ func (b *binlogFiles) forgetFiles(at Files) {
 	b.ended = append([]File(nil), b.ended[n:]...)
 }
 
-// before reports whether the coordinates are at or before the start of the file with the given
-// number.
+// before reports whether f is at or before the start of the binary log file with the given number.
 func (f Files) before(number uint64) bool {
 	return f.Number != 0 && (f.Number < number || f.Number == number && f.End == f.start)
 }
@@ -196,7 +197,8 @@ func (j *Journal) Binlog() Binlog {
 	return b
 }
 
-// readable returns the oldest untrimmed checkpoint that has file coordinates, or nil.
+// readable returns the oldest checkpoint from which the binary log can be served, or nil. That
+// checkpoint must not be trimmed, and its binary log file and position must be known.
 func (x *index) readable(first paxos.Instance) *checkpoint {
 	for i := range x.list {
 		if c := &x.list[i]; c.next >= first && c.files.Number != 0 {

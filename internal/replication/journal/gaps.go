@@ -52,17 +52,18 @@ func (h *gaps) has(g gtid.GTID) bool {
 // that comes later in the log.
 func (h *gaps) within() bool { return h.left > 0 }
 
-// NonEmpty returns the GTIDs in a set for which the log has a transaction that is not empty.
+// NonEmpty returns the subset of the given GTIDs that are in the log and belong to nonempty
+// transactions.
 func (j *Journal) NonEmpty(set *gtid.Set) *gtid.Set {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.orderedGTIDs(set)
 }
 
-// orderedGTIDs returns the part of a server's GTID set that shows how far the server has executed
-// the log. A server commits in log order, so having a transaction proves that it has executed all
-// earlier ones. The result omits empty and errant transactions, because a server can have those out
-// of log order. The caller holds mu.
+// orderedGTIDs returns a server's GTID set without empty and errant transactions, which a server
+// can have out of log order. The server has committed all other transactions in log order, so each
+// GTID in the result proves that the server has executed the log up to that transaction. The caller
+// holds mu.
 func (j *Journal) orderedGTIDs(set *gtid.Set) *gtid.Set {
 	p := set.Minus(j.empty)
 	if !j.executed.ContainsSet(p) {

@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// A replica can have an errant transaction whose GTID later enters the log as an empty transaction.
-// That GTID must not be taken as proof that the replica has executed the earlier, trimmed part of
-// the log.
+// A replica has an errant GTID, and an empty transaction with that GTID is later added to the log.
+// The replica then has a GTID from the end of the log. The journal must not conclude that the
+// replica has also executed the earlier, trimmed part of the log.
 func TestErrantTransactionDoesNotAdvanceReplicaPosition(t *testing.T) {
 	l := memlog.New(t)
 	j := New(l, Base{}, quiet())

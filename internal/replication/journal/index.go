@@ -12,9 +12,9 @@ import (
 // Limits of the index.
 const (
 	// checkpointBytes and checkpointInstances are the initial distance between checkpoints, in
-	// bytes and in instances. The distance doubles when the checkpoints reach their memory limit,
-	// maxIndexCost. A replica resumes at a checkpoint, so the distance limits how much of the log
-	// is read again.
+	// bytes and in log entries. The distance doubles whenever the checkpoints reach their memory
+	// limit, maxIndexCost. A reconnecting replica is served from the checkpoint before its
+	// position, so a larger distance means that more of the log is read again.
 	checkpointBytes     = 4 << 20
 	checkpointInstances = 4096
 	// maxIndexCost limits the memory of the index. The cost of an index is the number of intervals
@@ -96,7 +96,8 @@ func (x *index) thin() {
 	x.stride *= 2
 }
 
-// forget drops the checkpoints before an instance, but always keeps the newest checkpoint.
+// forget drops the checkpoints that precede the log position first, but always keeps the newest
+// checkpoint.
 func (x *index) forget(first paxos.Instance) {
 	n := 0
 	for n < len(x.list)-1 && x.list[n].next < first {
@@ -114,15 +115,18 @@ func (x *index) within(set *gtid.Set) int {
 }
 
 // find returns the checkpoint at which a replica starts reading: the newest untrimmed checkpoint
-// whose transactions are all in the replica's GTID set. The parameter ordered is the replica's GTID
+// such that the replica has all transactions before it. The parameter ordered is the replica's GTID
 // set without empty and errant transactions; see Journal.orderedGTIDs.
 //
 // If no checkpoint qualifies, the replica lacks the GTIDs of some trimmed transactions. There are
-// two cases. A replica that has a later transaction must have executed the trimmed ones, and lost
-// only their GTIDs in a crash; see gaps.go and prepared.go. For this replica, find returns the
-// oldest untrimmed checkpoint and the lost GTIDs. None of them belongs to an XA transaction that is
-// still prepared, because prepared transactions are never trimmed. For a replica without a later
-// transaction, or if a lost GTID is tagged, find returns a *TrimmedError.
+// two cases:
+//
+//   - The replica has a later transaction. It must then have executed the trimmed ones, and lost
+//     only their GTIDs in a crash; see gaps.go and prepared.go. find returns the oldest untrimmed
+//     checkpoint and the lost GTIDs. No lost GTID belongs to an XA transaction that is still
+//     prepared, because such transactions are never trimmed.
+//   - The replica has no later transaction, or one of the missing GTIDs is tagged. find returns a
+//     *TrimmedError.
 func (x *index) find(set, ordered *gtid.Set, first paxos.Instance) (at checkpoint, forgotten *gtid.Set, err error) {
 	n := x.within(set)
 	if n > 0 && x.list[n-1].next >= first {

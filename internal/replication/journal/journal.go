@@ -130,9 +130,9 @@ func (j *Journal) OnStatement(f func(Statement)) {
 // The parameter instance is the log position at which the transaction ends. The parameter statement
 // is true if the transaction might be a statement, such as DDL.
 //
-// The events are nil if the transaction spans several log entries. They are also nil in a call that
-// stands for a whole range of skipped transactions, as after Rebase. In that call, statement is
-// true if any skipped transaction might be a statement.
+// The parameter events is nil in two cases. Either the transaction spans several log entries, or
+// the call reports a whole range of transactions that the journal has skipped, as after Rebase. For
+// a skipped range, statement is true if any of its transactions might be a statement.
 //
 // A Recorder must not block, call the journal or retain the events.
 type Recorder func(instance uint64, events []byte, statement bool)

@@ -79,8 +79,8 @@ func (k Key[T]) Set(c *entry.Change, value T) error {
 	return nil
 }
 
-// Unset adds the removal of the setting to the change c, if the setting has a value in the current
-// settings.
+// Unset adds the removal of the setting to the change c. It does nothing if the setting has no
+// value in now, the current settings.
 func (k Key[T]) Unset(c *entry.Change, now *Settings) {
 	if k.IsSet(now) {
 		c.Unset = append(c.Unset, string(k))

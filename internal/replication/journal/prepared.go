@@ -23,9 +23,9 @@ import (
 // never lacks an XA PREPARE in this way.
 
 // undecided is the state of a log scan that finds the prepared XA transactions that a replica has
-// lost at a restart. The replica has later transactions, but neither the XA PREPARE nor the XA
-// COMMIT or XA ROLLBACK. Memory use grows with the number of lost XA transactions, not with the
-// length of the log.
+// rolled back at a restart. The scan recognizes such a transaction by the replica's GTID set: the
+// set has later transactions, but neither the XA PREPARE nor its XA COMMIT or XA ROLLBACK. Memory
+// use grows with the number of these transactions, not with the length of the log.
 type undecided struct {
 	gaps gaps
 	xa   queryevent.XAReader
@@ -64,9 +64,9 @@ func (u *undecided) pass(g gtid.GTID, events io.Reader) error {
 	}
 	switch kind {
 	case queryevent.XAPrepared, queryevent.XAOnePhase:
-		// An XID can be reused only after its earlier transaction was committed or rolled back. If
-		// u.open still has the XID, the replica lacks that commit or rollback, and needs the
-		// earlier XA PREPARE again.
+		// An XID can be reused only after the earlier transaction with that XID has ended. If the
+		// XID is still in u.open, the replica lacks the XA COMMIT or XA ROLLBACK of that earlier
+		// transaction. The earlier XA PREPARE must then be sent again.
 		if old, ok := u.open[id]; ok {
 			u.set.Add(old)
 			delete(u.open, id)

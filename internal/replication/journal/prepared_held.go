@@ -47,10 +47,11 @@ func Prepared(ctx context.Context, j *Journal, have *gtid.Set) (map[string]gtid.
 	return open, nil
 }
 
-// beforeUndecided returns a checkpoint from which a log scan finds every XA transaction that is
-// prepared on a server with the given GTID set. The checkpoint precedes the XA PREPARE of each of
-// these transactions, and also the server's last transaction. The second result is the server's
-// GTID set without empty and errant transactions; see Journal.orderedGTIDs.
+// beforeUndecided returns the checkpoint at which to start scanning the log for the XA transactions
+// that are prepared on a server. The parameter have is the server's GTID set. The checkpoint
+// precedes all XA PREPAREs of those transactions, and also the last transaction that the server has
+// executed. The second result is the server's GTID set without empty and errant transactions; see
+// Journal.orderedGTIDs.
 func beforeUndecided(j *Journal, have *gtid.Set) (checkpoint, *gtid.Set) {
 	first := j.log.First()
 	j.mu.Lock()

@@ -124,8 +124,9 @@ func (r *Reader) Next() paxos.Instance { return r.next }
 // Wait returns when there is something to read, or with the context's error.
 func (r *Reader) Wait(ctx context.Context) error { return r.log.WaitChosen(ctx, r.next) }
 
-// Read passes all currently chosen transactions to a visitor. If the visitor returns an error for a
-// transaction, a later call of Read does not repeat that transaction.
+// Read passes the transactions from the reader's position to the current end of the log to a
+// visitor. A transaction is passed only once: if the visitor returns an error for it, the next call
+// of Read skips it.
 func (r *Reader) Read(ctx context.Context, v Visitor) error {
 	for end := r.log.Chosen(); r.next <= end; r.next++ {
 		if err := ctx.Err(); err != nil {

@@ -68,14 +68,13 @@ func (j *Journal) TrimPoint(through paxos.Instance, keep uint64) (Base, bool) {
 	return Base{}, false
 }
 
-// Locate finds the newest log position from which a server with the given GTID set can resume
-// replication, even if the server is killed first. It returns the journal's state at that position.
-// The log after that position has not been trimmed.
+// Locate finds the newest untrimmed log position from which a server with the given GTID set can
+// resume replication, even after a crash. It returns the journal's state at that position.
 //
-// If possible, Locate chooses a position before the server's last executed transaction, so that
-// this transaction stays in the retained log. If a crash later makes the server lose the GTIDs of
-// trimmed transactions, the retained transaction proves that the server has executed them; see
-// index.find.
+// If possible, the position precedes the last transaction that the server has executed, so that
+// trimming keeps that transaction. The reason is that a crash can make the server lose the GTIDs of
+// earlier, trimmed transactions. The kept transaction then proves that the server has executed
+// them; see index.find.
 func (j *Journal) Locate(set *gtid.Set) (Base, error) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -123,7 +122,7 @@ func (j *Journal) Newest() Base {
 	return j.index.list[len(j.index.list)-1].base()
 }
 
-// Forget drops the checkpoints of all log positions below "first".
+// Forget drops the checkpoints that precede the given log position, which is the first to be kept.
 func (j *Journal) Forget(first paxos.Instance) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -28,9 +28,9 @@ import (
 // atomic DDL.
 
 const (
-	// maxRoutineScan is the number of log bytes before the server's last executed transaction that
-	// are scanned for dropped routines. A crash interrupts only the last few seconds of work, so
-	// older statements need no check.
+	// maxRoutineScan limits the search for dropped routines. The scan covers this many bytes of the
+	// log, and ends at the server's last executed transaction. A crash interrupts only the last few
+	// seconds of work, so an older DROP cannot have been left half done.
 	maxRoutineScan = 256 << 20
 	// maxRoutineHead is the number of bytes that are examined at the start of each transaction.
 	// They cover the GTID event and the routine's name in the statement.

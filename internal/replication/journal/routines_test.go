@@ -27,8 +27,8 @@ const (
 )
 
 // statusOf encodes the status variables of a query event: a catalog, the client's collation, and
-// some variables that the parser skips. If the second argument is true, it adds the XID of a
-// storage engine transaction, which marks a statement that had an effect.
+// some variables that the parser skips. If effective is true, it also adds an XID. MySQL logs an
+// XID only for DDL that has had an effect.
 func statusOf(collation uint16, effective bool) []byte {
 	b := []byte{0, 1, 2, 3, 4, statusCatalog, 3, 's', 't', 'd', statusCharset}
 	b = binary.LittleEndian.AppendUint16(b, collation)

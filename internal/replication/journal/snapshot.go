@@ -11,9 +11,10 @@ import (
 )
 
 const (
-	// snapshotBytes is the number of log bytes between two snapshots of the journal's state. Only
-	// the older of the latest two snapshots is persisted. After a restart, the journal therefore
-	// always rereads at least this many bytes, and reports their contents to its observers again.
+	// snapshotBytes is the number of log bytes between two snapshots of the journal's state. The
+	// snapshot that is persisted is the second newest, not the newest. After a restart, the journal
+	// therefore rereads at least snapshotBytes of the log, and reports those entries to its
+	// observers again.
 	snapshotBytes = 256 << 20
 	// snapshotCheckpoints is the number of newest checkpoints that a snapshot keeps. It also keeps
 	// about as many older checkpoints, evenly spaced.
@@ -84,9 +85,9 @@ func (x *Snapshots) add(s *Snapshot) {
 }
 
 // FromSnapshot is like New, but resumes from a snapshot of the journal's state instead of reading
-// the log from base.Next. The snapshot must come from the same log. FromSnapshot ignores a snapshot
-// that is nil or ahead of the chosen log. It also ignores the snapshot unless base.Next lies
-// between the snapshot's first and last checkpoints.
+// the log from base.Next. The snapshot must come from the same log. It is ignored in three cases:
+// it is nil, it is ahead of the chosen log, or base.Next does not lie between its first and last
+// checkpoints.
 func FromSnapshot(log Log, base Base, s *Snapshot, logger *slog.Logger) *Journal {
 	atBase := New(log, base, logger)
 	atBase.reread = log.Chosen()

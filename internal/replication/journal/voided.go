@@ -45,7 +45,7 @@ func Voided(j *Journal) *gtid.Set {
 	return &gtid.Set{}
 }
 
-// Voided reports whether a transaction is voided.
+// Voided reports whether an import has canceled the given transaction; see VoidKey.
 func (c *Cursor) Voided(g gtid.GTID) bool { return Voided(c.journal).Contains(g) }
 
 // undoVoided corrects the journal's state after an import has canceled transactions that the
@@ -141,9 +141,8 @@ func FirstMissing(j *Journal, executed *gtid.Set) (m Missing, found bool, err er
 	return m, found, err
 }
 
-// MissingFrom returns the GTIDs of all transactions in the log that are not in a server's executed
-// set. The parameter first is the GTID that the caller expects to be the earliest of them.
-// MissingFrom returns an error if another transaction is the earliest.
+// MissingFrom returns the GTIDs of all transactions in the log that a server has not executed. It
+// returns an error unless the earliest of these transactions has the GTID first.
 func MissingFrom(j *Journal, executed *gtid.Set, first gtid.GTID) (*gtid.Set, error) {
 	set := &gtid.Set{}
 	err := eachMissing(j, executed, func(_ *Cursor, _ *entry.Value, g gtid.GTID, _ []byte) (bool, error) {

@@ -27,8 +27,8 @@ func (e *emptiness) Events(b []byte) error {
 	return nil
 }
 
-// A reader gets an empty transaction in place of one that an import has canceled (voided), or an
-// error if it has already received the original.
+// When an import cancels (voids) a transaction, a Reader gets an empty transaction in its place. A
+// Reader that has already received the original transaction gets an error.
 func TestCanceledTransactionIsReadAsEmptyTransaction(t *testing.T) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})

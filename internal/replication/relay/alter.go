@@ -19,8 +19,9 @@ import (
 // or has been sent. Arguments are valid only during a call. Only the method Applied may block.
 type Alters interface {
 	// Notice delivers the text of a log entry of kind entry.Alter. Such an entry holds no
-	// transaction; it informs followers about an ALTER TABLE that they run concurrently with the
-	// master. An entry is omitted if the replica already has a later transaction.
+	// transaction. It tells followers about an ALTER TABLE that they run concurrently with the
+	// master. Notice is not called if the replica has already executed a transaction that follows
+	// the entry in the log.
 	Notice(at paxos.Instance, text []byte, given *gtid.Set)
 	// NewEpoch reports that a new epoch has begun, so no more statements from an earlier master
 	// will arrive.
@@ -28,8 +29,8 @@ type Alters interface {
 	// Statement is called before the Source sends a transaction that consists of one statement. If
 	// the returned channel is not nil, the Source waits until the channel is closed.
 	Statement(g gtid.GTID, events []byte, given *gtid.Set) <-chan struct{}
-	// Applied reports whether the replica has already executed the statement with GTID g, and lacks
-	// only the GTID.
+	// Applied reports whether the replica has already executed the statement with GTID g,
+	// concurrently with the master. If so, only the GTID remains to be sent.
 	Applied(ctx context.Context, g gtid.GTID) (bool, error)
 }
 

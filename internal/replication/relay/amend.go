@@ -20,8 +20,9 @@ type Amender interface {
 	// GTID event, and must not modify them. The last argument is false if these events are only the
 	// first part of the transaction. An error rejects the transaction.
 	Amend(ctx context.Context, events []byte, whole bool) (Amendment, error)
-	// Reconnected is called at the start of each connection to the server. The server then resends
-	// the transactions that were not proposed, including those that Amend has already seen.
+	// Reconnected is called each time the Tail connects to the master's mysqld. mysqld then resends
+	// all transactions that have not been proposed for the log, so Amend may see a transaction a
+	// second time.
 	Reconnected()
 }
 
@@ -31,8 +32,9 @@ type Amendment struct {
 	Events []byte
 	// Growth is the number of bytes by which the whole transaction grows.
 	Growth int
-	// Rest, if set, rewrites the remaining chunks of a transaction of which Amend received only the
-	// first chunk. The returned bytes are valid until the next call.
+	// Rest is used for a transaction that is split into chunks, of which Amend receives only the
+	// first. If Rest is set, it rewrites each of the later chunks. The returned bytes are valid
+	// until the next call.
 	Rest func(part []byte) ([]byte, error)
 	// Observe, if set, inspects a transaction that is split into chunks. It receives each chunk
 	// except the first, before any rewriting. An error rejects the transaction.

@@ -113,8 +113,8 @@ func (t *Tail) checkSameProcess(conn *net.UnixConn) error {
 
 // settings lists the values that a master's system variables must have, each with a hint for the
 // operator. As an exception, rpl_semi_sync_source_enabled may be OFF while super_read_only is ON.
-// This lets the node turn semi-sync on after the Tail has connected, so that mysqld receives the
-// Tail's acknowledgements without delay.
+// The node can thus connect the Tail first and enable semi-sync afterward. In that order, mysqld
+// receives the Tail's acknowledgements without delay.
 var settings = []struct{ variable, or, want, hint string }{
 	{"gtid_mode", "", "ON", "every transaction needs a GTID"},
 	{"binlog_checksum", "", "CRC32", "events are stored and served with their checksums"},

@@ -34,9 +34,10 @@ const (
 // the other GTIDs; see sqladmin.Batches.
 type Batches interface {
 	Ledger() *batch.Ledger
-	// Attach begins a stream of batches for a replica, given the GTID set from the replica's dump
-	// request. For a batch that the replica has executed or received, the request may list only the
-	// one GTID under which the batch was sent. Attach adds the batch's other GTIDs to the set.
+	// Attach begins a stream of batches for a replica. The parameter announced is the GTID set from
+	// the replica's dump request. That set can be incomplete, because the replica records only one
+	// GTID for each batch that it has received or executed. Attach adds the other GTIDs of those
+	// batches to the set.
 	Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error)
 	// ResetRetrievedSet waits until the replica has executed the given GTID set. It then restarts
 	// replication to clear Retrieved_Gtid_Set, which gains a gap with each batch.
@@ -51,8 +52,8 @@ type batcher struct {
 	stream batch.Stream
 	window batch.Window
 	sent   int // batches since the last renewal
-	// The field due measures the write load as a leaky bucket, and is the time at which the bucket
-	// is empty. Each transaction that is sent moves this time idleSpacing further into the future.
+	// The field due implements a leaky bucket that measures the write load. It is the time at which
+	// the bucket will be empty. Sending a transaction adds idleSpacing to this time.
 	due time.Time
 }
 
@@ -116,9 +117,10 @@ func (d *dump) writeGathered() error {
 // batchOutput implements batch.Output.
 type batchOutput struct{ *dump }
 
-// Reserve registers a new batch in the ledger that tracks the GTIDs of batches in progress, and
-// returns the batch's slot. It waits while too many batches are in progress, or while batching is
-// paused. It returns false if the transactions must be sent one by one instead.
+// Reserve records a new batch in the ledger (batch.Ledger), which tracks the GTIDs of the batches
+// in progress. It returns the batch's slot in the ledger. Reserve waits while too many batches are
+// in progress, or while batching is paused. It returns false if batching is suspended; the
+// transactions must then be sent one by one.
 func (d batchOutput) Reserve(label gtid.GTID, all *gtid.Set) (slot int, ok bool, err error) {
 	for ledger := d.s.o.Batches.Ledger(); ; {
 		changed := ledger.Changed()

@@ -81,8 +81,8 @@ func TestBatchedApply(t *testing.T) {
 }
 
 func newBatchRig(t *testing.T) *batchRig {
-	// Set a short lock wait timeout, because nothing else ends a deadlock between a row lock and
-	// FLUSH TABLES.
+	// Set a short lock wait timeout. MySQL does not detect a deadlock between a row lock and FLUSH
+	// TABLES, so only the timeout ends it.
 	master := newRig(t, "--innodb-flush-log-at-trx-commit=2", "--sync-binlog=0", "--innodb-lock-wait-timeout=5")
 	b := &batchRig{rig: master, dir: mysqltest.Dir(t), rng: rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))}
 	b.follower = managed.Start(t, mysqld.Config{Dir: b.dir, ServerID: 102,
@@ -271,9 +271,9 @@ func (b *batchRig) compare() {
 	}
 }
 
-// checkFullText changes the same rows of a FULLTEXT table in consecutive transactions. Merging them
-// into a batch would trigger a bug: InnoDB fails to index a row's new text if the same transaction
-// then lowers the row's primary key.
+// checkFullText changes the same rows of a FULLTEXT table in consecutive transactions. These must
+// not be merged into one batch, because of an InnoDB bug: if one transaction changes a row's text
+// and then sets its primary key to a smaller value, the new text is not indexed.
 func (b *batchRig) checkFullText() {
 	must(b.t, b.follower.Replica.Stop(b.ctx, true))
 	b.master.exec("CREATE TABLE b.moved (id INT PRIMARY KEY, v INT, s TEXT, FULLTEXT (s))")

@@ -57,10 +57,10 @@ func referenceCycles(t *testing.T, r *rig, follower *server) {
 	sameTables(t, r.master, follower, "t.ring", "t.hen", "t.egg")
 }
 
-// compressedDeletions checks that a compressed transaction enters the log uncompressed if its
-// delete events need corrections for external binary log readers. It covers a small transaction,
-// one that is large only when decompressed, and one that is large in both forms. The last
-// transaction has a tagged GTID.
+// compressedDeletions checks compressed transactions whose delete events must be corrected for
+// external binary log readers. Such a transaction must be decompressed before it enters the log.
+// The cases are a small transaction, one that is large only after decompression, one that is large
+// even when compressed, and one with a tagged GTID.
 func compressedDeletions(t *testing.T, r *rig, follower *server) {
 	reattach := func(expands bool) {
 		r.drain()

@@ -44,9 +44,10 @@ func (s *stream) beginTxn(h binlog.Header) error {
 	}
 	sent := s.t.begin()
 	if s.mode != skipping {
-		// After a reconnect, s.pos can lag behind the real position in the master's binary log.
-		// Correct it from the end of the last transaction that was proposed or skipped, possibly on
-		// an earlier connection. A new transaction always lies after that position.
+		// After a reconnect, s.pos can lag behind the real position in the master's binary log. The
+		// variable sent holds the end of the last transaction that was proposed or skipped, on this
+		// or an earlier connection. A new transaction always lies after that position, so move
+		// s.pos forward to it.
 		if sent.File == s.file && s.pos < sent.Pos {
 			s.pos = sent.Pos
 			s.moveTo(h.LogPos)
@@ -186,8 +187,8 @@ func (s *stream) advance(n int) error {
 	s.mode = between
 	switch was {
 	case skipping:
-		// Propose all earlier transactions first. Acknowledging the end position of the skipped
-		// transaction also acknowledges all transactions before it.
+		// This transaction is skipped as a duplicate, but must still be acknowledged. A semi-sync
+		// acknowledgement also covers all earlier transactions, so propose those first.
 		if err := s.proposeGroup(); err != nil {
 			return err
 		}

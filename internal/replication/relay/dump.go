@@ -22,9 +22,9 @@ import (
 // sendBuffer is the size of the write buffer for a replica, in bytes.
 const sendBuffer = 128 << 10
 
-// maxFilePos keeps the binary log positions that a replica sees within 32 bits, which all replica
-// versions support. Beyond this position, the dump rotates to a new synthetic file name at the next
-// transaction boundary.
+// maxFilePos keeps the binary log positions that a replica sees within 32 bits, because not all
+// replica versions support larger positions. Once the position exceeds maxFilePos, the dump starts
+// a new binary log file after the current transaction. The files exist only as names in the stream.
 const maxFilePos = 1 << 30
 
 // dump is the state of one binary log dump, which streams transactions to one replica.

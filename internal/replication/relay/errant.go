@@ -36,8 +36,8 @@ func (f ErrantFunc) harmless(ctx context.Context, extra *gtid.Set) (*gtid.Set, e
 	return f(ctx, extra)
 }
 
-// proposeEmpty proposes an empty transaction for each errant GTID that the server created while it
-// was a replica.
+// proposeEmpty adds an empty transaction to the log for each GTID in the set. These are the errant
+// GTIDs that the master's mysqld created earlier, while it was a follower.
 func (t *Tail) proposeEmpty(set *gtid.Set) error {
 	var bl entry.Builder
 	flush := func() error {

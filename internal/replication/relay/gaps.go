@@ -59,10 +59,10 @@ func (d *dump) sendEmpty(events []byte) error {
 	return d.writeTxn(empty)
 }
 
-// fillTrimmedGaps restores GTIDs that the replica has lost, by sending an empty transaction for
-// each. The replica has executed the original transactions, which have since been trimmed from the
-// log. The empty transactions have no logical timestamps, so the replica applies them serially,
-// after all earlier transactions.
+// fillTrimmedGaps restores GTIDs that the replica has lost in a crash, by sending an empty
+// transaction for each. The replica has already executed the original transactions, and they have
+// been trimmed from the log. The empty transactions have no logical timestamps (last_committed and
+// sequence_number), so the replica applies them one at a time, after all earlier transactions.
 func (d *dump) fillTrimmedGaps(forgotten *gtid.Set) error {
 	if forgotten.Empty() {
 		return nil

@@ -11,8 +11,8 @@ import (
 
 // variableColumns returns a table's generated columns that depend on the time zone. A replica must
 // not use these columns to find the row that a row event changes; see rowevent.ColumnOmitter. The
-// columns are looked up on the replica, so variableColumns first waits until the replica has
-// applied all DDL that was sent to it.
+// table definition is read from the replica, and must be current. variableColumns therefore first
+// waits until the replica has applied all DDL that was sent to it.
 func (d *dump) variableColumns(t *rowevent.Table) (columns []string, err error) {
 	if d.s.o.VariableColumns == nil {
 		return nil, nil

@@ -86,9 +86,9 @@ func (g *groupCommit) timedOut(now time.Time) bool {
 	return now.Sub(g.proposed) >= g.spacing*time.Duration(max(g.writers.estimate(), manyWriters))/manyWriters
 }
 
-// propose updates the waiting policy when a group of transactions is proposed. The size is the
-// number of transactions in the group. It reports whether the group has waited, and has grown
-// during that wait.
+// propose records that a group of size transactions is being proposed, and adjusts how often later
+// groups wait for more transactions. It returns true if this group waited and gained a transaction
+// by waiting.
 func (g *groupCommit) propose(now time.Time, size int) (grew bool) {
 	switch {
 	case g.waiting == 0:
