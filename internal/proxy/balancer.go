@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// After a failure, a follower gets no queries for a penalty period. The period doubles with
-	// each failure, from minPenalty up to maxPenalty. An attempt that yields no usable result also
-	// counts as a failure, if it took longer than minPenalty.
+	// After a failed query, a follower gets no queries for a penalty period. The period doubles
+	// with each failure, from minPenalty up to maxPenalty. A query also counts as failed if it took
+	// longer than minPenalty and its result could not be used.
 	minPenalty = 250 * time.Millisecond
 	maxPenalty = 4 * time.Second
 	// minLinkAge is how long a session keeps its link (its connection to a follower) before it may
@@ -106,7 +106,8 @@ func (b *balancer) finish(id uint64, answered, failed bool, took time.Duration) 
 	}
 }
 
-// useMaster records a query on the master. The returned function must be called at its end.
+// useMaster counts a query that is sent to the master. The caller must call the returned function
+// when the query ends.
 func (b *balancer) useMaster() (done func()) {
 	master, _ := b.cluster.Readers()
 	b.mu.Lock()

@@ -53,8 +53,8 @@ type boundStatements struct {
 }
 
 // maxBoundNames limits the number of statement names in boundStatements.byName, to four times the
-// default of max_prepared_stmt_count. For statements beyond the limit, the Binder sets no
-// variables, so they read the server's own values.
+// default of max_prepared_stmt_count. For statements beyond the limit, the Binder sets no user
+// variables. Those statements then read mysqld's values instead of the Binder's.
 const maxBoundNames = 1 << 16
 
 // boundHere returns the prepared statements that the Binder has rewritten on the session's current
@@ -76,8 +76,9 @@ func (d *dispatcher) substitutePrepare(c *state.Command) error {
 }
 
 // followNamed returns the user variables that the Binder must set before the EXECUTE statements of
-// a COM_QUERY. For this purpose, it also tracks PREPARE and DEALLOCATE PREPARE, and remembers by
-// statement name which @phxsql_* variables each prepared statement reads.
+// a COM_QUERY. To know these variables, followNamed also watches for PREPARE and DEALLOCATE
+// PREPARE. It remembers, by statement name, which @phxsql_* variables each prepared statement
+// reads.
 func (d *dispatcher) followNamed(payload []byte) (variables []string) {
 	if d.s.port.proxy.opt.Binder == nil || payload[0] != wire.ComQuery || d.s.target.Kind != RouteLocal || len(payload) == wire.MaxPayload ||
 		len(d.bound.byName) == 0 && !bytes.Contains(payload, []byte(boundPrefix)) {
@@ -122,8 +123,9 @@ func (d *dispatcher) bindable(payload []byte) (substitute []byte, record func(id
 }
 
 // sendBound sends a command to the server. If the command prepares a statement, the Binder may
-// replace the text. If it executes such a replaced statement, the Binder first sets the statement's
-// user variables. The parameter c is nil if another member tracks the session's state.
+// replace the statement's text. If the command executes a statement whose text was replaced, the
+// Binder first sets that statement's user variables. The parameter c is nil if another member
+// tracks the session's state.
 func (d *dispatcher) sendBound(payload []byte, c *state.Command, o protocol.Observer) error {
 	if len(payload) == 0 {
 		return d.forward(payload, o)

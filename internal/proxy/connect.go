@@ -187,7 +187,8 @@ func (s *session) tryConnect(w resolvedRoute, limit time.Time) ([]byte, error) {
 	return first, nil
 }
 
-// adopt makes conn the session's server connection, if the route and the lease are still valid.
+// adopt makes conn the session's server connection. It fails if the route has changed since w was
+// resolved, or if the route needs the master's lease and this node has no valid lease.
 func (s *session) adopt(conn net.Conn, down *connReader, w resolvedRoute) error {
 	opt := &s.port.proxy.opt
 	if s.port.gated(w.route) && !opt.Gate() {

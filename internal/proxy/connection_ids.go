@@ -151,11 +151,13 @@ func (h *heldIDs) has(id uint32) bool {
 	return ok
 }
 
-// refusal returns an error if a KILL of the given ID may be meant for a closed session of an
-// earlier master. The KILL could end the wrong session, because the local server may have reused
-// the ID in one of two ways. While it was a follower, the server may have given the ID to a
-// read-only session or to an internal thread. As the master, it may have given the ID to any
-// session, if a slow member had not yet reported the ID as reserved.
+// refusal returns an error if a KILL of the given ID could end the wrong session. The risk exists
+// if the ID belonged to a closed session of an earlier master, because the local server may have
+// reused the ID in one of two ways:
+//
+//   - As a follower, the server gave the ID to a read-only session or to an internal thread.
+//   - As the master, the server gave the ID to a new session before a slow member reported the ID
+//     as reserved.
 func (l *connectionIDs) refusal(id uint32) *wire.Error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

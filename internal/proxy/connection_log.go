@@ -70,7 +70,7 @@ func reportEvent(s *session, k ConnectionEventKind, f wire.Error) {
 }
 
 // reportEnd reports the end of a session as a connection event. A session that never tried to log
-// in, such as a health check, causes an event only if its connection was refused.
+// in, such as a health check, causes no event, unless the proxy refused the connection.
 func reportEnd(s *session, why ending) {
 	v := &s.loginState
 	switch {

@@ -32,11 +32,12 @@ type accountList struct {
 
 var errCredentialsChanged = &state.Obstacle{Reason: state.Authentication, Detail: "its account has been dropped, or has another password now"}
 
-// checkCredentials checks that the master would still accept the password with which the client
-// logged in, and returns an Obstacle if it would not. It is called before each login that the proxy
-// performs on behalf of the client. The proxy does not know the password of a mysql_native_password
-// session. For such a session, checkCredentials returns the password digest with which the proxy
-// can log in.
+// checkCredentials returns an Obstacle if the master would no longer accept the password with which
+// the client logged in. It is called before each login that the proxy performs on behalf of the
+// client.
+//
+// The proxy does not know the password of a mysql_native_password session. For such a session,
+// checkCredentials also returns a password digest, which the proxy uses to log in.
 func (m *migration) checkCredentials(password string) (digest []byte, err error) {
 	s := m.s
 	p := s.port.proxy

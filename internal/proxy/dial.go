@@ -100,9 +100,9 @@ func (w resolvedRoute) greet(conn net.Conn, down *connReader, hop header.Hop, pr
 }
 
 // markedGreeting reads the server greeting from the member that a client is forwarded to. That
-// member sends the out-of-band message protocol.Marker before the greeting. markedGreeting discards
-// any packets before the marker, because the member sent them before it knew that the connection
-// was forwarded. An ERR packet in place of the greeting arrives without a marker.
+// member sends the out-of-band message protocol.Marker, and then the greeting. Packets before the
+// marker are discarded: the member sent them while it still treated this connection as an ordinary
+// client. If the member sends an ERR packet instead of a greeting, no marker precedes that packet.
 func markedGreeting(down *connReader) ([]byte, error) {
 	var got []byte
 	marker := string(protocol.Marker.Append(nil))

@@ -56,7 +56,8 @@ type dispatcher struct {
 	linkWatch                  *time.Timer // on such a follower, the timer that kills the query if its connection has closed
 }
 
-// maxIdleBuffer is the largest command buffer that an idle session keeps.
+// maxIdleBuffer is the capacity in bytes of the largest command buffer that a session keeps between
+// commands.
 const maxIdleBuffer = 1 << 10
 
 // loggedIn resets the dispatcher after a login. The caller holds mu.
@@ -210,8 +211,8 @@ func (d *dispatcher) describe(payload []byte) error {
 }
 
 // relay dispatches a command without tracking session state, such as variables and prepared
-// statements. It is used if another member forwards the session to this node, because the
-// forwarding member does the tracking.
+// statements. A session that another member forwards to this node needs no tracking here, because
+// the forwarding member tracks the state.
 func (d *dispatcher) relay(payload []byte) error {
 	if bytes.Equal(payload, []byte{protocol.ComInspect}) {
 		return d.respond(wire.AppendPacket(nil, 1, d.s.port.proxy.inspections.encoded(d.s)))

@@ -59,8 +59,8 @@ func (d *drainer) postpone(o *state.Obstacle) {
 }
 
 // counts reports whether a drain of this node must wait for the session. If the session is already
-// ending, the drain waits until all output has been sent to the client. The output can include the
-// response to an interrupted command, which the proxy rebuilds from the replicated log.
+// ending, the drain waits until all output has been sent to the client. For example, the proxy may
+// still have to rebuild the response to an interrupted command from the replicated log.
 func (d *drainer) counts() bool {
 	s := d.s
 	if s.server == nil && s.migration.interrupted == nil || s.target.Kind != RouteLocal && !s.port.draining().all {
@@ -106,8 +106,9 @@ func (d *drainer) sweep(grace time.Duration) (ask bool) {
 }
 
 // responded is called before the last part of a response is written to the client. If a drain must
-// close the session, this method makes the connection close together with that response. The
-// client's connection pool thus notices the close before it sends another command.
+// close the session, responded arranges for the client to receive the response and the EOF
+// together. The client's connection pool then sees that the connection is closed, and sends no
+// further command on it.
 func (d *drainer) responded() {
 	s := d.s
 	if cap(s.dispatcher.packet) > maxIdleBuffer {

@@ -50,9 +50,10 @@ func (p *Proxy) SetReads(r Reads) { p.reads.Store(&r) }
 // through the user variable @phxsql_reads.
 type readPolicy struct {
 	value string // the value of the user variable; "" selects the node's default
-	// The field changed is set after a command that may have assigned @phxsql_reads. The field
-	// direct is set if that command was a SET statement that ran no stored program with side
-	// effects.
+	// The field changed is set if the previous command may have assigned @phxsql_reads. The field
+	// direct is set if that command was a SET statement, and ran no stored program with side
+	// effects. The proxy can then take a literal value from the statement, without asking the
+	// server.
 	changed, direct bool
 	hasLocked       bool // the session has locked tables; see readPolicy.limitStaleness
 }

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// A read of gtid_executed waits until the set includes all applied batches. A call of
-// WAIT_FOR_EXECUTED_GTID_SET() only makes the follower add each batch's GTIDs without delay.
+// A query that reads gtid_executed waits until the follower has added the GTIDs of all applied
+// batches to that set. A call of WAIT_FOR_EXECUTED_GTID_SET() does not wait in the proxy. Instead,
+// the proxy makes the follower add each batch's GTIDs without delay.
 func TestGTIDQueriesMakeFollowerUpdateGTIDExecuted(t *testing.T) {
 	var settled, hurried atomic.Int32
 	done := make(chan struct{}, 2)
@@ -39,7 +40,7 @@ func TestGTIDQueriesMakeFollowerUpdateGTIDExecuted(t *testing.T) {
 	}
 }
 
-// readsVariable is an Inspector that reports the same value of every user variable.
+// readsVariable is an Inspector that reports the same value for every user variable.
 type readsVariable struct {
 	Inspector
 	value *atomic.Value

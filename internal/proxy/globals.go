@@ -48,9 +48,9 @@ const (
 // errNotAdministrator is MySQL's error for SET GLOBAL without the privilege.
 var errNotAdministrator = state.PrivilegeError("SUPER or SYSTEM_VARIABLES_ADMIN")
 
-// preparedGlobals holds, by statement ID, the prepared statements that change global variables. It
-// is used only for a forwarded session, whose state this node does not track. The server's
-// max_prepared_stmt_count limits its size.
+// preparedGlobals holds, by statement ID, the prepared statements that change global variables. The
+// map is used only for a session that another member forwards, because this node does not track the
+// state of such a session. The server's max_prepared_stmt_count limits the map's size.
 type preparedGlobals map[uint32]*statement.Global
 
 // send sends a command that has passed all checks to the server. An administrator's SET GLOBAL is
@@ -205,8 +205,8 @@ func (d *dispatcher) ownQuery(sql string) (*protocol.Response, error) {
 	return d.queryAs(new(state.Command), sql)
 }
 
-// queryAs runs a statement that the proxy itself issues, on the client's server connection. It
-// overwrites c with the analysis of that statement.
+// queryAs runs a statement that the proxy itself issues, on the client's server connection. The
+// analysis of the statement is stored in c, and replaces the previous contents of c.
 func (d *dispatcher) queryAs(c *state.Command, sql string) (*protocol.Response, error) {
 	payload := protocol.Query(sql, d.s.handshake.Caps)
 	d.state.Describe(c, payload)

@@ -47,8 +47,8 @@ type GuardedSession struct {
 	// Definitions holds the SQL texts that a later EXECUTE may run. The Guard must check these
 	// texts when the session sends EXECUTE.
 	Definitions []string
-	// Named holds what the Guard knows about the texts of the session's PREPARE statements, by
-	// statement name.
+	// Named holds the Guard's information about each statement that the session has created with
+	// PREPARE. The key is the statement's name.
 	Named map[string]string
 }
 
@@ -80,8 +80,8 @@ func (g *guardState) commandEnded() {
 	}
 }
 
-// observePrepare returns an observer that records the text of a statement that a forwarded session
-// prepares.
+// observePrepare returns an observer for the response to a forwarded session's COM_STMT_PREPARE.
+// The observer stores the statement's text under the ID that the server assigns.
 func (g *guardState) observePrepare(text string, concerns bool) protocol.Observer {
 	return &prepareObserver{record: func(id uint32) {
 		if g.prepared == nil {
@@ -93,7 +93,8 @@ func (g *guardState) observePrepare(text string, concerns bool) protocol.Observe
 	}}
 }
 
-// WatchSessions sets GuardedSession.Watched for all current sessions, from their next command on.
+// WatchSessions makes the Guard check every statement of all current sessions, starting with each
+// session's next command; see GuardedSession.Watched.
 func (p *Proxy) WatchSessions() {
 	for _, s := range append(p.rw.all(), p.ro.all()...) {
 		s.dispatcher.guard.watch.Store(true)

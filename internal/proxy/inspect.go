@@ -29,10 +29,12 @@ type inspections struct {
 	queries   coalesce.Queries[struct{}, map[uint32]*state.Inventory]
 }
 
-// pauseAfterInspection returns how long to wait before the server is asked again for the locks and
-// other resources of its sessions. The parameter took is the duration of the previous inspection.
+// pauseAfterInspection returns the time to wait between two inspections. An inspection is a query
+// for the locks and other resources that the server's sessions hold. The parameter took is the
+// duration of the previous inspection.
+//
 // With thousands of sessions an inspection is slow, and the pause limits inspections to about half
-// of the server's time. After a fast inspection there is no delay, because waiting would only
+// of the server's time. A fast inspection is followed by no pause, because a pause would only
 // prolong the switchover.
 func pauseAfterInspection(took time.Duration) time.Duration {
 	const fast = 10 * time.Millisecond

@@ -70,9 +70,10 @@ func (d *dispatcher) exchange(payload []byte) *Exchange {
 	return nil
 }
 
-// preparedAsText returns a COM_QUERY payload with the statement's text, if the command executes a
-// prepared KILL or FLUSH PRIVILEGES. The master's Interceptor recognizes these statements only as
-// text, and the client gets the same response either way. For any other command, it returns nil.
+// preparedAsText converts the execution of a prepared KILL or FLUSH PRIVILEGES to a COM_QUERY
+// payload with the statement's text. For any other command, it returns nil. The conversion is
+// needed because the master's Interceptor does not recognize prepared statements. It does not
+// change the client's response.
 func (d *dispatcher) preparedAsText(c *state.Command) []byte {
 	text := []byte(c.PreparedText(statement.Kill, statement.Other))
 	if !(Killer{}).Handles(wire.ComQuery, text) && !(Reloader{}).Handles(wire.ComQuery, text) {

@@ -96,7 +96,7 @@ func repeatable(d *dispatcher) bool {
 		!c.MayRun(func(s statement.Statement) bool { return s.Kind == statement.Call || s.Kind == statement.Kill })
 }
 
-// killed reports whether a KILL may have been meant for the interrupted command.
+// killed reports whether a KILL has been announced that may have targeted the interrupted command.
 func (i *interruption) killed(s *session) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -126,8 +126,8 @@ func TestFailoverRollsBackOpenTransaction(t *testing.T) {
 }
 
 // A RENAME TABLE that swaps tables relies on being ahead of the writers in the metadata lock queue.
-// That place in the queue is lost with the master, so the proxy must not retry the statement. A
-// CALL must not be retried either.
+// That place in the queue is lost with the master, so the proxy must not retry the statement. The
+// same applies to a CALL, because the procedure may contain such a RENAME TABLE.
 func TestBlockedRenameOrCallIsNotRetriedAfterFailover(t *testing.T) {
 	const swap = "RENAME TABLE k TO swapped, swapped TO k"
 	s := realMysqld(t)
@@ -176,8 +176,8 @@ func TestOutcomeOfInterruptedCommandComesFromLog(t *testing.T) {
 		{"", "DO SLEEP(5)", 2, "1053"},
 		{"", "INSERT INTO k (v) SELECT SLEEP(5)", 1, "1105"},
 		// A MySQL replica begins its connection with these statements, and its session cannot
-		// migrate. The proxy must report a lost connection, because any other error would stop
-		// replication.
+		// migrate. The proxy must report a lost connection, because any other error would make the
+		// replica stop replicating.
 		{"SET @source_binlog_checksum = @@global.binlog_checksum", "SET @replica_uuid = SLEEP(5)", 0, "1053"},
 	} {
 		l := startFailoverFixture(t)

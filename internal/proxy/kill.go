@@ -58,9 +58,9 @@ func (p *Proxy) ExpectKill(k Kill) []Client {
 	})...)
 }
 
-// expectKill records the announcement of a KILL in this node's sessions. It returns the sessions
-// that had the ID k.ID earlier and now have another ID on their server. Unlike ExpectKill, it omits
-// the session that currently has k.ID.
+// expectKill notifies the affected sessions of this node that a KILL has been announced. It returns
+// the sessions that had the connection ID k.ID earlier, and now have another ID on their server.
+// Unlike the exported ExpectKill, it omits the session that has k.ID now.
 func (p *Proxy) expectKill(k Kill) (known []Client) {
 	if k.Indirect {
 		return p.expectIndirectKill()
@@ -286,9 +286,9 @@ func (s *session) startKill(queryOnly bool) {
 	}
 }
 
-// deliverKill executes a KILL on a session's server, and repeats it until the server has confirmed
-// it. The session's next command waits for the confirmation, because a delayed KILL QUERY could
-// otherwise interrupt the wrong command.
+// deliverKill executes a KILL on a session's server, and retries until the KILL succeeds. The
+// session's next command waits until then. Otherwise a delayed KILL QUERY could interrupt that next
+// command.
 func (s *session) deliverKill(server net.Conn, target Route, k Kill) {
 	opt, member := &s.port.proxy.opt, s.port.proxy.opt.Node
 	if target.Kind == RouteRemote {

@@ -40,13 +40,13 @@ func (d *dispatcher) announceIndirectKill(c *state.Command) error {
 			" send KILL as a statement of its own, or end the read-only session with 'phxsql sessions end %d:%[1]d'", known[i].Connection, known[i].Via)))
 }
 
-// expectIndirectKill prepares for a KILL whose target the proxy does not know. Any running command
-// could be the target, so expectIndirectKill prevents the current commands of this node's
-// read-write clients from being retried on another master.
+// expectIndirectKill is called before a KILL whose target the proxy does not know. Any running
+// command could be the target, and a killed command must not be retried on another master. The
+// method therefore disables retries for the current commands of this node's read-write clients.
 //
-// The result lets the caller detect ambiguous connection IDs. It lists each connection ID that
-// those clients had before a migration. On the master, it also lists the sessions of the read-only
-// port, because only these sessions can now have one of the former IDs.
+// The result lets the caller detect ambiguous connection IDs. It lists the former IDs of those
+// clients: the IDs that their sessions had before a migration. On the master, the result also lists
+// the sessions of the read-only port, because no other session can now have a former ID.
 func (p *Proxy) expectIndirectKill() (known []Client) {
 	p.recallQueries()
 	for _, s := range p.rw.all() {

@@ -205,8 +205,9 @@ func TestReadOnlyQueryCanBeKilledThroughAnotherNode(t *testing.T) {
 	}
 }
 
-// A statement that is killed shortly before its master is lost or replaced is not sent to the next
-// master, whether or not the proxy has seen the KILL.
+// If a statement is killed shortly before its master is lost or replaced, the proxy must not retry
+// the statement on the next master. This holds even if the proxy has not seen the KILL, as for a
+// KILL in a stored program.
 func TestKilledStatementIsNotRepeated(t *testing.T) {
 	const statement = "SELECT COUNT(*) FROM k WHERE id = 1 AND SLEEP(4) = 0"
 	for name, kill := range map[string]func(l *failoverFixture, id uint32){
@@ -233,7 +234,7 @@ func TestKilledStatementIsNotRepeated(t *testing.T) {
 	}
 }
 
-func TestKillReachesOnlyUnambiguousTarget(t *testing.T) {
+func TestKillIsExecutedOnlyIfItsTargetIsUnambiguous(t *testing.T) {
 	client := func(via uint64, addr, user string, now uint32) Client {
 		return Client{Connection: now, Port: "rw", Addr: netip.MustParseAddrPort(addr), Via: via, User: user}
 	}

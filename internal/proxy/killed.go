@@ -13,7 +13,8 @@ import (
 // before the server executes it, so that the node that would repeat the statement knows of the
 // KILL; see Proxy.ExpectKill.
 
-// killNoticeAge is how long after its announcement a KILL can still take effect.
+// killNoticeAge is how long a session remembers that a KILL has been announced. After that time,
+// the proxy assumes that the KILL can no longer take effect.
 const killNoticeAge = 3 * time.Second
 
 // errKilled is the response to a killed statement whose own response was lost with the master.
@@ -21,8 +22,9 @@ var errKilled = wire.Error{Code: 1317, State: "70100", Message: "Query execution
 
 // killState is what a session knows about KILL statements. The session's mu guards it.
 type killState struct {
-	// queries and connections count the KILL QUERY and KILL CONNECTION statements that may have
-	// affected the current command. The field announced holds the time of the last announcement.
+	// The fields queries and connections count the announced KILL QUERY and KILL CONNECTION
+	// statements that may have affected the current command. The last announcement arrived at the
+	// time in the field "announced".
 	queries, connections int
 	announced            time.Time
 	// suspected is set if a KILL with an unknown target was announced since the current command began.

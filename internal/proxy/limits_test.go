@@ -34,7 +34,7 @@ func TestRollbackStatementIsRecognized(t *testing.T) {
 
 // When KILL QUERY interrupts a function such as SLEEP(), the function returns a value instead of an
 // error. The killed command can then still change data, so the proxy must detect these functions.
-func TestFunctionsThatHideKillQueryAreDetected(t *testing.T) {
+func TestFunctionsThatReturnNoErrorAfterKillQueryAreDetected(t *testing.T) {
 	for text, want := range map[string]bool{
 		"UPDATE t SET a = SLEEP (1)":                   true,
 		"UPDATE t SET a = `get_lock`/**/('a', 1)":      true,
@@ -56,7 +56,7 @@ func TestFunctionsThatHideKillQueryAreDetected(t *testing.T) {
 
 // If no rule has a time limit, EnforceRules must not lock the mutex of a session that it has
 // already checked.
-func TestRuleEnforcementLocksEachSessionOnlyOnce(t *testing.T) {
+func TestRulesWithoutTimeLimitsDoNotRecheckSessions(t *testing.T) {
 	p := &Proxy{ro: &port{}}
 	s := &session{}
 	p.rw = &port{proxy: p, sessions: map[*session]struct{}{s: {}}}

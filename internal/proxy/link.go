@@ -54,9 +54,9 @@ type link struct {
 }
 
 // linkTo returns the session's connection to follower f, with the session settings that the query
-// needs. The parameter generation increases with each DDL or account statement in the cluster. When
-// it has changed, linkTo opens a new connection, so that the connection never keeps privileges that
-// its account has lost.
+// needs. The parameter generation increases with each DDL or account statement in the cluster. If
+// the generation has changed since the connection was opened, linkTo opens a new connection. The
+// old connection could still have privileges that its account has lost.
 func (d *dispatcher) linkTo(f Follower, o *state.Offload, generation uint64) (l *link, err error) {
 	s := d.s
 	s.mu.Lock()

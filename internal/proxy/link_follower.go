@@ -54,7 +54,7 @@ func (s *session) advanceLink(code byte) (position uint64, err error) {
 	return s.dispatcher.applied, err
 }
 
-// serveLink dispatches a command of a link.
+// serveLink dispatches a command that a splitting port has sent to this follower.
 func (d *dispatcher) serveLink(payload []byte) error {
 	if len(payload) != 1 || payload[0] != protocol.ComFresh && payload[0] != protocol.ComConfirm {
 		if d.linkWatch == nil {

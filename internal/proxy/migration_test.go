@@ -354,7 +354,8 @@ func TestPreparedStatementsKeepWeekFormatAfterSwitchover(t *testing.T) {
 }
 
 // A user variable with more than 30 decimal places cannot be copied to another server, because no
-// SQL expression can read all digits of the value. The value must not be silently truncated.
+// SQL expression can read all digits of the value. After a switchover, the client must get an error
+// instead of a truncated value.
 func TestLongDecimalIsNotTruncated(t *testing.T) {
 	n := startNodes(t)
 	conn, err := openDB(t, n.all[0].rw, "sha2", func(*mysql.Config) {}).Conn(t.Context())

@@ -76,8 +76,8 @@ type Options struct {
 	// address. DialServer is used only if it is enabled with SetClientAddresses. Otherwise the
 	// server sees every client as 'user'@'localhost'.
 	DialServer func(ctx context.Context, client netip.AddrPort) (net.Conn, error)
-	// Member reports whether an IP address may belong to another member. If Member is nil, every
-	// address is treated as a possible member.
+	// Member reports whether an IP address may belong to another member. If this function is nil,
+	// the proxy assumes that any address may belong to a member.
 	Member func(netip.Addr) bool
 	// Trusted holds the networks of trusted load balancers. Connections from these networks begin
 	// with a PROXY protocol header (version 1 or 2) that carries the client's address.
@@ -222,7 +222,8 @@ const (
 	// sessions hold. inspectPause is the longest pause between two inspections.
 	inspectTimeout = 5 * time.Second
 	inspectPause   = 250 * time.Millisecond
-	// returnTimeout bounds the reading of unexecuted commands after the end of a session.
+	// returnTimeout limits how long the proxy reads from the client of an ended session, to consume
+	// commands that were not executed; see inbound.linger.
 	returnTimeout = 5 * time.Second
 	// acceptRetryDelay is the delay after a failed accept, for example when file descriptors run
 	// out.

@@ -53,12 +53,13 @@ func (s *session) greet(b []byte) (again bool) {
 	}
 }
 
-// markGreeting tells the member that forwards the session where the greeting begins: it sends a
-// marker message, followed by b.
+// markGreeting sends a marker message, followed by the greeting b, to the member that forwards the
+// session. The marker tells that member where the greeting begins.
 //
-// If that member's hop header has arrived late, the server connection may already have been opened
-// with the member's address instead of the client's. In that case, markGreeting closes the server
-// connection and sends nothing. Its first result is then true, and the session must reconnect.
+// The forwarding member's hop header, which has the client's address, can arrive late. The server
+// connection may then already have been opened with the member's address instead of the client's.
+// In that case, markGreeting closes the server connection, sends nothing, and sets the result
+// "again". The session must then reconnect.
 func (s *session) markGreeting(b []byte) (again, ok bool) {
 	s.mu.Lock()
 	marks := s.hop.Version >= header.Markers

@@ -61,8 +61,9 @@ func (p *Proxy) RefuseOversized(ctx context.Context, server Transactions, rows i
 	return err
 }
 
-// parses reports whether this session has the given connection ID on the local server, and the
-// proxy can parse its commands. The proxy cannot parse them with TLS passthrough, for example.
+// parses reports whether two conditions hold: the session has the given connection ID on the local
+// server, and the proxy can parse the session's commands. With TLS passthrough, for example, the
+// proxy cannot parse them.
 func (s *session) parses(id uint32) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -90,9 +91,9 @@ func (s *session) refuseTransaction(check uint64, rows int) {
 	}
 }
 
-// admitToTransaction keeps a transaction that was refused as too large from committing. It is
+// admitToTransaction prevents the commit of a transaction that was refused as too large. It is
 // called before a client's command is sent to the server. If the command could commit such a
-// transaction, it ends the session and returns errDetached.
+// transaction, admitToTransaction ends the session and returns errDetached.
 func (d *dispatcher) admitToTransaction(payload []byte) error {
 	s, refusal := d.s, d.size.refusal.Load()
 	if refusal == nil || len(payload) == 0 || payload[0] != wire.ComQuery && payload[0] != wire.ComStmtExecute {
@@ -131,10 +132,10 @@ func (d *dispatcher) clearRefusal() {
 	d.size.began = d.s.port.proxy.sizeChecks.Load()
 }
 
-// settleRollback lets the session continue once the client has rolled back a transaction that was
-// refused as too large. It is called at the end of each command. It relies on the success of the
-// ROLLBACK rather than on the status flags, because ROLLBACK AND CHAIN begins another transaction.
-// The caller holds the session's mu.
+// settleRollback is called at the end of each command. If the command has rolled back a transaction
+// that was refused as too large, the session may run commands again. The status flags do not
+// reliably show the rollback, because ROLLBACK AND CHAIN begins another transaction. The method
+// therefore checks whether the ROLLBACK succeeded. The caller holds the session's mu.
 func (d *dispatcher) settleRollback() {
 	if d.size.rollingBack && !d.s.conversation.Failed() {
 		d.clearRefusal()

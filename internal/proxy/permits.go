@@ -71,8 +71,8 @@ func (s *session) canceledSince(began time.Time) bool {
 		time.Since(began) > RuleInterval && hungUp(s.socket)
 }
 
-// takePermits waits until the rules' limits on this node admit the statement, and stores the
-// acquired permits in *into, which the session's mu guards. If yields is set, a drain ends the
+// takePermits waits until the given rules admit the statement on this node. It stores the acquired
+// permits in *into, which the session's mu guards. If the flag "yields" is true, a drain ends the
 // wait, so that waiting statements do not delay a switchover.
 func (d *dispatcher) takePermits(into *[]*limit.Active, rules []*limit.Active, yields bool) (err error) {
 	s := d.s
@@ -189,8 +189,9 @@ func (d *dispatcher) releasePermits() {
 	}
 }
 
-// returnPermits gives the session's permits back to the master as soon as the connection is idle.
-// It does nothing if the client's next command has already given them back.
+// returnPermits gives the session's permits back to the master as soon as no command is in
+// progress. It does nothing if the permits have meanwhile been returned together with the client's
+// next command.
 func (d *dispatcher) returnPermits() {
 	s, upstream := d.s, &d.rules.permits.upstream
 	s.mu.Lock()

@@ -38,7 +38,8 @@ type port struct {
 	closed   bool
 }
 
-// drain describes a drain that Drain or DrainAll has started. It stays in effect after they return.
+// drain describes a drain that Drain or DrainAll has started. The drain stays in effect after those
+// methods return.
 type drain struct {
 	stop context.CancelFunc
 	all  bool // also drains sessions that are forwarded to other members
@@ -104,10 +105,10 @@ func (pt *port) chosen(needed bool) uint64 {
 	return 0
 }
 
-// maybeMember reports whether the proxy must wait for a forwarding member's PROXY protocol header
-// before it connects to the local server. That is necessary if the server must see real client
-// addresses, and the connection may come from another member. Only the header then reveals the
-// client's address.
+// maybeMember reports whether the proxy must wait for a PROXY protocol header before it connects a
+// new session to the local server. The wait is needed if the server must see real client addresses
+// and the connection may come from another member. For a connection that a member forwards, only
+// the header has the client's address.
 func (pt *port) maybeMember(from net.Addr) bool {
 	p := pt.proxy
 	return p.preservesClientAddrs() && (p.opt.Member == nil || p.opt.Member(header.Unmapped(addrPort(from)).Addr()))

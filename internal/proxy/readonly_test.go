@@ -37,7 +37,7 @@ var readOnlyScripts = []string{
 
 // The master's server is writable, but its read-only port must refuse writes with the same errors
 // as a server with super_read_only.
-func TestReadOnlyPortOfMasterRefusesWhatFollowerRefuses(t *testing.T) {
+func TestReadOnlyPortRefusesSameStatementsOnMasterAsOnFollower(t *testing.T) {
 	s := realMysqld(t)
 	s.exec(t, "CREATE DATABASE ro")
 	t.Cleanup(func() {

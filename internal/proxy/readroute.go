@@ -26,9 +26,11 @@ type readRoute struct {
 	forward string    // the read-only port to which new sessions go; "" for the local server
 }
 
-// SetLocal sets whether the local server may serve the read-only port. If ok is false, the port's
-// sessions on that server end. New connections then get an error with the given reason, unless they
-// are forwarded. When the server becomes available, forwarding ends. SetLocal does not block.
+// SetLocal sets whether the local server may serve the read-only port. It does not block.
+//
+// If ok is false, the port's sessions on the local server end. New connections get an error with
+// the given reason, unless the port forwards them to another member (see ForwardReads). When ok
+// changes from false to true, the port stops forwarding new connections.
 func (p *Proxy) SetLocal(ok bool, reason string) {
 	p.changeReadRoute(func(r *readRoute) {
 		switch {
@@ -82,8 +84,9 @@ func (p *Proxy) localReads() (Route, time.Duration) {
 	return r.local, time.Since(r.opened)
 }
 
-// connectReads is the part of session.connect for the read-only port, which does not wait for a route.
-// If the member that the port forwards to fails or refuses, the session uses the local server.
+// connectReads implements session.connect for the read-only port. A session of that port does not
+// wait for a route. If the port forwards sessions to another member, and that member is unreachable
+// or refuses the session, the session uses the local server.
 func (s *session) connectReads(hold time.Duration) ([]byte, bool) {
 	p := s.port.proxy
 	for localOnly, limit := false, time.Now().Add(hold); ; {

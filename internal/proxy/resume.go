@@ -19,8 +19,8 @@ import (
 // While a session is detached from its server, no goroutine acquires its dispatcher. The goroutine
 // of session.run can therefore use dispatcher.state without a lock.
 
-// review checks whether a detached session still has a chance to continue on another server. If
-// not, review ends the session and returns false.
+// review checks whether a session that has left its server may still be able to continue on another
+// server. If not, review ends the session and returns false.
 func (m *migration) review() bool {
 	s := m.s
 	m.awaitPassword()
@@ -179,7 +179,8 @@ func (s *session) logInAt(r Route, server net.Conn, greeting []byte, login wire.
 	return g, server, ok, err
 }
 
-// secure starts TLS with the server of route r if the session needs it, and returns the connection to use.
+// secure starts TLS with the server of route r, if the session needs TLS there. It returns the
+// connection to use from then on.
 func (s *session) secure(r Route, conn *client.Conn, server net.Conn, login *wire.Login) (net.Conn, error) {
 	if !s.handshake.Secure {
 		return server, nil

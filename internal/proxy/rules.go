@@ -47,7 +47,8 @@ type limitedCommand struct {
 	set     *limit.Set // the rules with which the command was compared
 	matched []*limit.Active
 	began   time.Time
-	// overdue holds the rules whose timeout the command has exceeded, so that each is counted once.
+	// overdue holds the rules whose timeout the command has exceeded. The list ensures that each
+	// rule counts the command only once.
 	overdue []*limit.Active
 	// interruption is the error for the client, if a rule has decided to end the command.
 	interruption  *wire.Error

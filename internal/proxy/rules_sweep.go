@@ -39,9 +39,9 @@ type idleWatch struct {
 // sweepState is what EnforceRules remembers between its calls.
 type sweepState struct {
 	set *limit.Set
-	// unsettled holds the sessions that EnforceRules must check again. In each of them, the current
-	// command is being interrupted, or may have begun before the current rules took effect. All
-	// other sessions need to be checked only if a rule has a time limit.
+	// unsettled holds the sessions that the next call of EnforceRules must check, even if no rule
+	// has a time limit. In each of these sessions, the current command is being interrupted, or may
+	// have begun before the current rules took effect.
 	unsettled []*session
 }
 
@@ -75,8 +75,8 @@ type sweep struct {
 	spared map[*limit.Active]int // for each new rule, the number of running queries that were allowed to continue
 }
 
-// check enforces the statement rules on a session. It returns false if the session must be checked
-// again even if no rule has a time limit.
+// check enforces the statement rules on a session. It returns false if the next call of
+// EnforceRules must check this session again, regardless of whether any rule has a time limit.
 func (w *sweep) check(s *session) (settled bool) {
 	d := &s.dispatcher
 	switch {

@@ -25,8 +25,9 @@ type session struct {
 	serverReader *connReader // reads from the server connection
 	accepted     time.Time
 	awaitedHop   bool // set once session.connect has waited for a hop header
-	// excess is the error for the client if the session exceeds a limit on the number of sessions;
-	// see session.admitLogin.
+	// excess is set if the session was accepted although a limit on the number of sessions had been
+	// reached. The client gets this error at its login, unless its user may exceed the limit; see
+	// session.admitLogin.
 	excess atomic.Pointer[wire.Error]
 
 	opened  chan struct{} // closed when the first server is connected
@@ -82,8 +83,8 @@ const (
 type ending struct {
 	kind endKind
 	// failure is the error for a client that is waiting for a response; an empty value means no
-	// error. If ending.always is true, an idle client gets the error too, and reads it as the
-	// response to its next command.
+	// error. If the flag "always" is true, the error is also sent to an idle client. That client
+	// reads the error as the response to its next command.
 	failure  wire.Error
 	always   bool
 	reported bool // the client must get no further packet about the end; see session.lastPacket

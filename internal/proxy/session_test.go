@@ -187,8 +187,8 @@ func TestForwardedConnectionIsNotForwardedAgain(t *testing.T) {
 	if errorOf(t, p) != codeTooMany {
 		t.Errorf("got %q", p)
 	}
-	// On a busy machine, the hop header can arrive after the session has already been forwarded
-	// again. The number of these extra forwardings must still be bounded.
+	// On a busy machine, a hop header can arrive so late that the receiving node has already
+	// forwarded the connection again. This may happen a few times, but not endlessly.
 	if hops := a.Stats().RW.Hops; hops > 10 {
 		t.Errorf("%d connections came back", hops)
 	}
@@ -222,8 +222,8 @@ func TestForgedHopHeaderIsRefused(t *testing.T) {
 	readEnd(t, client)
 }
 
-// The master's proxy closes a session together with a response. Even if another member forwards
-// that session, the client must receive the EOF together with the response.
+// The master's proxy sends a response and closes the session at the same time. The client must
+// receive the response and the EOF together, even if another member forwards the session.
 func TestForwardedClientGetsEOFWithLastResponse(t *testing.T) {
 	f := newFakeServer(t)
 	master := startNode(t, testOptions(f.socket))

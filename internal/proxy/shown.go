@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// RowEditor edits the result of a SHOW statement that has at most six columns, all of them strings.
+// RowEditor edits the result of a SHOW statement. The result must have at most six columns, all of
+// them strings.
 type RowEditor struct {
 	Edit    func(value string) string
 	Warning string // the statement gets this warning if a value changes

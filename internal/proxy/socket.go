@@ -147,9 +147,10 @@ func (s *connReader) next() ([]byte, error) {
 // smallBufferSize is enough for most commands.
 const smallBufferSize = 512
 
-// readBlocking implements connReader.next for a connection that is not a socket. Such a connection
-// holds its buffer for as long as the read blocks, so readBlocking uses a small buffer while little
-// data arrives. Data that does not fit is returned by the next call.
+// readBlocking implements connReader.next for a connection that is not a socket. A read on such a
+// connection occupies a buffer for as long as the read blocks. To save memory, readBlocking uses a
+// small buffer, unless the previous read returned at least smallBufferSize bytes. Data that does
+// not fit is returned by the next call.
 func (s *connReader) readBlocking() ([]byte, error) {
 	if s.small == nil {
 		s.small = make([]byte, smallBufferSize)

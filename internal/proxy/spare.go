@@ -34,9 +34,10 @@ func (p *Proxy) mayUseSpare(user string) bool {
 	})
 }
 
-// takeSpare records that the session's connection to the local server exceeds
-// Options.ServerSessions. If the session is migrating, its user is already known. In that case,
-// takeSpare returns errServerFull immediately unless that user may exceed the limit.
+// takeSpare is called if the session's new connection to the local server exceeds the limit
+// Options.ServerSessions. Only some users may exceed that limit. For a new session, the user is
+// checked later, at the login; see admitLogin. For a migrating session, the user is already known,
+// so takeSpare checks it immediately and returns errServerFull if the check fails.
 func (s *session) takeSpare() error {
 	if s.migration.inProgress() {
 		if !s.port.proxy.mayUseSpare(s.handshake.Login.User) {

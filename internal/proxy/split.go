@@ -242,12 +242,13 @@ func (d *dispatcher) keepMasterAlive() error {
 	return err
 }
 
-// joinTransaction is called after a follower has run a query that belongs to a transaction. It
-// gives the transaction on the master the snapshot and the locks that the query would have acquired
-// there (see Offload.Join). It then checks that the follower's result is still valid.
+// joinTransaction is called after a follower has run a query that belongs to a transaction. The
+// transaction itself runs on the master, so it must acquire the query's snapshot and metadata locks
+// there; see Offload.Join. Afterward, joinTransaction checks that the follower's result is still
+// valid.
 //
-// If the follower's result must not be used, invalid is errUnsuitable or the master's *wire.Error.
-// If err is not nil, the session must end.
+// The first result, "invalid", is nil if the follower's result may be used. Otherwise it is
+// errUnsuitable or the master's *wire.Error. If the second result is not nil, the session must end.
 func (d *dispatcher) joinTransaction(o *state.Offload, floor, generation uint64) (invalid, err error) {
 	opt := &d.s.port.proxy.opt.Split
 	ok, err := o.Join(d, floor)
@@ -307,11 +308,12 @@ func (d *dispatcher) runOn(follower Follower, o *state.Offload, generation uint6
 }
 
 // stillValid reports whether the result of a query that ran on a follower may still be sent to the
-// client. The result is invalid in two cases. First, a DDL or account statement has run, so that
-// Changes.Generation differs from the given generation. Second, the query must see a transaction's
-// snapshot, and one of its tables has changed after the snapshot's log position, floor. Before it
-// checks, stillValid waits until this node has read the log up to the position named by the
-// parameter through.
+// client. It first waits until this node has read the log up to the position "through". The result
+// is invalid in either of these cases:
+//
+//   - A DDL or account statement has run, so Changes.Generation differs from the given generation.
+//   - The query must see a transaction's snapshot, and one of the query's tables has changed after
+//     the snapshot's log position, "floor".
 func (opt *SplitOptions) stillValid(o *state.Offload, generation, floor, through uint64) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), followerTimeout)
 	defer cancel()

@@ -69,13 +69,16 @@ func describeStaleness(d time.Duration) string {
 	return fmt.Sprintf("this node's data can be %v old", d.Round(time.Second))
 }
 
-// limitStaleness applies the setting read_port.max_staleness to a command that reads data. Two
-// exceptions let a dump run to its end. A transaction is checked only at its start. A session that
-// has ever locked tables is not checked at all, because its own locks can block replication and so
-// cause the staleness.
+// limitStaleness applies the setting read_port.max_staleness to a command that reads data. There
+// are two exceptions, so that a long dump is not interrupted:
 //
-// If another member can serve the client, limitStaleness ends the session and returns errDetached, so
-// that a connection pool reconnects. Any other error is a *wire.Error.
+//   - A transaction is checked only at its start.
+//   - A session that has ever locked tables is not checked at all, because its own locks can block
+//     replication and so cause the staleness.
+//
+// If the data is too stale and another member can serve the client, limitStaleness ends the session
+// and returns errDetached. The client's connection pool then reconnects. Any other error is a
+// *wire.Error.
 func (p *readPolicy) limitStaleness(s *session, c *state.Command) error {
 	proxy := s.port.proxy
 	limit := time.Duration(proxy.maxStaleness.Load())

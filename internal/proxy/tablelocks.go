@@ -81,8 +81,9 @@ func (t *tableLocks) release(s *session) {
 	}
 }
 
-// changesTableLocks reports whether a text may acquire write locks, and whether the session has no table
-// locks at the end of the text.
+// changesTableLocks analyzes the statements of a text. The first result reports whether they may
+// acquire write locks with LOCK TABLES. The second reports whether they release the session's table
+// locks, and acquire no write lock afterward.
 func changesTableLocks(text string) (acquires, releases bool) {
 	lexer := sqltext.NewLexer(text, sqltext.Mode{})
 	locking := false

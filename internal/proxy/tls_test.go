@@ -214,7 +214,7 @@ func TestLoginWithoutTLSSucceedsAfterServerCacheIsFlushed(t *testing.T) {
 // The master's proxy can close a forwarded session together with its last response. The forwarding
 // proxy must notice the close as soon as it has read that response, over TLS as well as over
 // plaintext.
-func TestEndOfTLSConnectionIsDetectedWithLastResponse(t *testing.T) {
+func TestTLSConnectionCloseIsDetectedRightAfterLastResponse(t *testing.T) {
 	ports, err := pki.New(pki.Options{Derive: derive, Cluster: "test"})
 	if err != nil {
 		t.Fatal(err)

@@ -91,7 +91,8 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 		{"XA START 'c', '', 2147483647; XA END 'c', '', 2147483647", "XA PREPARE 'c', '', 2147483647; XA COMMIT 'c', '', 2147483647", false},
 	} {
 		forms := []string{"text"}
-		// Also send the setup and the statement as one command, unless the setup must run as a separate, earlier command.
+		// Also send the setup and the statement together, as one multi-statement command. Skip this
+		// form if the setup changes how the statement is parsed.
 		if c.refused && !strings.Contains(c.before, "SET NAMES") && !strings.Contains(c.before, "BACKSLASH") {
 			forms = append(forms, "together")
 		}
@@ -197,7 +198,7 @@ func TestServerRoundsFloatDefaultWhenCopyingColumn(t *testing.T) {
 	}
 }
 
-func TestDefinerOutsideClientCharacterSetIsRefused(t *testing.T) {
+func TestDefinerIsRefusedIfClientCharacterSetCannotEncodeName(t *testing.T) {
 	n, s := masterNode(t, func(opt *Options) { realMysqld(t).withTracking(t, opt) })
 	s.Exec(t, "CREATE DATABASE definers; CREATE USER 张@localhost IDENTIFIED BY '张'; GRANT ALL ON definers.* TO 张@localhost")
 	defer s.Exec(t, "DROP DATABASE definers; DROP USER 张@localhost")

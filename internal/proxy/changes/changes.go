@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// maxTables limits the tables in the index. At the limit, all tables count as changed.
+	// maxTables limits the number of tables in the index. When the limit is exceeded, the index
+	// forgets the individual tables, and treats all tables as changed at that log position.
 	maxTables = 100_000
 	// loadTimeout limits one call of the Cascades function.
 	loadTimeout = time.Minute
@@ -43,8 +44,8 @@ type Index struct {
 	listing  bool
 }
 
-// New returns an empty index. The first call of Record must have isStatement set. That call marks
-// all tables as changed, which accounts for the transactions from before the Index was created.
+// New returns an empty index. The index knows nothing about earlier transactions, so the first call
+// of Record must mark all tables as changed. To do that, the caller must pass true for isStatement.
 func New(cascades Cascades) *Index {
 	return &Index{cascades: cascades, tables: map[statement.Name]uint64{}}
 }

@@ -16,8 +16,8 @@ import (
 type Confirmation struct {
 	Through uint64 `json:"through"`
 	// LockedUntil is the last log position at which a session on the master held write locks from
-	// LOCK TABLES. It is math.MaxUint64 while a session holds such locks. Up to that position, the
-	// locks may have hidden committed rows from the master's other sessions.
+	// LOCK TABLES. The value is math.MaxUint64 while a session holds such locks. The locks keep the
+	// master's other sessions from reading committed rows that a follower may already show.
 	LockedUntil uint64 `json:"locked_until"`
 }
 

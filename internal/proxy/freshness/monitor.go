@@ -17,9 +17,9 @@ const Unknown = time.Duration(math.MaxInt64)
 const (
 	// sampleEvery is how often a Monitor asks for the read index.
 	sampleEvery = 500 * time.Millisecond
-	// maxSamples limits the number of pending samples, whose log positions the server has not
-	// reached yet. It corresponds to one hour. At the limit, the oldest sample is dropped, which
-	// can only overstate the staleness.
+	// maxSamples limits the number of samples whose log positions the server has not reached yet.
+	// The limit equals one hour of sampling. At the limit, the oldest sample is dropped. The
+	// measured staleness can then be too high, but never too low.
 	maxSamples = int(time.Hour / sampleEvery)
 )
 
@@ -42,8 +42,9 @@ type sample struct {
 	through paxos.Instance
 }
 
-// NewMonitor returns a Monitor. The function applied returns a log position through which the server
-// has applied everything. That position must drop when the server restarts or its data is replaced.
+// NewMonitor returns a Monitor. The parameter "applied" is a function that returns the log position
+// through which the server has applied all transactions. The position must decrease when the server
+// restarts or its data is replaced.
 func NewMonitor(log Log, applied func() paxos.Instance) *Monitor {
 	return &Monitor{log: log, applied: applied}
 }

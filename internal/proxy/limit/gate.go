@@ -59,9 +59,10 @@ func (a *Active) Running() (running, waiting int) {
 	return a.gate.running, len(a.gate.queue)
 }
 
-// Acquire waits until a statement may begin, for at most Rule.Wait. It calls the function canceled
-// before it blocks, and periodically while it waits. If Acquire succeeds and the rule has a
-// concurrency limit, the caller must call Release.
+// Acquire waits until the rule allows a statement to begin, for at most Rule.Wait. The parameter
+// "canceled" is a function that reports whether to stop waiting. Acquire calls that function before
+// it blocks, and periodically while it waits. If Acquire succeeds and the rule has a concurrency
+// limit, the caller must call Release.
 func (a *Active) Acquire(canceled func() bool) error {
 	deadline := time.Now().Add(max(a.Wait, minWait))
 	delay, err := a.reserve()

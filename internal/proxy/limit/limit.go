@@ -78,7 +78,8 @@ func (c *Current) Replace(rules []Rule) {
 	}
 }
 
-// with returns the set that replaces s, or nil if there are no rules. Unchanged rules keep their counters.
+// with returns a new version of s that holds the given rules, or nil if there are no rules.
+// Unchanged rules keep their counters.
 func (s *Set) with(rules []Rule) *Set {
 	next := &Set{}
 	for _, r := range rules {
@@ -176,7 +177,8 @@ func Releases(statement string) bool {
 
 // isControl reports whether a fingerprint belongs to a control statement, such as BEGIN, USE or
 // SHOW. Drivers send these statements automatically, and administrators need them. A rule therefore
-// applies to such a statement only if the rule's statement pattern matches it.
+// applies to a control statement only if the rule has a statement pattern, and that pattern
+// matches.
 func isControl(statement string) bool {
 	switch first, _, _ := strings.Cut(statement, " "); first {
 	case "begin", "start", "savepoint", "use", "show", "prepare", "deallocate":

@@ -91,8 +91,8 @@ func contains(t sqltext.Tokens, words ...string) bool {
 }
 
 // rowsResult rebuilds the response to an INSERT, UPDATE or DELETE on one table. It succeeds only if
-// all logged changes belong to that table. This condition rules out changes made by a trigger,
-// because a trigger cannot modify its own table.
+// all logged changes belong to that table. The statement itself must then have made all the
+// changes, because a trigger cannot modify the table that it is defined on.
 func (s Statement) rowsResult(t sqltext.Tokens, d Done) (r protocol.Result, ok bool) {
 	rest := t.From(1)
 	rest = rest.From(rest.SkipAny(0, "low_priority", "high_priority", "quick", "into", "from"))

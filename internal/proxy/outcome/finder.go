@@ -125,8 +125,9 @@ func (f *Finder) Find(ctx context.Context, l Lost) (Done, error) {
 	return d, nil
 }
 
-// committedBy returns the transactions that the connection committed after l.After. A transaction
-// may appear in the log twice, because a master repeats a proposal whose outcome is unknown.
+// committedBy returns the transactions that the connection committed after the log position
+// l.After. It returns each transaction once. The log may contain a transaction twice, because a
+// master appends a transaction again if it does not know whether the first attempt succeeded.
 func committedBy(l Lost, list []journal.Commit) ([]gtid.GTID, error) {
 	var own []gtid.GTID
 	for _, c := range list {
@@ -218,8 +219,9 @@ const applyTimeout = 3 * time.Second
 // converted to floating point.
 const maxExact = 1 << 53
 
-// identifiesRow reports whether an equality test on the AUTO_INCREMENT column matches only this
-// row. The column must be the whole primary key, and its value must be less than maxExact.
+// identifiesRow reports whether a condition such as id = 5 on the AUTO_INCREMENT column can match
+// only the changed row. This is true if the column is the whole primary key, and the row's value is
+// less than maxExact.
 func identifiesRow(c rowevent.Change, column string) bool {
 	if column == "" || len(c.Key) != 1 || !strings.EqualFold(c.Key[0], column) {
 		return false

@@ -53,7 +53,7 @@ func TestAutoIncrementValueIsReadFromRow(t *testing.T) {
 	}
 }
 
-func TestAutoIncrementValueIdentifiesRowOnlyAsSingleColumnKey(t *testing.T) {
+func TestAutoIncrementValueIdentifiesRowOnlyIfColumnIsWholePrimaryKey(t *testing.T) {
 	row := func(id string, key ...string) rowevent.Change {
 		return rowevent.Change{Key: key, Before: rowevent.Row{{Column: "Id", Text: id}}}
 	}

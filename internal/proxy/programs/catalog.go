@@ -49,7 +49,7 @@ type Catalog struct {
 }
 
 // retirement records the effects that a stored program had before it was dropped or redefined. The
-// field at is the time when the catalog began the reload that noticed the change.
+// field "at" is the start time of the catalog reload that noticed the change.
 type retirement struct {
 	effects statement.Effects
 	at      time.Time
@@ -151,8 +151,9 @@ func (c *Catalog) load(ctx context.Context, began time.Time) error {
 	return nil
 }
 
-// evictRetired merges at least the older half of the retired programs into c.evicted. The caller
-// holds mu.
+// evictRetired frees space in c.retired, the map of dropped or redefined programs. It removes at
+// least the older half of the entries, and keeps only their combined effects, in c.evicted. The
+// caller holds mu.
 func (c *Catalog) evictRetired() {
 	byAge := slices.SortedFunc(maps.Values(c.retired), func(a, b retirement) int { return a.at.Compare(b.at) })
 	c.evicted.at = byAge[len(byAge)/2].at

@@ -71,8 +71,9 @@ func (c *Conversation) Continue(packet []byte) bool {
 }
 
 // Renumber corrects the sequence number of a packet that continues a command. Some clients send
-// wrong sequence numbers inside compressed data, where the server does not check them. The proxy
-// passes the packets on uncompressed, so the server would check the numbers and reject them.
+// wrong sequence numbers inside compressed data, where the server does not check them. However, the
+// proxy decompresses the packets, and the server rejects an uncompressed packet with a wrong
+// number.
 func (c *Conversation) Renumber(packet []byte) {
 	if c.uploading || c.parser.stage == stageFile {
 		packet[3] = c.seq + 1
@@ -115,9 +116,9 @@ func (c *Conversation) FromServer(b []byte) (out []byte, done bool, err error) {
 	return out, pending && !c.Pending(), nil
 }
 
-// Suspend tells the Conversation that a COM_CHANGE_USER has been sent, whose response the Handshake
-// parses instead. Another member's proxy can send out-of-band messages before that response; see
-// SkipMessages.
+// Suspend tells the Conversation that a COM_CHANGE_USER has been sent. The Handshake, not the
+// Conversation, parses the response to that command. Another member's proxy can send out-of-band
+// messages before the response; see SkipMessages.
 func (c *Conversation) Suspend() { c.suspended = c.viaMember }
 
 // SkipMessages consumes the out-of-band messages that another member's proxy sends before the
@@ -236,7 +237,8 @@ func (c *Conversation) Unanswered() bool { return c.Pending() && !c.begun && !c.
 // Streaming reports whether the response is a binary log stream.
 func (c *Conversation) Streaming() bool { return c.Pending() && IsStream(c.parser.command) }
 
-// Ending reports whether either side has announced the end of the session.
+// Ending reports whether the session is about to end: the client has sent COM_QUIT, or the server
+// has sent a packet although no command was pending.
 func (c *Conversation) Ending() bool { return c.unsolicited || c.parser.command == wire.ComQuit }
 
 // Failed reports whether the last complete response has ended with an error.

@@ -7,9 +7,10 @@ import (
 )
 
 // A MySQL 5.7 replica cannot log in with caching_sha2_password, and MySQL 9 lacks
-// mysql_native_password. For an account with a Config.NativeHash, the proxy therefore bridges the
-// login: it uses mysql_native_password with the client and caching_sha2_password with the server;
-// see wire.BridgedPassword. The server decides whether the login succeeds.
+// mysql_native_password. The proxy therefore converts between the two plugins, for each account for
+// which Config.NativeHash returns a hash. It uses mysql_native_password with the client, and
+// caching_sha2_password with the server; see wire.BridgedPassword. The server decides whether the
+// login succeeds.
 
 // bridgeServer handles a server packet when the proxy converts a mysql_native_password login to
 // caching_sha2_password. It reports whether the packet must be hidden from the client. If the

@@ -168,7 +168,7 @@ type Column struct {
 	Name     string
 	Type     byte
 	Unsigned bool
-	// Collation is 0 if the server has omitted the definition.
+	// Collation is 0 if the server has omitted the column definitions from the result.
 	Collation uint16
 }
 

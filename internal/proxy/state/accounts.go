@@ -12,8 +12,9 @@ import (
 // cluster still runs with partial_revokes. With that setting, MySQL takes the name literally, so
 // the statement would have no effect; see account.Clients.Convert.
 //
-// As an exception, it accepts a REVOKE of a pattern with a percent sign. An earlier release may
-// have derived grants from that pattern, and the master extends the REVOKE to those grants.
+// As an exception, a REVOKE is accepted if its pattern has a percent sign. An earlier release may
+// have turned that pattern into grants on individual schemas, and the master revokes those grants
+// too.
 func (r *review) schemaPattern(t sqltext.Tokens) error {
 	level := t.Skip(t.Find(1, "on")+1, "table")
 	name := t.At(level).Value()
@@ -37,8 +38,9 @@ const hostNameWarning = "phxsql: an account at localhost or another host name ma
 // address or a pattern of IP addresses.
 var hostName = regexp.MustCompile(`^[^:]*[a-z][^:]*$`)
 
-// warnOfHostName adds a warning to a CREATE USER or RENAME USER whose new account has a host name. It
-// omits the warning for localhost if the server does not see the real addresses of clients.
+// warnOfHostName adds a warning to a CREATE USER or RENAME USER if the new account's host is a name
+// rather than an IP address. There is no warning for the host localhost if the server sees its
+// clients as coming from localhost.
 func (r *review) warnOfHostName(t sqltext.Tokens) error {
 	var hosts []string
 	for i := range t {

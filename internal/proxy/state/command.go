@@ -200,8 +200,8 @@ func (c *Command) autoIsNull() bool {
 	return value == "ON"
 }
 
-// NeedsThisServer reports whether the command must run on the current server, because it reads a
-// value that a migration can lose, such as FOUND_ROWS().
+// NeedsThisServer reports whether the command must run before the session migrates. That is the
+// case if the command reads a value, such as FOUND_ROWS(), that the migration could lose.
 func (c *Command) NeedsThisServer() bool {
 	l := &c.session.last
 	atRisk := l.unknown & (statement.ReadsDiagnostics | statement.ReadsFoundRows)
@@ -332,9 +332,10 @@ func (c *Command) Conditions() [][]byte {
 	return c.session.last.conditions
 }
 
-// Refuse puts the session into the state that it would have if the server had refused the command
-// with error e. If e is &RolledBack, the error for a transaction that was lost with its server,
-// Refuse also rolls back the transaction on the current server.
+// Refuse is called when the proxy rejects the command with error e. It leaves the session in the
+// same state as if the server had returned that error. If e is &RolledBack, the error for a
+// transaction that was lost in a failover, Refuse also rolls back any transaction on the current
+// server.
 func (c *Command) Refuse(conn Conn, e *wire.Error) error {
 	s, server := c.session, server{conn, c.session.caps}
 	if p := c.prepared; p != nil && c.Code() == wire.ComStmtExecute && !p.missing {

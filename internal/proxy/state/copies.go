@@ -23,7 +23,8 @@ func (r *review) checkCreateTableSelect(t sqltext.Tokens, d ddl.Statement) error
 	if t.Is(at, "(") && t.Is(at+1, "select", "table", "with", "(") {
 		options = t.From(at)
 	}
-	// The keyword ROW identifies a VALUES ROW(...) query.
+	// Check only statements that contain a query. A query has the keyword SELECT or TABLE, or the
+	// keyword ROW as in VALUES ROW(...).
 	if !slices.ContainsFunc(options, func(one sqltext.Token) bool { return one.Is("select", "table", "row") }) {
 		return nil
 	}
@@ -78,7 +79,9 @@ func (r *review) checkColumns(columns, query sqltext.Tokens) error {
 	return refuse(wideMembers + ", which " + column + " may have")
 }
 
-// realIsFloat reports whether REAL may mean FLOAT, given the sql_mode before the command.
+// realIsFloat reports whether the type REAL may mean FLOAT in the current statement. The parameter
+// sqlMode is the session's sql_mode before the command. Earlier statements of the command may have
+// changed that mode.
 func (r *review) realIsFloat(sqlMode string) bool {
 	if slices.Contains(r.assigned, "sql_mode") {
 		sqlMode += r.c.Text

@@ -71,7 +71,7 @@ func (r *review) wideSource(query sqltext.Tokens) (column string, err error) {
 	return "", nil
 }
 
-// tableNames returns the distinct names of a query that may refer to tables.
+// tableNames returns the names in a query that may refer to tables, without duplicates.
 func tableNames(query sqltext.Tokens) (names []sqltext.Tokens) {
 	seen, begun := map[string]bool{}, false
 	for i := range query {
@@ -119,11 +119,11 @@ func (r *review) temporaryDefinition(source sqltext.Tokens) (string, error) {
 	return rows[0][1], nil
 }
 
-// wideTemporary returns the name of an ENUM or SET column of a temporary table that has a member
-// with a 4-byte character, or "" if there is none. It considers only the columns for which the
-// function copied returns true. The parameter definition is the table's SHOW CREATE TABLE output.
-// If an earlier statement of the same multi-statement command creates the table, that statement is
-// examined instead.
+// wideTemporary searches a temporary table for an ENUM or SET column that has a member with a
+// 4-byte character. It returns the column's name, or "" if there is no such column. The parameter
+// "copied" selects the columns to search, and "definition" is the table's SHOW CREATE TABLE output.
+// If an earlier statement of the same multi-statement command creates the table, wideTemporary
+// examines that CREATE statement instead of the definition.
 func (r *review) wideTemporary(source sqltext.Tokens, definition string, copied func(column sqltext.Token) bool) (string, error) {
 	_, table, _ := source.QualifiedName(0)
 	if planned, ok := r.temporaries[table]; ok {

@@ -21,8 +21,8 @@ func (c *Command) PreparedText(kinds ...statement.Kind) string {
 
 var killKeyword = regexp.MustCompile(`(?i)\bkill\b`)
 
-// MayKill reports whether the command contains a KILL, runs a stored program that does, or calls a
-// routine that can assemble one.
+// MayKill reports whether the command may execute a KILL: directly, in a stored program, or as
+// dynamic SQL in a routine that the command calls.
 func (c *Command) MayKill(programs Programs) bool {
 	effects := c.Indirect(programs)
 	if c.Analysis.Has(statement.Kill) || effects&statement.Kills != 0 {

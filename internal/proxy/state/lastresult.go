@@ -35,9 +35,10 @@ type lastResult struct {
 	// current server lacks, so that SHOW WARNINGS is complete.
 	conditions [][]byte
 	captured   bool
-	// warnings is the warning count of the last statement. The client expects that count again in
-	// the responses to commands such as COM_PING. If the server would send a different count, the
-	// flag repeat is true, and the proxy puts the recorded count into those responses.
+	// warnings is the warning count of the last statement. MySQL repeats that count in its
+	// responses to commands such as COM_PING. The flag "repeat" is true if the current server would
+	// send a different count, for example after a migration. The proxy then writes the recorded
+	// count into those responses.
 	warnings uint16
 	repeat   bool
 	// replacement is the error that the client got for the last statement in place of the server's
@@ -55,8 +56,8 @@ func (l *lastResult) afterReset() lastResult {
 		unknown: l.unknown & statement.ReadsFoundRows, lost: l.lost & statement.ReadsFoundRows}
 }
 
-// overwritten records that the server has replaced the given values, so they no longer count as
-// lost.
+// overwritten records that a statement has set the given values, such as FOUND_ROWS(), on the
+// current server. If a migration had lost these values, they no longer count as lost.
 func (l *lastResult) overwritten(values statement.Effects) { l.lost &^= values }
 
 func (l *lastResult) setRowCount(n int64) {

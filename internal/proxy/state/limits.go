@@ -47,9 +47,9 @@ func (c *Command) Schemas() []string {
 }
 
 // HidesInterruption reports whether the command might go on to change data after KILL QUERY. This
-// can happen if it calls a function such as SLEEP(), which returns a value instead of an error when
-// it is killed. The result is false for a single DML statement with autocommit: the KILL makes its
-// commit fail, so it changes nothing.
+// can happen if the command calls a function such as SLEEP(), which returns a value instead of an
+// error when it is killed. A single DML statement with autocommit is an exception: the KILL makes
+// the statement's commit fail, so no data changes.
 func (c *Command) HidesInterruption(programs Programs) bool {
 	if tx := &c.session.tx; c.OnlyReads(programs) || len(c.Analysis.Statements) == 1 && tx.autocommit() && !tx.active() &&
 		c.Analysis.Has(statement.Insert, statement.Update) {

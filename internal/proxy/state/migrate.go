@@ -41,10 +41,12 @@ func (s *Session) Settle(conn Conn) error {
 	return nil
 }
 
-// Review returns an Obstacle if the session cannot migrate because Capture could not read its whole
-// state. It must be called after Settle has succeeded, and before Capture. The inventory lists the
-// session's locks, temporary tables and other resources as the server reports them. If the
-// inventory is nil, the state must be fully known from the session's own statements.
+// Review returns an Obstacle if Capture would be unable to read the session's whole state, in which
+// case the session cannot migrate. Call Review after Settle has succeeded, and before Capture.
+//
+// The inventory lists the session's locks, temporary tables and other resources as the server
+// reports them. If the inventory is nil, the session can migrate only if its own statements reveal
+// its whole state.
 func (s *Session) Review(ctx context.Context, inventory *Inventory, programs Programs) error {
 	if inventory != nil {
 		s.held.inspected(inventory)
@@ -146,10 +148,10 @@ func restoreFailed(err error) error {
 	return err
 }
 
-// restoreResetSchema helps to reproduce a session in which the client selected a schema and then
-// sent COM_RESET_CONNECTION. It selects the schema on the new server before Restore repeats the
-// reset. The order matters: selecting a schema changes collation_database, and the reset sets that
-// variable back to the global value.
+// restoreResetSchema selects the default schema on the new server, if the client had selected that
+// schema before it sent COM_RESET_CONNECTION. Restore repeats the reset afterward. The original
+// order must be kept, because both steps change collation_database: selecting a schema sets the
+// schema's collation, and the reset sets the global value.
 func (s *Session) restoreResetSchema(e *environment) error {
 	if !s.wasReset || s.schemaChanged || s.settings.schema == "" || !charset.IsASCII(s.settings.schema) {
 		return nil

@@ -103,9 +103,10 @@ func (m *Mirror) Update(follower, master Conn, o *Offload) error {
 	return nil
 }
 
-// checkIdentity checks that the login at the follower had the same result as the login at the
-// master. The two logins can match different accounts and activate different roles. A server's own
-// options can also set a different character set.
+// checkIdentity checks that the session has the same account, active roles and
+// character_set_results on the follower as on the master. The two logins can match different
+// accounts and activate different roles. A server's own options can also set a different character
+// set.
 func (s *Session) checkIdentity(follower server, master Conn) error {
 	identity := []string{"CURRENT_USER()", "CURRENT_ROLE()", "@@character_set_results"}
 	in := inspection{session: s, server: server{master, s.caps}}
@@ -137,9 +138,10 @@ func (m *Mirror) closeStatements(server server, keep int) error {
 	return nil
 }
 
-// Command returns the payload that runs the query on the follower. For a prepared statement, it first
-// prepares the statement there if necessary. The follower has one statement for each combination of
-// parameter types, because the server remembers types from one execution to the next.
+// Command returns the payload that runs the query on the follower. If the query is a prepared
+// statement, Command first prepares it on the follower if necessary. The statement is prepared
+// separately for each combination of parameter types, because the server remembers the types from
+// one execution to the next.
 func (m *Mirror) Command(follower Conn, o *Offload) ([]byte, error) {
 	c := o.command
 	if c.Code() == wire.ComQuery {

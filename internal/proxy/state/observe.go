@@ -189,8 +189,8 @@ func (c *Command) recordDiagnostics(code uint16) {
 	}
 }
 
-// recordStatements updates the session state for the command's remaining statements, which could
-// not be matched to a result.
+// recordStatements is called when the response has ended. It updates the session state for the
+// command's statements that could not be matched to an individual result.
 func (c *Command) recordStatements(code uint16) {
 	s, statements := c.session, c.Analysis.Statements
 	if s.rewriter = c.rewriter; s.tracked {
@@ -320,8 +320,8 @@ func (c *Command) recordSet(st *statement.Statement, result outcome) {
 }
 
 // recordCollation records the connection collation that a statement has set (see
-// Statement.Collation). The parameter latest is false if the server has executed further statements
-// after that statement. The collation may then have changed again, so the proxy must read it from
+// Statement.Collation). The parameter "latest" is true if no further statement has run since then.
+// If it is false, the collation may have changed again, so the proxy must read the collation from
 // the server later.
 func (s *Session) recordCollation(collation string, latest bool) {
 	t := &s.trackers

@@ -70,9 +70,10 @@ func (s *Session) Holds() error {
 	return s.held.check()
 }
 
-// MayHold reports whether the session may hold a resource that cannot migrate, such as a lock.
-// Unlike Holds, it also counts temporary tables and locks that the session may have created without
-// the proxy learning their names.
+// MayHold reports whether the session may hold a resource that cannot migrate, such as a lock. The
+// method Holds considers only the resources that the proxy has recorded. MayHold also returns true
+// if a statement may have created a temporary table or acquired a lock that the proxy could not
+// record.
 func (s *Session) MayHold() bool {
 	return s.Holds() != nil || s.unknown&(statement.CreatesTemporaryTables|statement.TakesLocks) != 0
 }

@@ -59,8 +59,8 @@ type snapshot struct {
 	// floor is a log position. The snapshot contains every transaction up to that position. It is 0
 	// unless Offload.Join has established the snapshot.
 	floor uint64
-	// uncertain is set if a client's statement, rather than Offload.Join, may have established the
-	// snapshot.
+	// uncertain is set if a client's statement on the master may have established the snapshot. The
+	// proxy does not know the log position of such a snapshot, unlike one from Offload.Join.
 	uncertain bool
 }
 
@@ -83,10 +83,11 @@ func (n *snapshot) apply(st *statement.Statement, result outcome, inTransaction 
 type portability struct {
 	read     *statement.Read
 	analyzed bool
-	// generation is the number of DDL changes in the cluster (see Command.Offload) when the master
-	// last prepared or executed the statement. After further DDL, the statement's result columns
-	// may differ. The master must then execute it, because only the master knows whether the client
-	// must be sent new column definitions.
+	// generation is the cluster's count of DDL and account statements (see Command.Offload) at the
+	// time when the master last prepared or executed this prepared statement. If the count has
+	// increased since then, the statement's result columns may have changed. The next execution
+	// must then run on the master, because only the master knows whether the client must be sent
+	// new column definitions.
 	generation uint64
 	agrees     *settings // session settings under which the statement would be prepared in the same way
 }
@@ -329,10 +330,10 @@ func (s *Session) CatchUp(conn Conn) error {
 	return restoreFailed(err)
 }
 
-// KeepAlive prevents the session on the master from reaching wait_timeout while its queries run on
-// followers. The parameter idle is the time since the master's last response. If that time has
-// reached a hundredth of wait_timeout, KeepAlive pings the master and returns true. It may be
-// called only for a query that is being offloaded.
+// KeepAlive prevents the session on the master from reaching wait_timeout while the session's
+// queries run on followers. The parameter idle is the time since the master's last response. If
+// that time is at least 1% of wait_timeout, KeepAlive pings the master and returns true. Call
+// KeepAlive only while the session's current query is being run on a follower.
 func (s *Session) KeepAlive(conn Conn, idle time.Duration) (bool, error) {
 	value, _ := s.Variable("wait_timeout")
 	if seconds, _ := strconv.Atoi(value); idle < time.Duration(seconds)*time.Second/100 {

@@ -57,8 +57,8 @@ type preparedStatements struct {
 	size    int
 }
 
-// keep counts a statement's text toward the session's memory limit, maxSize. If the text would
-// exceed that limit, keep discards the text instead.
+// keep adds the length of a statement's text to the total size of the session's prepared
+// statements. If the total would exceed maxSize, keep discards the text instead.
 func (ps *preparedStatements) keep(p *prepared) {
 	if ps.size+len(p.text) > maxSize {
 		p.text = ""

@@ -72,10 +72,10 @@ func (c *Command) writes(inventory func() *Inventory) statement.Writes {
 	if c.Analysis.Kind() == statement.Execute {
 		if listed := inventory(); listed != nil {
 			if text := listed.Prepared[c.Analysis.Statements[0].Name]; text != "" && len(text) < maxInspectedText {
-				// Use the analysis only if the prepared text names no table to write to. Table
-				// names cannot be resolved here, because the default schema may have changed since
-				// the statement was prepared. A statement that names such a table therefore runs
-				// with transaction_read_only, so that the server refuses a write.
+				// Table names cannot be resolved here, because the default schema may have changed
+				// since the statement was prepared. Therefore use the analysis only if the prepared
+				// text names no table to write to. Otherwise the statement runs with
+				// transaction_read_only, so that the server itself refuses any write.
 				if w := statement.WritesOf(text, c.Mode); len(w.Tables) == 0 {
 					return w
 				}

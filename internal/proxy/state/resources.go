@@ -21,7 +21,8 @@ type resources struct {
 	// (session_track_transaction_info) has stopped reporting the locks. For example, the tracker
 	// stops reporting them after DROP TEMPORARY TABLE, which does not unlock tables.
 	unconfirmed bool
-	// untouched is set if the transaction tracker has reported that no table has been used.
+	// untouched is set if the server reports, through session_track_transaction_info, that the
+	// transaction has not used any table.
 	untouched bool
 	// reported is the Obstacle for a lock, temporary table or HANDLER that the session held when
 	// the server was last asked (see Inventory). It is nil if the session held none.
@@ -90,8 +91,9 @@ func qualify(t statement.Table, in *settings) statement.Table {
 	return t
 }
 
-// inspected replaces the lists of resources with the server's inventory. The count of open HANDLERs
-// is kept, because the inventory omits a handler whose table has been flushed.
+// inspected replaces the recorded resources with those that the server has reported in the
+// inventory i. The recorded count of open HANDLERs is kept, because the inventory omits a handler
+// whose table has been flushed.
 func (r *resources) inspected(i *Inventory) {
 	*r = resources{handlers: r.handlers, lockedTables: r.lockedTables, flushed: r.flushed, unconfirmed: r.unconfirmed && i.Handler}
 	switch {

@@ -79,8 +79,8 @@ func (s *Session) LoggedIn(h *protocol.Handshake, defaults TrackerSettings) {
 }
 
 // reset discards the state that the server discards at COM_RESET_CONNECTION. Active roles survive a
-// reset. Session.used is therefore kept too: its identifiers may name stored programs that changed
-// the roles.
+// reset. The identifiers in Session.used are therefore kept too, because they may name stored
+// programs that have changed the roles.
 func (s *Session) reset(schema string) {
 	*s = Session{
 		connection: s.connection, role: s.role, used: s.used, since: s.since, settings: &settings{schema: schema, mode: sqltext.Mode{Version: s.version}},

@@ -20,9 +20,9 @@ type settings struct {
 	// collation means the default collation of the connection character set.
 	client, connection, collation string
 	// results is the SET assignment that restores character_set_results, or "" if the variable is
-	// unchanged since the login. Inside the server, character_set_results also stores a collation.
-	// Only SET NAMES sets that collation, and only the column definitions of a result set reveal
-	// it.
+	// unchanged since the login. Despite its name, the variable internally holds a collation as
+	// well as a character set. Only SET NAMES can set that collation, and a client can see it only
+	// in the column definitions of a result set.
 	results   string
 	variables []variable // in the order of their last change
 	mode      sqltext.Mode

@@ -19,7 +19,8 @@ func (c *Command) executesShow(words ...string) bool {
 		sqltext.Head(cmp.Or(p.show, p.text), c.Mode, 1+len(words)).Match(1, words...)
 }
 
-// preparedShow returns the first words of the text of a PREPARE, if that is a SHOW statement.
+// preparedShow returns the first three words of the text that a PREPARE statement prepares, if that
+// text is a SHOW statement. Otherwise it returns "".
 func (c *Command) preparedShow(st *statement.Statement) string {
 	text := st.Source.Value
 	if st.Source.Kind != sqltext.String && c.Analysis.Kind() == statement.Prepare {
@@ -31,9 +32,9 @@ func (c *Command) preparedShow(st *statement.Statement) string {
 	return ""
 }
 
-// ShowsCreateTable reports whether the command executes SHOW CREATE TABLE and has a response that
-// is small enough to be buffered. The result is therefore false if another statement of the same
-// command can read a table.
+// ShowsCreateTable reports whether the command executes SHOW CREATE TABLE, and its whole response
+// is small enough to be buffered. The result is false if another statement of the same command can
+// read a table, because that statement could return any number of rows.
 func (c *Command) ShowsCreateTable() bool {
 	if c.Code() != wire.ComQuery || c.Analysis.Kind() == statement.Execute {
 		return c.executesShow("create", "table")

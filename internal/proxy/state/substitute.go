@@ -29,7 +29,8 @@ func (c *Command) SubstitutePrepare(substitute func(text []byte) string) error {
 			}
 		case i == 0 && len(source) == 2:
 			text := substitute([]byte(c.preparedVariable))
-			// The literal must be in the client's character set.
+			// The new text is sent as a string literal, which the server reads in the client's
+			// character set. A non-ASCII text therefore requires a UTF-8 client.
 			if !charset.IsASCII(text) && (c.settings == nil || !strings.HasPrefix(c.settings.client, "utf8")) {
 				return unreplicable("this text reads a variable of the cluster and is not ASCII, so it cannot be prepared from a user variable",
 					"use a literal")

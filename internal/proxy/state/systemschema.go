@@ -67,11 +67,13 @@ func (c *Command) protectSystemSchema(server server, programs Programs) error {
 // codeTableDenied is ER_TABLEACCESS_DENIED_ERROR.
 const codeTableDenied = 1142
 
-// preferServerError chooses the error for a statement that the proxy is about to refuse. If MySQL
-// would reject the statement anyway, for its syntax or for lack of privileges, the client should
-// get MySQL's own error. To find out, preferServerError prepares the statement, which begins at the
-// given offset in the command's text. It returns nil if the command can safely be sent, because the
-// server will reject its first statement.
+// preferServerError chooses the error for a statement that the proxy is about to refuse. The
+// statement begins at the given offset in the command's text. If MySQL would reject the statement
+// anyway, for its syntax or for lack of privileges, the client should get MySQL's own error. To
+// find out, preferServerError prepares the statement on the server.
+//
+// It returns nil if the server will reject the command's first statement. Sending the command is
+// then safe, because none of its statements will run.
 func (c *Command) preferServerError(in *inspection, offset int, refusal *wire.Error) (*wire.Error, error) {
 	text := c.Text[offset:]
 	lexer := sqltext.NewLexer(text, c.Mode)
@@ -129,9 +131,9 @@ type Shortened struct{ Payload []byte }
 
 func (*Shortened) Error() string { return "a later statement of the command is refused" }
 
-// allowedPrefix finds the first statement in a text that the function check refuses. It returns the
-// length of the text before that statement, and the refusal. The text as a whole is already known
-// to be refused.
+// allowedPrefix finds the first statement in a text that is refused by the given check function. It
+// returns the length of the text before that statement, and the error from the check. The caller
+// must already know that the check refuses the text as a whole.
 func allowedPrefix(text string, mode sqltext.Mode, check func(string) (*wire.Error, error)) (length int, refusal *wire.Error, err error) {
 	tokens := sqltext.Tokenize(text, mode)
 	var ends []int // the offset after each statement and its semicolon

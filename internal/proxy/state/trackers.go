@@ -79,13 +79,13 @@ type trackers struct {
 	failure  string          // if not empty, explains why the proxy may have missed state changes that it cannot read later
 	// staleSchema is set if a change of the default schema may not have been reported.
 	staleSchema bool
-	// unsettled is a prepared statement whose settings are not known yet, because the proxy lacked
-	// the current values of some variables at its PREPARE. An example is SET CHARACTER SET followed
-	// by PREPARE in one command.
+	// unsettled is a prepared statement whose settings are not known yet. When the statement was
+	// prepared, the proxy did not know the current values of some variables. This happens, for
+	// example, if one command has SET CHARACTER SET followed by PREPARE.
 	//
-	// unsettledIn holds the session's recorded settings at that PREPARE. The proxy reads the
-	// missing values later. If the session's settings still equal unsettledIn then, the values also
-	// apply to the prepared statement.
+	// unsettledIn holds the settings that the proxy had recorded for the session at that PREPARE.
+	// The proxy reads the missing values from the server later. They are valid for the prepared
+	// statement only if the session's recorded settings still equal unsettledIn at that time.
 	unsettled   *prepared
 	unsettledIn *settings
 }
@@ -132,8 +132,8 @@ func (t *trackers) syntaxUnknown() bool {
 }
 
 // settingsKnown reports whether the recorded settings are certain to apply to the next statement.
-// It can return true even after the client has changed a session_track_* variable, provided that
-// the client has assigned no other variables.
+// If the client has assigned only session_track_* variables, the settings are still known. If it
+// has assigned other variables as well, the server may not have reported their values.
 func (t *trackers) settingsKnown() bool {
 	if !t.overridden {
 		return !t.outdated()
@@ -363,7 +363,8 @@ func (t *trackers) addDeferred(r *protocol.Result, c *Command) {
 	if t.deferred == nil || r.EOF {
 		return
 	}
-	// Drop the reports after a reset or an assignment to a tracker variable, as the server itself would.
+	// The server discards its pending reports at COM_RESET_CONNECTION, and when a session_track_*
+	// variable is assigned. Discard the saved reports in the same cases.
 	if c.Code() != wire.ComReset && !t.overridden && !c.assignsTracker() {
 		r.AddChanges(t.deferred)
 	}

@@ -29,9 +29,10 @@ type transaction struct {
 	// redefined is set if the session variable transaction_isolation or transaction_read_only has
 	// changed during the open transaction. The open transaction keeps the former values.
 	redefined bool
-	// changed is true if the transaction characteristics may have changed while the client's own
-	// session_track_* settings were in effect. The flag untracked is true if the characteristics
-	// are unknown, and stays true until a transaction ends.
+	// changed is true if the transaction characteristics may have changed without a report from the
+	// server, because the client had overridden the proxy's session_track_* settings. The flag
+	// untracked is true if the proxy does not know the characteristics. It stays true until a
+	// transaction ends.
 	changed, untracked bool
 }
 

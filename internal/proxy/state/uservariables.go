@@ -24,8 +24,8 @@ type userVariables struct {
 
 type value struct {
 	// sql is an SQL expression with the variable's value and type, or "" if the value is unknown.
-	// If the flag null is true, the variable's value is NULL. A NULL variable still has a type, so
-	// the proxy restores it by assigning first the expression and then NULL.
+	// If the flag "null" is true, the value is NULL, and the expression supplies only the type. The
+	// proxy restores such a variable in two steps: it assigns the expression, and then NULL.
 	sql  string
 	null bool
 	// collation is the SET assignment for the connection collation under which the value was

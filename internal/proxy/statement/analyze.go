@@ -63,7 +63,8 @@ func assumeAll(text string, names []Name) (Effects, []Name) {
 	var prepares, drops bool
 	for word := range strings.FieldsFuncSeq(text, separates) {
 		names = appendName(names, NameOf(word))
-		// Strip leading digits, because a keyword can directly follow the number in a version comment.
+		// Strip leading digits, because a keyword can directly follow the number in a version
+		// comment, as in /*!80000ROW_COUNT() */.
 		switch word = strings.ToLower(strings.TrimLeft(word, "0123456789")); word {
 		case "is", "isnull":
 			effects |= TestsNull
@@ -98,14 +99,15 @@ func assumeAll(text string, names []Name) (Effects, []Name) {
 	return effects, names
 }
 
-// DependsOnSyntax reports whether the tokens of a text can depend on sql_mode or the character set.
+// DependsOnSyntax reports whether sql_mode or the character set can change how a text is split into
+// tokens.
 func DependsOnSyntax(text string) bool {
 	return strings.ContainsAny(text, `\"`) || !charset.IsASCII(text)
 }
 
-// tokensUncertain reports whether the tokens of a text can depend on sql_mode or the character set.
-// Unlike DependsOnSyntax, it ignores quotes and backslashes in comments. The text must begin at a
-// statement boundary.
+// tokensUncertain reports whether sql_mode or the character set can change how a text is split into
+// tokens. Unlike DependsOnSyntax, it ignores quotes and backslashes in comments. The text must
+// begin at a statement boundary.
 func tokensUncertain(text string, mode sqltext.Mode) bool {
 	if !charset.IsASCII(text) {
 		return true
@@ -202,8 +204,9 @@ func (s *scanner) statement(multi bool) {
 }
 
 // definition consumes a statement that defines a stored program, such as CREATE PROCEDURE. Defining
-// a program does not execute its body. However, a semicolon can either belong to the body or end
-// the whole statement. Any text after the first semicolon is therefore assumed to be executed.
+// a program does not execute its body. However, the scanner cannot tell whether a semicolon is
+// inside the body or ends the whole definition. To be safe, it assumes that any text after the
+// first semicolon is executed.
 func (s *scanner) definition(head sqltext.Tokens, multi, first bool) {
 	body := s.lexer
 	s.current = Statement{Effects: ReadsData}

@@ -26,7 +26,8 @@ type GlobalAssignment struct {
 	MustExist bool
 }
 
-// ValidatePassword is the name under which a Global enables or disables password validation.
+// ValidatePassword is the variable name that stands for the validate_password component. INSTALL
+// COMPONENT and UNINSTALL COMPONENT of that component count as assignments to this variable.
 const ValidatePassword = "validate_password.enabled"
 
 const (
@@ -34,7 +35,8 @@ const (
 	componentName = "file://component_validate_password"
 )
 
-// MayBeGlobal reports whether ParseGlobal can accept a text. It examines only the first bytes.
+// MayBeGlobal is a quick test that examines only the first bytes of a text. If it returns false,
+// ParseGlobal would return nil for that text.
 func MayBeGlobal[T string | []byte](text T) bool {
 	for i := 0; i+3 <= len(text); i++ {
 		switch c := text[i]; {

@@ -10,12 +10,14 @@ type Name uint32
 // character set.
 const nonASCII Name = 2
 
-// The server ignores accents in routine names, so CALL cafe() can reach a procedure named café, and
-// vice versa, although the two names have different hashes. To cover this case, calls are divided
-// into four classes: function or procedure, each with an ASCII or a non-ASCII name. The constants
-// below are pseudo-names for these classes, and each call records its class in addition to the
-// routine's Name. A routine with a non-ASCII name is also registered under the ASCII class, and
-// vice versa. The effects of café therefore count for every CALL with an ASCII name.
+// The server ignores accents in routine names, so CALL cafe() can run a procedure named café, and
+// vice versa. The two names have different hashes, so the hashes alone would miss such a call.
+//
+// Calls are therefore also divided into four classes: function or procedure, each with an ASCII or
+// a non-ASCII name. The constants below are pseudo-names for these classes. Each call records its
+// class in addition to the routine's Name. A routine's effects are also registered under the
+// opposite class: those of the procedure café count for every CALL with an ASCII name, and those of
+// cafe count for every CALL with a non-ASCII name.
 const (
 	asciiFunctionCall Name = 4 + 2*iota
 	nonASCIIFunctionCall

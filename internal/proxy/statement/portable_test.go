@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-func TestQueriesThatCanRunOnAnyNodeAreRecognized(t *testing.T) {
+func TestQueriesThatCanRunOnFollowersAreRecognized(t *testing.T) {
 	for _, text := range []string{
 		"SELECT * FROM t", "table t", "(SELECT a FROM db.t) UNION (SELECT 1);", "/* FOR UPDATE */ SELECT 'into', t.update FROM `t`",
 		"WITH c AS (SELECT a FROM t) SELECT COUNT(*), SUM(a) OVER (ORDER BY a) FROM c WHERE a IN (1, ?)",
@@ -27,7 +27,7 @@ func TestConversionToSubqueryReplacesPlaceholders(t *testing.T) {
 	}
 }
 
-func TestStatementsUnsuitableForAnotherNodeAreRecognized(t *testing.T) {
+func TestStatementsThatMustRunOnMasterAreRecognized(t *testing.T) {
 	for reason, texts := range map[string][]string{
 		"writes or locks": {"SELECT a FROM t FOR UPDATE", "SELECT a FROM t FOR SHARE", "SELECT a FROM t /*!80000 LOCK IN SHARE MODE */",
 			"WITH c AS (SELECT 1 FROM t) DELETE FROM t", "SELECT a INTO OUTFILE 'f' FROM t", "SELECT a FROM t; DO 1", "INSERT u SELECT a FROM t"},

@@ -51,7 +51,8 @@ const (
 	MayWrite
 	EnablesWrites
 	// Kills marks a stored program that contains a KILL statement. QuotesKill marks a stored
-	// program with a string literal that begins with KILL, and that could be run as dynamic SQL.
+	// program that has a string literal beginning with KILL. The program could run that string as
+	// dynamic SQL.
 	Kills
 	QuotesKill
 	// NeedsMaster marks a stored program that keeps a query from running on a follower: any stored
@@ -118,8 +119,8 @@ type Statement struct {
 	Collation string
 	// Tables lists the tables that a CreateTemporary or DropTable statement names.
 	Tables []Table
-	// Lock is the name of a user-level lock that the statement requests at most once. Unlock is the
-	// name of a user-level lock that the statement certainly releases.
+	// Lock is the name of a user-level lock that the statement requests with a single call of
+	// GET_LOCK(). Unlock is the name of a user-level lock that the statement is certain to release.
 	Lock, Unlock string
 	UnlockAll    bool
 	// Name depends on Kind. For Prepare, Execute and Deallocate, it is the prepared statement's
@@ -149,7 +150,8 @@ const (
 // Assignment is an assignment to a user variable.
 type Assignment struct {
 	Name string
-	// Kind is String or Number for a literal, Word for NULL, and End if the value is not known.
+	// Kind is the token kind of the assigned value: sqltext.String or sqltext.Number for a literal,
+	// sqltext.Word for NULL, and sqltext.End if the value is not known.
 	Kind  sqltext.Kind
 	Value string
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// uncertain is the set of effects that every text has if it cannot be tokenized with certainty.
-// ReadsData is left out.
+// uncertain is the set of effects that the analysis assumes for every text that it cannot tokenize
+// with certainty, except for ReadsData.
 const uncertain = All &^ (ReadsData | ReadsInsertID | ReadsFoundRows | ReadsRowCount | ReadsDiagnostics | ReadsPrepared | TestsNull)
 
 var examples = []struct {

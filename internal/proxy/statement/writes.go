@@ -211,8 +211,9 @@ func (w *writeScanner) change(t Table) {
 }
 
 // update records the table that an UPDATE statement changes. The tokens begin at the statement's
-// first table. In a join, the target is known only if all assigned columns are qualified with the
-// first table. Otherwise the statement gets the effect MayWrite.
+// first table. For a multi-table UPDATE, the changed table is known only if every assigned column
+// is qualified with the name or alias of the first table. Otherwise the statement gets the effect
+// MayWrite.
 func (w *writeScanner) update(s sqltext.Tokens) {
 	set := s.Find(0, "set")
 	if join := s.Find(0, ",", "join", "straight_join"); join >= 0 && join < set {
@@ -226,8 +227,8 @@ func (w *writeScanner) update(s sqltext.Tokens) {
 }
 
 // delete records the table that a DELETE statement changes. The tokens begin after the statement's
-// modifiers. In a join, the target is known only if it is the first table. Otherwise the statement
-// gets the effect MayWrite.
+// modifiers. For a multi-table DELETE, the changed table is known only if the statement deletes
+// from the first table of its join. Otherwise the statement gets the effect MayWrite.
 func (w *writeScanner) delete(s sqltext.Tokens) {
 	switch {
 	case s.Is(0, "from") && s.Find(1, "using") < 0:
