@@ -21,8 +21,8 @@ func reserve(l *Ledger, s Stream, first, last int64) (int, error) {
 	return l.Reserve(s, gtid.GTID{Source: source, GNO: last}, span(first, last))
 }
 
-// Executed must never return a GTID set with gaps, because that would look as if the follower had
-// skipped transactions.
+// Ledger.Executed must return a GTID set without gaps, even if a batch leaves the ledger while
+// Executed queries the server. A gap would suggest that the follower has skipped transactions.
 func TestExecutedGTIDSetHasNoGapsDuringConcurrentUpdate(t *testing.T) {
 	var l Ledger
 	if _, err := reserve(&l, l.Attach(&gtid.Set{}), 1, 10); err != nil {

@@ -91,7 +91,7 @@ func divide(txns []transaction, minSize, maxSize int) []unit {
 }
 
 // duration estimates how long the applier takes to commit the given units (batches or single
-// transactions). The applier starts and commits units in order.
+// transactions). The units can run in parallel, but they start in order and commit in order.
 func duration(txns []transaction, units []unit, a Applier) int {
 	committed := make([]int, len(units))
 	committedAt := func(i int) int {

@@ -19,9 +19,9 @@ const (
 )
 
 // StartStatements returns the statements that a server must execute at each start, without binary
-// logging. The statements create Table, and add the GTIDs that are stored in Table to
-// gtid_executed. These GTIDs can be missing from gtid_executed if a batch committed just before a
-// crash, or just before the data was copied from another server.
+// logging. The statements create the table mysql.phxsql_batches (see Table), and add the GTIDs in
+// that table to gtid_executed. A batch's GTIDs can be missing from gtid_executed if the batch
+// committed just before a crash, or just before the data was copied from another server.
 func StartStatements() []string {
 	rows := make([]string, slots)
 	for slot := range rows {

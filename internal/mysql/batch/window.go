@@ -7,13 +7,14 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 )
 
-// These limits make a Window large enough to plan batches for many applier workers.
+// windowTransactions and windowBytes limit the size of a Window. A full Window holds several
+// batches, so that the work can be divided among many applier workers.
 const (
 	windowTransactions = 16 * maxTransactions
 	windowBytes        = 8 * maxBytes
 )
 
-// transaction is one transaction in a Window. Its parts are contiguous in memory.
+// transaction is one transaction in a Window. Its events are stored contiguously in memory.
 type transaction struct {
 	gtid                           gtid.GTID
 	gtidEvent, rest                []byte
@@ -86,11 +87,13 @@ func cutEvent(events []byte, kind binlog.Type) (event binlog.Event, rest []byte,
 
 // Output receives the transactions of a window.
 type Output interface {
-	// Reserve allocates the row of Table in which a batch records its GTIDs. If it reports false,
-	// the transactions are written one by one instead of as a batch.
+	// Reserve allocates the row of Table in which a batch records its GTIDs. The parameter all
+	// holds these GTIDs, and label is the last of them. If Reserve reports false, the transactions
+	// are written one by one instead of as a batch.
 	Reserve(label gtid.GTID, all *gtid.Set) (slot int, ok bool, err error)
-	// Write receives a batch or a single transaction. Its GTID event already has the last_committed
-	// and sequence_number that the replica must see. Both slices are valid only during the call.
+	// Write receives a batch or a single transaction, as its GTID event and its remaining events.
+	// The last_committed and sequence_number in the GTID event are already renumbered for the
+	// replica. Both slices are valid only during the call.
 	Write(gtidEvent, rest []byte) error
 }
 

@@ -91,7 +91,7 @@ func AppendPreviousGTIDs(b []byte, set []byte, serverID uint32, now time.Time, p
 
 // RestartFile returns the contents of a binary log file that makes a starting server roll back
 // every prepared transaction. The file is marked as in use, so that crash recovery reads it. It
-// contains no transactions.
+// contains no transactions, so recovery finds none to commit.
 //
 //	magic | format description, in use | previous GTIDs, empty     (158 bytes)
 //

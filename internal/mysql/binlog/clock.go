@@ -60,10 +60,10 @@ const (
 // transaction is running.
 func (c *Clock) NextSerial(events []byte) (gtid, rest []byte) { return c.next(events, true) }
 
-// Next renumbers the next transaction in the stream, given its leading events. It returns a
-// renumbered copy of the GTID event, and the remaining events. The copy is valid until the next
-// call. Next does not modify its input, because other readers share it. If the GTID event is
-// incomplete, the whole input is returned as the remaining events.
+// Next renumbers the next transaction in the stream, given the transaction's first events. It
+// returns a renumbered copy of the GTID event, and the remaining events. The copy is valid until
+// the next call. Next does not modify its input, because other readers share the input. If the GTID
+// event is incomplete, gtid is nil and rest is the whole input.
 func (c *Clock) Next(events []byte) (gtid, rest []byte) { return c.next(events, false) }
 
 func (c *Clock) next(events []byte, serial bool) (gtid, rest []byte) {
@@ -74,9 +74,9 @@ func (c *Clock) next(events []byte, serial bool) (gtid, rest []byte) {
 	return c.Write(event, serial, c.Read(event)), rest
 }
 
-// Read takes the GTID event of the next transaction, and returns the transaction's sequence number
-// and dependency in a numbering that continues across binary log files. The result must later be
-// passed to Write.
+// Read returns the sequence_number and last_committed of the next transaction, given its GTID
+// event. It converts both to a numbering that continues across binary log files. The result must
+// later be passed to Write.
 func (c *Clock) Read(event []byte) Order {
 	t, err := ParseGTID(event)
 	if err != nil || t.SequenceNumber <= 0 {

@@ -159,8 +159,9 @@ func TestMergedTransactionsKeepTheirDependencies(t *testing.T) {
 				needed = max(needed, min(numberOf[after], unit-1))
 			}
 			got, err := ParseGTID(c.Write(event, false, orders...))
-			// A transaction may wait for more predecessors than it needs, but only because of the
-			// Workers limit or the limited size of Clock.recent.
+			// The variable "most" is the highest acceptable last_committed. A transaction may wait
+			// for more predecessors than it depends on, but only because Clock.Workers limits
+			// concurrency, or because Clock.recent remembers only a limited number of transactions.
 			most := max(needed, unit-cmp.Or(c.Workers, int64(len(c.recent))+1))
 			if err != nil || got.SequenceNumber != unit || got.LastCommitted < needed || got.LastCommitted > most {
 				t.Fatalf("seed %d: transaction %d has %+v (%v), and needs %d", seed, unit, got, err, needed)

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// The timestamp in an event header is the second in which the transaction began. Each commit time
-// must be shortly after that timestamp, because the test data has only short transactions. The data
-// comes from a real server, and has both tagged and untagged GTIDs.
+// The timestamp in an event header is the second in which the transaction began. The test data has
+// only short transactions, so each commit time must be within a few seconds of that timestamp. The
+// data comes from a real server, and has both tagged and untagged GTIDs.
 func TestCommitTimeIsShortlyAfterHeaderTimestamp(t *testing.T) {
 	found := map[Type]int{}
 	for _, e := range mixed(t) {

@@ -24,9 +24,9 @@ func eventsOf(size int, types ...Type) (b []byte) {
 	return b
 }
 
-// Pack must update the transaction length, because a replica checks it. That length includes the
-// size of the variable-width length field itself. The tested sizes cover the points at which the
-// field gets wider.
+// Pack must update the transaction length in the GTID event, because a replica checks that length.
+// The length is a variable-width field, and counts its own bytes too. The tested transaction sizes
+// include those at which the field gets wider.
 func TestTransactionPayloadRoundTrip(t *testing.T) {
 	for size := range 400 {
 		others := eventsOf(size, Query, TableMap, WriteRows, XID)
@@ -86,7 +86,8 @@ func unpacked(t *testing.T, event []byte) (out []byte) {
 	return out
 }
 
-// Pack also rejects other unsupported input, such as XA transactions and tagged GTIDs.
+// Besides incomplete transactions and statements, Pack rejects XA transactions, tagged GTIDs and
+// other unsupported input.
 func TestTransactionPayloadRequiresCompleteRowBasedTransaction(t *testing.T) {
 	rows := eventsOf(10, Query, TableMap, WriteRows, XID)
 	tagged := gtidOf(500)

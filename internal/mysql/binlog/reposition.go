@@ -22,9 +22,10 @@ func setField(head []byte, at uint64, value uint32) (checksum uint32) {
 	le := binary.LittleEndian
 	old, size := le.Uint32(head[at:]), le.Uint32(head[9:])
 	le.PutUint32(head[at:], value)
-	// CRC32 is linear: for two events of the same size, the XOR of their checksums is the checksum
-	// of the XOR of their bytes. Here, the XOR of the bytes is the change to the field, followed by
-	// zeros.
+	// Compute how the change affects the checksum. CRC32 is linear: for two events of the same
+	// size, the XOR of their checksums is the checksum of the XOR of their bytes. The old and the
+	// new event differ only in this field. The XOR of their bytes is therefore old^value, followed
+	// by zeros up to the checksum.
 	diff := le.AppendUint32(nil, old^value)
 	sum := ^crc32.Update(^uint32(0), crc32.IEEETable, diff)
 	return timesX(sum, 8*(uint64(size)-at-4-ChecksumSize))
@@ -39,7 +40,8 @@ func timesX(sum uint32, n uint64) uint32 {
 	return sum
 }
 
-// powers holds x^1, x^2, x^4, x^8 and so on, enough for the largest event.
+// powers holds the polynomials x^1, x^2, x^4, x^8 and so on, modulo the CRC32 polynomial. There are
+// enough of them for timesX to handle the largest event.
 var powers = func() (p [36]uint32) {
 	p[0] = 1 << 30
 	for i := 1; i < len(p); i++ {

@@ -133,9 +133,9 @@ type ForeignKey struct {
 	OnDelete, OnUpdate string
 }
 
-// ForeignKeys lists the foreign keys of all tables. It joins two information_schema tables in Go
-// rather than in SQL, because MySQL 5.7 has no index for that join and ignores the letter case of
-// names when joining.
+// ForeignKeys lists the foreign keys of all tables. It reads two information_schema tables
+// separately, and joins them in Go. In MySQL 5.7, an SQL join of these tables could use no index,
+// and would ignore the letter case of names.
 func ForeignKeys(ctx context.Context, q table.Queryer) (keys []ForeignKey, err error) {
 	position := map[[3]string]int{} // by schema, table and constraint
 	const columns = `SELECT constraint_name, table_schema, table_name, column_name,

@@ -85,13 +85,13 @@ func (o Object) Mode() sqltext.Mode {
 func (o Object) Tokens() sqltext.Tokens { return sqltext.Tokenize(o.Text, o.Mode()) }
 
 // Statements returns the statements that create the object with its original session settings. The
-// object's kind must be listed in Contents. A scheduled event is created in the disabled state. The
-// statements change the session's default schema, SQL mode and time zone, and leave its character
-// set at utf8mb4. If a statement fails, the session must be discarded.
+// object's kind must be one of those in the variable Contents. A scheduled event is created in the
+// disabled state. Any statements in the parameter extra are placed just before the CREATE.
 //
-// The statements do not restore the schema's default collation (SchemaCollation), because that
-// would require ALTER DATABASE. The statements in the parameter extra are placed just before the
-// CREATE.
+// The statements change the session's default schema, SQL mode and time zone, and leave its
+// character set at utf8mb4. If a statement fails, the session must be discarded. The statements do
+// not restore the schema's default collation (SchemaCollation), because that would require ALTER
+// DATABASE.
 func (o Object) Statements(extra ...string) []string {
 	mode, text := o.SQLMode, o.Text
 	switch o.Kind {

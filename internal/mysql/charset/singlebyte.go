@@ -72,9 +72,9 @@ func (s *singleByte) NewDecoder() *encoding.Decoder {
 	})}
 }
 
-// NewEncoder returns an encoder that leaves all ASCII characters unchanged. It does this even for
-// swe7, which assigns letters to some ASCII codes, because MySQL's lexer still reads those codes as
-// punctuation.
+// NewEncoder returns an encoder that leaves all ASCII characters unchanged. This applies even to
+// swe7, which uses the codes of some ASCII punctuation characters for letters. MySQL's lexer reads
+// these codes as punctuation anyway.
 func (s *singleByte) NewEncoder() *encoding.Encoder {
 	return &encoding.Encoder{Transformer: byCharacter(func(dst, src []byte, atEOF bool) (int, int, error) {
 		if !atEOF && !utf8.FullRune(src) {

@@ -22,9 +22,9 @@ const (
 // needs fewer.
 const maxAuthSteps = 8
 
-// Authenticate sends the handshake response packet, and completes the authentication exchange. The
-// packet must already contain the authentication response for the nonce in the server's initial
-// handshake. Authenticate returns the payload of the final OK packet.
+// Authenticate sends login as the handshake response packet, and completes the authentication
+// exchange. The caller must already have computed the authentication response in login, from the
+// nonce in the server's initial handshake. Authenticate returns the payload of the final OK packet.
 func (c *Conn) Authenticate(login *wire.Login, password string, nonce []byte) ([]byte, error) {
 	c.capabilities = login.Capabilities
 	if err := c.writePacket(login.Append(nil)); err != nil {

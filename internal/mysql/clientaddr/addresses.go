@@ -20,10 +20,10 @@ import (
 // server. It serves one server process at a time, and is safe for concurrent use.
 type Addresses struct {
 	server netip.AddrPort
-	// replaced holds the connections whose TCP socket in the server has been replaced with a Unix
-	// socket. It maps the inode of the Unix socket to the *clientConn. A signal can make the kernel
-	// restart the server's getpeername call after the replacement, and the restarted call must
-	// return the same client address.
+	// replaced holds the connections for which the server's TCP socket has been replaced with a
+	// Unix socket. It maps the inode of the Unix socket to the *clientConn. The map is needed if a
+	// signal makes the kernel restart the server's getpeername call after the replacement. The
+	// restarted call refers to the Unix socket, but must return the same client address.
 	replaced sync.Map
 
 	mu       sync.Mutex
@@ -74,9 +74,9 @@ func (a *Addresses) Fault() error {
 	return nil
 }
 
-// begin resets the state for a new server process. It returns a function that sets the result of
-// Err. The next call of begin disables that function, so that a goroutine left over from an earlier
-// server process cannot overwrite the new state.
+// begin resets the state for a new server process. It returns a function that sets the error that
+// Addresses.Err reports. After the next call of begin, the returned function has no effect. A
+// goroutine left over from an earlier server process therefore cannot overwrite the new state.
 func (a *Addresses) begin() (set func(error)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

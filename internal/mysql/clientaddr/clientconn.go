@@ -36,8 +36,8 @@ var errWaitEnded = errors.New("the connection was canceled")
 func (v *clientConn) localAddr() netip.AddrPort { return v.tcp.LocalAddr().(*net.TCPAddr).AddrPort() }
 
 // awaitServer waits until the server has called getpeername or sent data, and returns the
-// connection to use. That is the Unix socket if one has replaced the server's TCP socket, and
-// otherwise the TCP connection.
+// connection to use. If the server's TCP socket has been replaced, the result is a Unix socket
+// connection. Otherwise it is the original TCP connection.
 func (a *Addresses) awaitServer(ctx context.Context, v *clientConn) (net.Conn, error) {
 	stop := context.AfterFunc(ctx, func() { _ = v.tcp.SetReadDeadline(time.Unix(1, 0)) })
 	hasData := awaitData(v.tcp)
@@ -100,9 +100,9 @@ func awaitData(c *net.TCPConn) (yes bool) {
 	return yes && err == nil
 }
 
-// endWait stops waiting for the server's TCP socket to be replaced with a Unix socket, and prevents
-// a later replacement. If the socket has already been replaced, it returns this program's end of
-// the Unix socket.
+// endWait prevents any later replacement of the server's TCP socket with a Unix socket. If the
+// replacement has already happened, endWait returns this program's end of the Unix socket.
+// Otherwise it returns nil.
 func (v *clientConn) endWait() *os.File {
 	v.mu.Lock()
 	defer v.mu.Unlock()

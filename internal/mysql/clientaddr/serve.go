@@ -84,8 +84,8 @@ type server struct {
 }
 
 // check tests whether this program can access the server's file descriptors. Some containers forbid
-// this access. This program must also be able to write the server's memory, but that permission is
-// not tested separately.
+// this access. This program also needs permission to write to the server's memory, which check does
+// not test.
 func (s *server) check() error {
 	fd, err := unix.PidfdGetfd(s.pidfd, 0, 0)
 	// Retry on ESRCH. When the launcher process calls exec to start the server, the process's main

@@ -39,11 +39,11 @@ func Select(accounts []Account, address string) (selected []Account) {
 	return selected
 }
 
-// specificity returns a rank for the account's host; the server prefers the matching account with
-// the highest rank. From highest to lowest, the order is: a literal host, a CIDR prefix, an address
-// with a netmask, a pattern, and the empty host. A pattern ranks higher the later its first
-// wildcard appears, so 10.1.% ranks above 10.%. For the same host, an anonymous account ranks below
-// a named one.
+// specificity returns a rank for the account's host. Among the accounts that match a client, the
+// server chooses the one with the highest rank. From highest to lowest, the order is: a literal
+// host, a CIDR prefix, an address with a netmask, a pattern, and the empty host. Of two patterns,
+// the one with more characters before its first wildcard ranks higher, so 10.1.% ranks above 10.%.
+// For the same host, an anonymous account ranks below a named one.
 func (a Account) specificity() int {
 	const literal = 300 // above the length of any host
 	rank := literal
@@ -92,10 +92,10 @@ type Verifier struct {
 // emptied.
 const maxResults = 4096
 
-// MayAttempt reports whether a password should be tried on a caching_sha2_password account. It
-// returns true if the password matches one of the account's hashes. A hash in an unknown format
-// cannot be verified. In that case, MayAttempt returns true unless a failed login could lock the
-// account.
+// MayAttempt reports whether the caller should try to log in to a caching_sha2_password account
+// with the given password. It returns true if the password matches one of the account's hashes. A
+// hash in an unknown format cannot be verified. For such a hash, MayAttempt returns true only if
+// failed logins cannot lock the account.
 func (v *Verifier) MayAttempt(a Account, password string) bool {
 	return slices.ContainsFunc(a.Hashes, func(hash []byte) bool {
 		if len(hash) > 0 && !strings.HasPrefix(string(hash), "$A$") {

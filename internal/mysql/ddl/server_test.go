@@ -18,8 +18,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// object is an entry of information_schema. Views have the kind "table", because tables and views
-// share one namespace.
+// object identifies an object that information_schema lists. Views have the kind "table", because
+// tables and views share one namespace.
 type object struct{ kind, schema, name, column string }
 
 // catalog maps each object to a description that changes whenever the object changes. The
@@ -184,8 +184,9 @@ func (g *generator) expand(template string) string {
 	return b.String()
 }
 
-// The test runs generated statements on a real server. The parser must name every object that
-// changes in the catalog, and must name only objects that the generator has chosen.
+// The test runs generated DDL statements on a real server, and compares the server's objects before
+// and after each statement. The parser must report every object that has changed. It must not
+// report any name that the generator has not used.
 func TestParserFindsEveryObjectChangedByDDL(t *testing.T) {
 	server := mysqltest.Start(t, mysqltest.Options{})
 	server.DB.SetMaxOpenConns(1)

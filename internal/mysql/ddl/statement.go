@@ -77,10 +77,10 @@ type Statement struct {
 	// represented by the equivalent ALTER TABLE clauses.
 	Clauses []Clause
 
-	// Keyword and Next are token indexes. In DROP TABLE IF EXISTS a, b CASCADE, Keyword is the
-	// index of TABLE, and Next is the index of CASCADE, the token after the object names. Keyword
-	// is 0 if no token names the kind of object. If no name was read, Next is the index after the
-	// keyword and any IF [NOT] EXISTS.
+	// Keyword and Next are token indexes. Keyword is the index of the token that gives the kind of
+	// object, or 0 if there is no such token. Next is the index of the token after the object
+	// names. In DROP TABLE IF EXISTS a, b CASCADE, they refer to TABLE and CASCADE. If no name was
+	// read, Next is the index after the keyword and any IF [NOT] EXISTS.
 	Keyword, Next int
 }
 

@@ -62,8 +62,8 @@ func TestParseRejectsInvalidText(t *testing.T) {
 	}
 }
 
-// Parsing a pattern again must give the same pattern, because clients such as the web console send
-// back the patterns that they have received.
+// Parsing the text of a pattern must give the same pattern, because clients such as the web console
+// send back the patterns that they have received.
 func FuzzPatternIsStable(f *testing.F) {
 	f.Add("SELECT @a, -1, _binary 'x', `a``b` <> x'1f' FROM t WHERE a IN (1, 2) AND b IS NULL ...")
 	f.Fuzz(func(t *testing.T, text string) {

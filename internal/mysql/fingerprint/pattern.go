@@ -66,9 +66,9 @@ func Parse(text string) (Pattern, error) {
 const digestSize, maxTokenSize = 1024, 4 + 64
 
 var (
-	// singleTokens prepares a digest text for counting its tokens as MySQL does. Each notation that
-	// MySQL stores as a single token becomes "?". The comment that marks repeated rows is removed,
-	// because it is not a separate token.
+	// singleTokens prepares a digest text so that its tokens can be counted as MySQL counts them.
+	// MySQL stores notations such as "(...)" as a single token, so each of them becomes "?". The
+	// comment "/* , ... */", which marks repeated rows, is not a separate token and is removed.
 	singleTokens = strings.NewReplacer("(...)", "?", "(?)", "?", "?, ...", "?", "(_charset)", "?", "/*+", "?", "*/", "?", "/* , ... */", "")
 	// lostName matches the places where a digest text misrepresents a name. MySQL does not escape a
 	// backtick inside a name, and prints dots in place of a name of more than 64 characters.
@@ -95,8 +95,8 @@ func ParseDigestText(text string, cut bool) (Pattern, error) {
 	if !cut && size+maxTokenSize <= digestSize {
 		return Parse(text)
 	}
-	// The end of the text can be incomplete. Drop the last token, and then all tokens back to the
-	// previous name or keyword.
+	// The text may have been truncated inside a token. Drop the last token, and keep the rest only
+	// up to its last name or keyword.
 	tokens := sqltext.Tokenize(text, sqltext.Mode{})
 	for i := len(tokens) - 2; i >= 0; i-- {
 		if tokens[i].IsName() && !tokens[i].Is("_charset") {

@@ -5,10 +5,10 @@ import "slices"
 const (
 	// firstChild is the lowest page number that a child page can have.
 	firstChild = 4
-	// maxNullColumns limits how many variable-length columns may be NULL in the first record of a
-	// page. The header size of all records is inferred from the first record. A NULL column has no
-	// length byte, so the first record's header can be shorter than the others, by one byte for
-	// each NULL column.
+	// maxNullColumns is the largest number of NULL variable-length columns that the parser allows
+	// for in the first record of a page. The parser infers the header size of all records from that
+	// first record. A NULL column has no length byte, so each NULL column makes the first record's
+	// header one byte shorter than the usual header.
 	maxNullColumns = 2
 	// maxPrefix is the maximum number of bytes that heap.search scans backward from a record's
 	// header to find the end of the preceding record.
@@ -58,9 +58,9 @@ func (p page) pointers(pages int64) (pointers []pointer) {
 	return pointers
 }
 
-// limit returns the offset at which a record would end if the next record followed without a gap. A
-// record is addressed by its origin, the offset of its key. The parameter prefix is the number of
-// header bytes that precede the next record's origin.
+// limit returns the offset at which a record would end if the next record followed without a gap.
+// The parameter origin identifies the record by the offset of its key. The parameter prefix is the
+// number of header bytes that precede the next record's key.
 func (h heap) limit(origin, prefix int) int {
 	if i, _ := slices.BinarySearch(h.origins, origin+1); i < len(h.origins) {
 		return h.origins[i] - prefix
@@ -108,8 +108,8 @@ func (h heap) fit(prefix int) map[int]int {
 	return ends
 }
 
-// search finds the end of a record that does not have the page's usual layout, because it has NULL
-// or long values. A record of a non-leaf page ends with the number of a child page, so search scans
+// search finds the end of a record that has NULL or long values, and therefore lacks the page's
+// usual layout. A record of a non-leaf page ends with the number of a child page. The method scans
 // backward from the next record's header until it finds a plausible page number. If two adjacent
 // offsets both look plausible, it uses the lower one, because a small page number also looks
 // plausible when it is read one byte too late.

@@ -17,9 +17,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// tree describes how to download a "private tree", that is, an installation inside the cache
-// directory. It gives the tree's name, the packages to download, and the files to remove. The first
-// package determines the version.
+// tree describes how to download one installation into the cache directory, where it is called a
+// "private tree". It gives the installation's name, the packages to download, and the files to
+// remove. The version of the first package becomes the version of the installation.
 type tree struct {
 	name     string
 	packages []string
@@ -71,10 +71,10 @@ func fetchDebian(ctx context.Context, o Options) (Install, error) {
 	return in, err
 }
 
-// fetchTree returns the root of a private tree (an installation in the cache directory), and
-// downloads the tree if it does not exist. The given callback verifies the tree, both before and
-// after the tree is renamed into place. If several processes call fetchTree concurrently, one
-// downloads and the others wait.
+// fetchTree returns the root directory of an installation in the cache directory (a private tree),
+// and downloads the installation if it does not exist. The callback check verifies a download
+// twice: in its temporary directory, and again at its final path. If several processes call
+// fetchTree concurrently, one downloads and the others wait.
 func fetchTree(ctx context.Context, o Options, t tree, check func(root string) error) (string, error) {
 	cache, err := o.cacheDir()
 	if err != nil {

@@ -136,9 +136,10 @@ func (in Install) String() string {
 // installation is usable, the error wraps ErrNotFound and lists the rejected candidates.
 func Find(ctx context.Context, o Options) (Install, error) { return FindPreferred(ctx, o) }
 
-// findBest returns the usable MySQL installation with the lowest rank. The given function computes
-// the rank from an installation's version. In a tie, the first installation wins. findBest runs
-// each candidate's mysqld at most once, and stops searching when it finds a candidate of rank 0.
+// findBest returns the most preferred usable MySQL installation. The function rank maps a version
+// to a number, and a lower number is preferred. In a tie, the first installation wins. findBest
+// runs each candidate's mysqld at most once, and stops searching when it finds a candidate of rank
+// 0.
 func findBest(ctx context.Context, o Options, rank func(Version) int) (Install, error) {
 	paths, unlisted := o.candidates()
 	refused := []error{fmt.Errorf("find MySQL %s: %w", cmp.Or(o.Series, "8.4 or later"), ErrNotFound), unlisted}

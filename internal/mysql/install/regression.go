@@ -16,8 +16,9 @@ type Regression struct {
 	root string
 }
 
-// regressionTree describes the download of the regression suite. It omits the files for debug
-// builds, other kinds of clusters and upgrade tests, which are 90% of the package.
+// regressionTree describes the download of MySQL's regression test suite. It omits 90% of the
+// package: the files that are needed only for debug builds, for other kinds of clusters, or for
+// upgrade tests.
 var regressionTree = tree{
 	name:     "mysql-regression",
 	packages: []string{"mysql-testsuite"},

@@ -152,9 +152,9 @@ func readSources(list, parts string) []source {
 	return out
 }
 
-// pickMirror chooses the entry that serves the main Debian archive. That entry has the component
-// "main" and a plain release suite, without "-updates" or "-security". The codename is this
-// system's Debian release, or empty on other distributions.
+// pickMirror chooses the apt source that serves the main Debian archive. That source has the
+// component "main" and a suite such as "stable", without "-updates" or "-security". The parameter
+// codename is this system's Debian release, or empty on other distributions.
 func pickMirror(sources []source, codename string) (source, error) {
 	suites := []string{"stable", "oldstable", "testing", "unstable", "sid"}
 	if codename != "" {

@@ -26,8 +26,8 @@ var missingFunctions = strings.Fields(`
 	to_number trunc uuid_v4 uuid_v7 vec_distance vec_distance_cosine vec_distance_euclidean vec_fromtext vec_totext`)
 
 // Translate returns the MySQL form of the program. If the program depends on an SQL mode that only
-// MariaDB has, that mode is deliberately left in the result. MySQL then rejects the program,
-// instead of running it with a different meaning.
+// MariaDB has, the result deliberately has an sql_mode that is invalid in MySQL. MySQL then rejects
+// the program, instead of running it with a different meaning.
 func (p Program) Translate() (Program, []Change) {
 	c := changes{{Kind: Expression}}
 	p.Text = c.collations(p.Text, p.Mode)
@@ -70,8 +70,9 @@ var (
 )
 
 // SQLMode translates an sql_mode value of MariaDB to the value with which MySQL behaves in the same
-// way. It also returns the modes that have no equivalent in MySQL. The translation accounts for one
-// difference in the defaults: MariaDB truncates fractional seconds, and MySQL rounds them.
+// way. It also returns the modes that have no equivalent in MySQL. By default, MariaDB truncates
+// fractional seconds and MySQL rounds them. SQLMode therefore adds TIME_TRUNCATE_FRACTIONAL, unless
+// the value contains TIME_ROUND_FRACTIONAL.
 func SQLMode(value string) (translated string, missing []string) {
 	var modes []string
 	fraction := []string{"TIME_TRUNCATE_FRACTIONAL"}

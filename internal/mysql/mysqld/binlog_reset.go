@@ -12,8 +12,8 @@ import (
 )
 
 // resetBinlog replaces all binary logs in the data directory of a stopped server with one empty
-// file, whose sequence number has not been used before. Crash recovery then finds no commits in the
-// binary log, and rolls back every unacknowledged transaction.
+// file, which gets a new, higher file number. Crash recovery then finds no commits in the binary
+// log, and rolls back every unacknowledged transaction.
 //
 // The steps are ordered so that resetBinlog can safely be repeated after a crash at any point. No
 // fsync is needed: mysqld reads the files through the same page cache, and after a power failure

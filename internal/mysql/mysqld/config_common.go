@@ -107,9 +107,9 @@ func (l runtimeOptions) startup() Startup {
 	return s
 }
 
-// Options manages the server options that can change at run time, including the common options,
-// which must be equal on all members. It tracks both the desired values and the values of the
-// running process.
+// Options manages the server options that can change at run time. These include the options that
+// must be equal on all members (see CommonOption). Options tracks both the desired values and the
+// values of the running process.
 type Options struct {
 	*sqladmin.Client
 	cfg  Config
@@ -128,9 +128,10 @@ type Options struct {
 	persisted      map[string]string // set by SetPersisted
 }
 
-// Configure replaces the common options (see CommonOption) and the server's system time zone. An
-// empty zone selects the machine's time zone. The change takes effect at the next start, or with
-// Apply. All other options keep the values passed to Open, unless SetClusterWide overrides them.
+// Configure sets the server's system time zone, and replaces the options that must be equal on all
+// members (see CommonOption). An empty zone selects the machine's time zone. The change takes
+// effect at the next start, or when Apply is called. All other options keep the values passed to
+// Open, unless SetClusterWide overrides them.
 func (o *Options) Configure(options map[string]string, zone string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -147,9 +148,9 @@ func (o *Options) SetClusterWide(options map[string]string) {
 	o.forAll = maps.Clone(options)
 }
 
-// Pin overrides the system time zone and the full-text token sizes (the StartupOptions) for all
-// later server starts. A replica can then use the same values as the master whose transactions it
-// applies. The given values take precedence over those from Configure and SetClusterWide. Passing
+// Pin fixes the system time zone and the full-text token sizes (the StartupOptions) for all later
+// server starts. This lets a replica use the same values as the master whose transactions it
+// applies. The values in s take precedence over those from Configure and SetClusterWide. Passing
 // nil removes the override.
 func (o *Options) Pin(s Startup) {
 	o.mu.Lock()
@@ -214,10 +215,10 @@ func (o *Options) configured() Config {
 	return c
 }
 
-// withCommon merges this node's options with the cluster's. The options that must be equal on all
-// members (see CommonOption) come from the second argument, and all other options from the first.
-// The node's own options must be kept, because they include options that the agent adds, such as
-// the server certificate.
+// withCommon merges two sets of options. It takes the options that must be equal on all members
+// (see CommonOption) from others, which holds the cluster's options. It takes all remaining options
+// from own, which holds this node's options. Those must be kept, because they include options that
+// the agent adds, such as the server certificate.
 func withCommon(own, others map[string]string) map[string]string {
 	all := map[string]string{}
 	for name, v := range own {
@@ -233,10 +234,11 @@ func withCommon(own, others map[string]string) map[string]string {
 	return all
 }
 
-// setAfterStart returns the options that are left out of the option file, because the server cannot
-// start with them. Apply sets them on the running server instead. One is default_time_zone if it
-// names a zone such as Europe/Paris, which fails while the time zone tables are empty. The other is
-// transaction_read_only, with which the clone plugin would fail to create its tables.
+// setAfterStart returns the names of the options that are left out of the option file, because the
+// server cannot start with them. Apply sets them on the running server instead. One is
+// default_time_zone if its value is a named zone such as Europe/Paris, which the server rejects
+// while its time zone tables are empty. The other is transaction_read_only, which would prevent the
+// clone plugin from creating its tables.
 func setAfterStart(options map[string]string) []string {
 	return []string{namedZone(options), "transaction_read_only"}
 }
@@ -291,9 +293,9 @@ func (o *Options) environment(env []string) ([]string, error) {
 const PasswordPolicyOption = "validate_password"
 
 // Apply changes the running server to the desired settings: the options from Configure and
-// SetClusterWide, the connection limit and the password policy. It returns the names of the options
-// that the server rejected, and whether a restart would put any of them into effect. A changed
-// system time zone or full-text token size is listed as rejected, but is never a reason to restart,
+// SetClusterWide, the connection limit and the password policy. The result left lists the options
+// that could not be changed, and restart reports whether the server should be restarted to change
+// them. A new system time zone or full-text token size is listed in left, but never sets restart,
 // because a replica must keep the same values as its source.
 func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err error) {
 	o.applying.Lock()
@@ -372,7 +374,7 @@ const errReadOnlyVariable = 1238
 var ErrEmptyValue = errors.New("the option cannot be empty")
 
 // Try checks whether Apply could set an option to a value, and returns the server's error if not.
-// If the parameter set is false, it checks the option's default instead.
+// If the parameter set is false, Try checks whether the option could be reset to its default.
 //
 // Try changes nothing. It sends "SET GLOBAL name = value, SESSION sql_notes = 'phxsql_invalid'",
 // whose second assignment always fails. The server checks all assignments in order before it makes
@@ -398,7 +400,8 @@ var compiledDefaults = map[string]string{
 }
 
 // assignment returns the part of a SET statement that sets a global variable to value. If the
-// parameter set is false, it restores the value that the server would have after a restart.
+// parameter set is false, value is ignored, and the variable is reset to the default that it would
+// have after a restart.
 func (o *Options) assignment(name, value string, set bool) (text string, args []any) {
 	if !set && name == "collation_server" { // select the default collation of the default character set
 		name = "character_set_server"

@@ -80,8 +80,8 @@ func TestClusterWideOptionsAreAppliedToRunningServer(t *testing.T) {
 	}
 }
 
-// A size limit for a binary log cache is never passed to the server, whether it comes from the
-// configuration file or from the cluster-wide settings.
+// The options max_binlog_cache_size and max_binlog_stmt_cache_size are never passed to the server,
+// whether they come from the configuration file or from the cluster-wide settings.
 func TestBinlogCacheSizeLimitsAreNotPassedToServer(t *testing.T) {
 	o := &Options{cfg: Config{Options: map[string]string{"loose-max-binlog-cache-size": "1M", "binlog_cache_size": "1M"}}}
 	for _, forAll := range []map[string]string{nil, {"max_binlog_stmt_cache_size": "4096"}} {

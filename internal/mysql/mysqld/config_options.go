@@ -239,8 +239,8 @@ func withoutCacheLimits(options map[string]string) map[string]string {
 	return options
 }
 
-// harmfulOptions are options that users may not add to a configuration. If an existing
-// configuration already has one of them, the node still starts.
+// harmfulOptions are options that users may not add to a configuration. Unlike refusedOptions, they
+// do not prevent a node from starting if its configuration already contains them.
 var harmfulOptions = map[string]refusal{
 	"binlog_space_limit":      {"Percona Server would purge binary logs that the node still reads", "remove it; log.limit bounds the replicated log"},
 	"proxy_protocol_networks": {"Percona Server would reject connections that the node forwards without a PROXY header", "use proxy.trusted_proxies"},
