@@ -32,7 +32,8 @@ func TestValidateReportsMysqldErrors(t *testing.T) {
 	}
 }
 
-// These options would keep the server from starting, or break the cluster's guarantees.
+// CheckOption must refuse options that would keep the server from starting, or would break the
+// cluster's guarantees.
 func TestHarmfulOptionsAreRefusedWithAReason(t *testing.T) {
 	for _, o := range [][3]string{
 		{"innodb_log_group_home_dir", "/redo", "data directory"},

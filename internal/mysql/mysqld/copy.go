@@ -72,7 +72,7 @@ func (c *Clones) PrepareDonor(ctx context.Context) error {
 	return c.TestLogin(ctx, sqladmin.CopyUser, c.Password())
 }
 
-// Size returns the number of bytes cloned so far.
+// Size returns the number of bytes that the current clone has received so far.
 func (c *Clones) Size() int64 {
 	n, _ := dirSize(c.cfg.path(dataCopyName)) // unreadable files are left out of the size
 	return n
@@ -199,9 +199,10 @@ func (c Config) checkFreeSpace(bytes int64) error {
 	return nil
 }
 
-// complete makes a clone durable, and then writes the file phxsql.json, which marks the clone as
-// complete. Before that, it copies the local keyring configuration and the local TLS and RSA keys
-// into the clone. The keys must stay the same, because clients might have pinned them.
+// complete finishes a clone in three steps. First, it copies this server's keyring configuration,
+// TLS keys and RSA keys into the clone. The keys must stay the same, because clients might have
+// pinned them. Second, it syncs the clone to disk. Third, it writes the file phxsql.json, which
+// marks the clone as complete.
 func (c *Clones) complete(dir string) error {
 	if err := c.cfg.copyKeys(dir); err != nil {
 		return err
@@ -243,8 +244,8 @@ func (c Config) copyComplete() bool {
 	return err == nil
 }
 
-// Adopt replaces the local data with a complete clone, and moves the local data aside. If keep is
-// true, the old data is retained for inspection. The server must be stopped.
+// Adopt replaces the local data with the clone that Fetch has completed, and moves the old data
+// aside. If keep is true, the old data is retained for inspection. The server must be stopped.
 func (c *Clones) Adopt(ctx context.Context, keep bool) error {
 	c.life.work.Lock()
 	defer c.life.work.Unlock()
@@ -264,8 +265,9 @@ func (c *Clones) Adopt(ctx context.Context, keep bool) error {
 	return nil
 }
 
-// discard removes a data directory atomically: if the machine crashes meanwhile, the directory is
-// either intact or absent.
+// discard removes a data directory atomically, by renaming it to data.drop and then deleting it.
+// After a crash of the machine, the directory is therefore either intact or absent under its
+// original name.
 func (c Config) discard(name string) error {
 	drop := c.path(dataDropName)
 	err := os.RemoveAll(drop)

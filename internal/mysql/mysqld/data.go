@@ -24,9 +24,9 @@ func (d *Data) Damaged() error {
 	return err
 }
 
-// Unverified reports whether the current data has yet to be verified against a healthy member's
-// data. This applies to the data of a new member, and to data that has replaced earlier data; see
-// MarkVerified.
+// Unverified reports whether the current data still has to be compared with a healthy member's
+// data. The data of a new member is unverified, and so is data that has replaced earlier data,
+// until MarkVerified is called.
 func (d *Data) Unverified() bool { return d.cfg.unproved() }
 
 // MarkVerified records that the current data has been verified against a healthy member's data. It
@@ -49,8 +49,8 @@ func (d *Data) Rejected() (path string, exists bool) {
 	return path, err == nil
 }
 
-// Replaced describes the previous data directory. It returns the directory's path, whether the
-// directory is retained for inspection, and whether it exists.
+// Replaced describes data.old, the data directory that the current one has replaced. It returns the
+// path of data.old, whether it is retained for inspection, and whether it exists.
 func (d *Data) Replaced() (path string, keep, exists bool) {
 	path = d.cfg.path(dataOldName)
 	if _, err := os.Stat(path); err != nil {

@@ -80,10 +80,10 @@ func (s *Server) tryFresh(ctx context.Context) error {
 	return s.Kill()
 }
 
-// replaceData installs the given directory as the data directory, and moves the current data aside
-// to data.old. There is one exception: if the current data is unverified and data.old still exists,
-// data.old stays unchanged. The current data is then deleted, or moved to data.refused if keep is
-// true.
+// replaceData installs the directory named by from as the data directory. Normally it first moves
+// the current data to data.old. However, if the current data is unverified and data.old already
+// exists, data.old holds the original data and stays unchanged. The current data is then deleted,
+// or moved to data.refused if keep is true.
 func (c Config) replaceData(from string, keep bool) error {
 	data := c.path(dataName)
 	if _, err := os.Stat(filepath.Join(data, differencesName)); err == nil {

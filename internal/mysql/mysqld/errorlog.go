@@ -19,8 +19,8 @@ const (
 	errorLogLines = 3
 )
 
-// abortNotice matches the generic errors that mysqld logs after any failed start. They are skipped,
-// because they would hide the real cause.
+// abortNotice matches the generic errors that mysqld logs after any failed start. The search for
+// the cause of an exit skips these errors, because they would hide the real cause.
 var abortNotice = regexp.MustCompile(`\[MY-(010020|010119|010334)\]|Plugin initialization aborted with error Generic error`)
 
 // lastErrors returns the likely cause of an exit, from the part of the error log after the given

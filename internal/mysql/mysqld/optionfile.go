@@ -130,8 +130,8 @@ func (c Config) writeDefaults(f *optionFile) {
 	// doublewrite copy.
 	f.set("innodb_flush_method", "fsync")
 	// Disable early flushing of dirty pages. With the default low-water mark of 10%, InnoDB writes
-	// each page after every few changes, which delays the syncs of the replicated log on the same
-	// disk. The redo log size still limits the number of dirty pages.
+	// a page again after only a few changes. These writes delay the syncs of the replicated log,
+	// which is on the same disk. The redo log size still limits the number of dirty pages.
 	f.set("innodb_max_dirty_pages_pct_lwm", 0)
 	// A master tracks the last transaction that changed each row, so that followers know which
 	// transactions they can apply in parallel. Keep this history small, for two reasons. MySQL's

@@ -15,8 +15,8 @@ const (
 	diskSampling = time.Second
 )
 
-// cpuBoundWorkers returns the number of workers to use when the data is cached: one per core, from
-// 2 to 16. More workers would only add context switches.
+// cpuBoundWorkers returns how many transactions the applier should run concurrently when the data
+// is cached: one per core, but at least 2 and at most 16. More would only add context switches.
 func cpuBoundWorkers() int { return min(max(2, proc.CPUs()), 16) }
 
 // applierWorkers returns the number of replication worker threads. There are more workers than CPU
@@ -24,8 +24,9 @@ func cpuBoundWorkers() int { return min(max(2, proc.CPUs()), 16) }
 func applierWorkers() int { return min(4*cpuBoundWorkers(), 32) }
 
 // Parallelism returns a function that reports how many transactions the server should apply
-// concurrently. The number is normally one per CPU core, and rises to the number of worker threads
-// while the server is disk-bound. The function is cheap, and safe for concurrent use.
+// concurrently. The number is normally one per CPU core. While the server is disk-bound, it is the
+// number of applier worker threads, which is higher. The returned function is cheap, and safe for
+// concurrent use.
 func (s *Server) Parallelism() func() (workers int, diskBound bool) {
 	return parallelism(func() (uint64, error) { return proc.DiskRead(s.PID()) })
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// Tools read performance_schema.persisted_variables to learn what SET PERSIST has stored, so the node
-// copies the cluster's settings to that table. The server never loads them from there, because it
-// runs with persisted_globals_load = OFF.
+// Tools read performance_schema.persisted_variables to learn what SET PERSIST has stored, so the
+// node copies the cluster's settings to that table. The copies are only informational: the server
+// runs with persisted_globals_load = OFF, and never loads them.
 
 // SetPersisted sets the variables that performance_schema.persisted_variables should list. The next
 // call of Apply updates that table.

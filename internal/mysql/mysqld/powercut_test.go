@@ -150,7 +150,7 @@ func cutPower(t *testing.T, s *Server, disk *powerloss.Disk, random *rand.Rand) 
 	<-p.exited // a process that is blocked on disk I/O exits only after the simulated power cut
 }
 
-// powerVerify checks every page and every row.
+// powerVerify checks that the server's data is intact after a power cut, and matches gtid_executed.
 func powerVerify(t *testing.T, s *Server) {
 	t.Helper()
 	set, err := gtid.ParseSet(sqltest.Executed(t, s))

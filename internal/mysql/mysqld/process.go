@@ -104,9 +104,10 @@ func (p *process) reason() string {
 	return p.err.Error()
 }
 
-// crashReason explains an unexpected exit. The parameter offset is where this process's part of the
-// error log begins. If the server was killed, crashReason does not read the error log: a killed
-// server logs nothing about its exit, so the last lines would mislead.
+// crashReason explains an unexpected exit, normally with the last errors in the error log. The
+// parameter offset is the position in the error log at which the output of this process begins.
+// After SIGKILL, crashReason does not read the error log: a killed server logs nothing about its
+// exit, so the last lines would be misleading.
 func (p *process) crashReason(errorLog string, offset int64) string {
 	var status syscall.WaitStatus
 	if exit, ok := errors.AsType[*exec.ExitError](p.err); ok {

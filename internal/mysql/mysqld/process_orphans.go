@@ -65,8 +65,9 @@ func (c Config) isOurs(pid int) bool {
 // does. If the given process cannot be inspected, the result is true. That is the safe answer,
 // because a new server must not start while an old one still uses the data directory.
 func (c Config) sharesDirWith(pid int) bool {
-	// Resolve symbolic links first. Under /proc/PID/root, an absolute link would resolve against
-	// this process's root directory instead of the other process's.
+	// Resolve the symbolic links in c.Dir before appending it to /proc/PID/root. Otherwise the
+	// kernel would resolve an absolute link against the agent's root directory, instead of the root
+	// directory of the inspected process.
 	dir, err := filepath.EvalSymlinks(c.Dir)
 	if err != nil {
 		return true

@@ -34,8 +34,8 @@ func usageOf(pid int) resourceUsage {
 	return resourceUsage{s.Busy, read + written}
 }
 
-// withProgressTimeout returns a context that is canceled when the sampled resource usage has shown
-// no progress for the given time.
+// withProgressTimeout returns a context that is canceled once a process has made no progress for
+// the given time. It calls sample periodically to get the CPU time and I/O of the process.
 func withProgressTimeout(ctx context.Context, timeout time.Duration, sample func() resourceUsage) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {

@@ -75,7 +75,7 @@ func Open(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// open creates the components of a server whose directory is already locked.
+// open builds the Server and its components. The caller has already locked the server's directory.
 func open(cfg Config) (*Server, error) {
 	if err := cfg.recoverCopy(); err != nil {
 		return nil, err
@@ -250,8 +250,8 @@ func (s *Server) Start(ctx context.Context) error {
 	return nil
 }
 
-// run starts a server whose files are ready. The arguments override the option file. The caller
-// holds s.work.
+// run starts the server, and waits until it responds. The caller has prepared the server's files,
+// and holds s.work. The arguments are command-line options, which override the option file.
 func (s *Server) run(ctx context.Context, args ...string) error {
 	if err := emptyDir(s.cfg.path(loadName)); err != nil {
 		return fmt.Errorf("start mysqld: %w", err)

@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	// unfencedGrace limits the shutdown time of a server that is not known to be read-only. After
-	// this time, the server is killed. Otherwise, about 8 s after SIGTERM, the server would report
-	// success for commits that still wait for an acknowledgement.
+	// unfencedGrace is how long a server may take to shut down if it is not known to be read-only.
+	// After this time, the server is killed. The kill must come early: about 8 s after SIGTERM, the
+	// server would report success for commits that still wait for a semi-sync acknowledgement.
 	unfencedGrace = 4 * time.Second
 	// shutdownStallTimeout applies to the shutdown of a read-only server. If the shutdown makes no
 	// progress for this long, the server is killed.
@@ -65,7 +65,8 @@ func (s *Server) prepareShutdown(ctx context.Context, p *process) (context.Conte
 	settle, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	// Applying several transactions as one batch leaves temporary gaps in gtid_executed. Fill the
-	// gaps now, because the next start may run an earlier PhxSQL release that cannot fill them.
+	// gaps now, because the node may be restarted with an earlier PhxSQL release, which cannot fill
+	// them.
 	_ = s.Batches.Settle(settle)
 	s.Sessions.EndDumps(ctx)
 	return withProgressTimeout(ctx, shutdownStallTimeout, func() resourceUsage { return usageOf(p.pid) })

@@ -121,7 +121,7 @@ func (s *supervisor) awaitRecord() {
 	}
 }
 
-// recordExit records an unrequested exit as a crash.
+// recordExit records the exit of a process as a crash, unless the exit was requested.
 func (s *supervisor) recordExit(p *process, offset int64) {
 	if p.exitRequested.Load() {
 		return
@@ -206,7 +206,8 @@ func (s *supervisor) forgetCrashes() {
 	s.crashes = Crashes{} // reset the count, because the earlier crashes occurred on data that has been replaced
 }
 
-// forAdmin returns the operations that the packages sqladmin and account may use.
+// forAdmin returns the subset of the supervisor's operations that the packages sqladmin and account
+// may use.
 func (s *supervisor) forAdmin() sqladmin.Supervisor {
 	current := func() *sqladmin.ServerProcess {
 		if p := s.current(); p != nil {

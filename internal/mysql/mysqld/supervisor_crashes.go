@@ -14,9 +14,9 @@ const (
 	// maxPause is the longest restart delay. It bounds how long the server stays down after the
 	// cause of its crashes has been fixed.
 	maxPause = 30 * time.Second
-	// recordTimeout limits the wait for a crash to be recorded. Recording reads the error log,
-	// whose disk may be hung. After the timeout, LastExit returns although Crashes may not include
-	// the crash yet.
+	// recordTimeout limits how long LastExit and other callers wait for a crash to be recorded.
+	// Recording a crash reads the error log, which can block if the disk hangs. After the timeout,
+	// the result of Crashes may not include the crash yet.
 	recordTimeout = 2 * time.Second
 )
 

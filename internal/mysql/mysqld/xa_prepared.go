@@ -73,8 +73,9 @@ func (s *Server) AdoptPrepared(ctx context.Context) (restarted bool, err error) 
 	return true, s.stillPrepared(ctx, list)
 }
 
-// finalGTIDs returns the GTID set of a server that is about to be killed. It first checks that the
-// server is read-only and not replicating, because any later write would be lost.
+// finalGTIDs returns the gtid_executed of a server that is about to be killed. It first checks that
+// the server is read-only and not replicating, because a transaction that committed after this call
+// would be lost.
 func (s *Server) finalGTIDs(ctx context.Context) (*gtid.Set, error) {
 	quiet, err := s.ReadOnly(ctx)
 	if err != nil {
@@ -97,8 +98,9 @@ func (s *Server) finalGTIDs(ctx context.Context) (*gtid.Set, error) {
 	return gtid.ParseSet(executed)
 }
 
-// stillPrepared checks that the given XA transactions are still prepared after a restart. If any is
-// missing, it kills the server, so that the next start resets the binary log as usual.
+// stillPrepared checks that the given XA transactions are still prepared after a restart. If one is
+// missing, stillPrepared kills the server and returns an error. The next start then resets the
+// binary log as usual.
 func (s *Server) stillPrepared(ctx context.Context, want []binlog.XAID) error {
 	have, err := s.Prepared(ctx)
 	if err != nil {

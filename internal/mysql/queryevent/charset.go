@@ -66,9 +66,9 @@ func (st queryStatus) isSwe7() bool {
 	return st.client != nil && charset.IsSwe7(binary.LittleEndian.Uint16(st.client))
 }
 
-// escapeLetters doubles the two letters that need escaping in the swe7 character set. In swe7, é
-// has the code of a backtick and must be escaped in names. Ö has the code of a backslash and must
-// be escaped in strings.
+// escapeLetters escapes two letters by doubling them, if the client's character set is swe7. In
+// swe7, é has the code of a backtick, so it must be escaped in names. Ö has the code of a
+// backslash, so it must be escaped in strings.
 func (st queryStatus) escapeLetters(part string) string {
 	switch comment := strings.HasPrefix(part, "\n") || strings.HasPrefix(part, " RETURNS"); {
 	case st.isSwe7() && !comment:
@@ -107,10 +107,11 @@ func unescapeHead(text []byte, mode sqltext.Mode, mayBeUnescaped bool) {
 	}
 }
 
-// RepairEscapes corrects, in place, a CREATE PROCEDURE or CREATE FUNCTION statement that the server
-// has logged with backslash escapes although sql_mode disables them. It is meant for query events
-// that an earlier PhxSQL release stored in the replicated log without this correction. It is
-// idempotent, and does not convert character sets.
+// RepairEscapes corrects, in place, a logged CREATE PROCEDURE or CREATE FUNCTION statement. The
+// server logs the return type and comment with backslash escapes, even if sql_mode has
+// NO_BACKSLASH_ESCAPES. RepairEscapes removes these escapes. It is meant for query events that an
+// earlier PhxSQL release stored uncorrected in the replicated log. It is idempotent, and does not
+// convert character sets.
 func RepairEscapes(event binlog.Event) {
 	body := event.Body()
 	if text, mode := queryBytes(body), readStatus(body).mode(); mode.NoBackslashEscapes {
@@ -119,8 +120,8 @@ func RepairEscapes(event binlog.Event) {
 	}
 }
 
-// span is a byte range in the text of a statement. Inserting spaces at its end does not change the
-// statement's meaning.
+// span is a byte range in the text of a statement. Each span ends at a place where spaces can be
+// inserted without changing the statement's meaning.
 type span struct{ from, to int }
 
 // serverParts returns the parts of a logged definition that the server has generated, rather than

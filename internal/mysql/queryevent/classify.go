@@ -20,8 +20,8 @@ func IsStatement(events []byte) bool {
 	return text != nil && !bytes.EqualFold(text, []byte("BEGIN")) && !bytes.HasPrefix(text, []byte("XA "))
 }
 
-// ChangesNothing reports whether a statement leaves the data unchanged, as FLUSH and ANALYZE do. It
-// is meant for statements that a read-only server has written to its binary log.
+// ChangesNothing reports whether a statement leaves the data unchanged, as FLUSH and ANALYZE do.
+// Use it only for statements that a read-only server has written to its binary log.
 func ChangesNothing(text string) bool {
 	s := sqltext.Head(text, queryStatus{}.mode(), 2)
 	return s.Is(0, "flush", "analyze", "optimize", "repair", "check") || s.Is(0, "create", "drop") && s.Is(1, "temporary")

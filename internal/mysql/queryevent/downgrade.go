@@ -39,8 +39,9 @@ func MapCollations(event []byte, with func(id uint16) uint16) {
 const maxPadding = 2048
 
 // AppendNoOp appends a BEGIN and a COMMIT event, as a replacement for the event with header h. The
-// new events have the original event's time and server ID, and are padded so that together they
-// have the original's size. AppendNoOp reports false if that size cannot be matched.
+// new events have the original event's time and server ID. The BEGIN event is padded, so that the
+// two events together are as large as the original event. AppendNoOp reports false if the original
+// event is too small or too large for that.
 func AppendNoOp(b []byte, h binlog.Header) ([]byte, bool) {
 	const overhead = binlog.HeaderSize + queryFixed + 1 + binlog.ChecksumSize
 	padding := int(h.Size) - 2*overhead - len("BEGIN") - len("COMMIT")

@@ -21,10 +21,11 @@ type Session struct {
 	TimeZone string
 	// Client and Collation are collation IDs; 0 stands for utf8mb4.
 	Client, Collation uint16
-	// Effective, if true, adds the status variable Q_DDL_LOGGED_WITH_XID, which shows that atomic
-	// DDL has committed in the storage engine. The server omits this variable if a statement has
-	// changed nothing, such as CREATE EVENT IF NOT EXISTS for an existing scheduled event.
-	// ReadEventChange therefore ignores statements without the variable.
+	// Effective marks the statement as one that has changed something, by adding the status
+	// variable Q_DDL_LOGGED_WITH_XID. A server logs this variable if atomic DDL has committed in
+	// the storage engine. It omits the variable if a statement has changed nothing, such as CREATE
+	// EVENT IF NOT EXISTS for an existing scheduled event. ReadEventChange therefore ignores
+	// statements without the variable.
 	Effective bool
 }
 

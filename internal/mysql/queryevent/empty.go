@@ -51,8 +51,8 @@ func EmptyReplacement(events []byte, now time.Time) ([]byte, error) {
 		// wrong, which is harmless: replicas find the end of a transaction by reading its events.
 		return appendBeginCommit(bytes.Clone(event), h.ServerID, now, h.LogPos), nil
 	}
-	// Keep the original end_log_pos of the GTID event, because a replica reports the end positions
-	// of the events that it has applied.
+	// Position the new GTID event so that its end_log_pos equals that of the original GTID event.
+	// This matters because a replica reports the end positions of the events that it has applied.
 	return buildEmpty(t, h.ServerID, now, max(h.LogPos, emptyGTIDSize)-emptyGTIDSize), nil
 }
 

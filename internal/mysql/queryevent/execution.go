@@ -123,8 +123,8 @@ func (e *Execution) settings() []setting {
 	return list
 }
 
-// Transaction builds the events that make a replica execute the statement under an untagged GTID.
-// The execution must be valid.
+// Transaction builds the binary log events that make a replica execute the statement. The GTID g
+// must have no tag, and e must have passed Validate.
 func (e *Execution) Transaction(g gtid.GTID, serverID uint32) []byte {
 	le := binary.LittleEndian
 	var status []byte
@@ -179,10 +179,12 @@ func ParseLogged(events []byte) (Logged, bool) {
 	return Logged{Origin: origin, query: query, body: event.Body()}, true
 }
 
-// Difference compares a statement in the binary log with e, which describes the statement as it was
-// observed while it ran. Difference returns the name of the first property that differs, such as
-// "sql_mode", or "" if none does. If none differs, executing e on a replica gives the same result
-// as applying the query event. This assumes that the replica also sets the session variables that
+// Difference compares a statement in the binary log with e, which describes the same statement as
+// it was observed while it ran. It returns the name of the first property that differs, such as
+// "sql_mode".
+//
+// The result is "" if no property differs. Executing e on a replica then has the same effect as
+// applying the query event, provided that the replica also sets the session variables that
 // WithVariables has attached to the event.
 func (l Logged) Difference(e *Execution) string {
 	switch {

@@ -16,7 +16,8 @@ type RowSession struct {
 	TimeZone []byte
 }
 
-// RowSessions reads the BEGIN events of a stream. The zero value is ready.
+// RowSessions extracts the RowSession from each BEGIN event of a stream. The zero value is ready to
+// use.
 type RowSessions struct {
 	scratch []byte
 	last    string // the previous Settings, reused to avoid an allocation

@@ -44,9 +44,9 @@ func ReadEventChange(head []byte) (EventChange, bool) {
 	return parseEventChange(string(text), string(schema), st)
 }
 
-// parseEventChange reads CREATE EVENT, ALTER EVENT, DROP EVENT and DROP DATABASE (reference manual,
-// "CREATE EVENT Statement" and "ALTER EVENT Statement"). The parameter schema is the default
-// schema.
+// parseEventChange returns how a CREATE EVENT, ALTER EVENT, DROP EVENT or DROP DATABASE statement
+// changes scheduled events. The parameter schema is the default schema. For the syntax, see "CREATE
+// EVENT Statement" and "ALTER EVENT Statement" in the MySQL manual.
 func parseEventChange(text, schema string, st queryStatus) (EventChange, bool) {
 	s, _ := tokenize(text, st.mode(), false, headTokens)
 	d := ddl.Parse(s)

@@ -26,9 +26,9 @@ const headTokens = 32
 // tokenize returns the first tokens of a logged statement, up to the given limit. The parameter cut
 // is true if the text is only the beginning of the statement.
 //
-// The second result reports whether the text is incomplete: it was cut, or it ends inside a token
-// or comment. In that case, a token that reaches the end of the text is omitted, because it might
-// be truncated.
+// The second result reports whether the text is incomplete, that is, whether cut is true or the
+// text ends inside a token or comment. If an incomplete text ends with a token, that token is
+// omitted, because it might be truncated.
 func tokenize(text string, mode sqltext.Mode, cut bool, limit int) (s sqltext.Tokens, incomplete bool) {
 	l := sqltext.NewLexer(text, mode)
 	s = l.Take(limit)

@@ -126,8 +126,8 @@ func (x *XAReader) query(sql string) (more bool) {
 	return x.id != ""
 }
 
-// MayBeXA reports whether a transaction may be an XA transaction, given its first bytes. It also
-// reports true if these bytes are not enough to decide. It is cheap and does not allocate.
+// MayBeXA reports whether a transaction may be an XA transaction, given its first bytes. If these
+// bytes are not enough to decide, it returns true. It is cheap and does not allocate.
 func MayBeXA(events []byte) bool {
 	for range 2 { // the GTID event and the event after it
 		h, body, complete, err := binlog.Peek(events)

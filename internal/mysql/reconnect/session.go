@@ -40,7 +40,8 @@ type Options struct {
 	IsPermanent func(error) bool
 }
 
-// Session is a connection that is opened on demand. It is not safe for concurrent use.
+// Session is a connection to the cluster that is opened on demand, and reopened after a failure. It
+// is not safe for concurrent use.
 type Session struct {
 	Conn *sql.Conn // nil if the session is not open
 	// Pause is the delay between attempts.

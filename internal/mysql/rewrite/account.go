@@ -80,7 +80,8 @@ func nativePassword(account sqltext.Tokens) (from, to int) {
 }
 
 // lockAccount appends ACCOUNT LOCK to the options of a CREATE USER. The added clause overrides any
-// earlier ACCOUNT UNLOCK. The parameter options is the index of the first option token.
+// ACCOUNT UNLOCK in the statement, because it comes later. The parameter options is the index of
+// the first option token.
 func (r *rewriter) lockAccount(s sqltext.Tokens, options int) {
 	end := len(s)
 	if end-2 >= options && s.Is(end-2, "comment", "attribute") {

@@ -6,11 +6,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// These constants name the account attribute in which a cluster records that it no longer needs
-// partial_revokes. Earlier PhxSQL releases run with partial_revokes=ON. Once a cluster has
-// converted its grants to work without that setting, it executes ALTER USER ... ATTRIBUTE to set
-// ConversionAttribute on the account ConversionUser. This account exists on every server, and has
-// the SYSTEM_USER privilege, so clients cannot alter it.
+// Earlier PhxSQL releases run with partial_revokes=ON. A cluster later converts its grants so that
+// they work without that setting. It records the conversion with ALTER USER ... ATTRIBUTE, which
+// sets the attribute ConversionAttribute on the account ConversionUser. This account exists on
+// every server. It has the SYSTEM_USER privilege, so clients cannot alter it.
 const (
 	ConversionUser      = "mysql.session" // at localhost
 	ConversionAttribute = "phxsql_grants"

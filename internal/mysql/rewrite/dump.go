@@ -26,8 +26,10 @@ const markerSQLMode = 2
 
 func (s *Session) inDump() bool { return s.saved != 0 }
 
-// trackDump records that the session has begun or finished loading a dump, if the given assignment
-// belongs to the header or footer that mysqldump writes.
+// trackDump detects where the output of mysqldump begins and ends, by examining one assignment of a
+// SET statement. An assignment from the dump's header marks the session as loading a dump, and the
+// assignments from the footer clear that mark; see dumpMarkers. The parameter versioned is true if
+// the SET is in an executable comment.
 func (s *Session) trackDump(item setItem, versioned bool) {
 	for i, m := range dumpMarkers {
 		switch {

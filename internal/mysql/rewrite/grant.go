@@ -107,10 +107,13 @@ func (r *rewriter) globalPrivileges(list sqltext.Tokens, dumped bool) {
 	}
 }
 
-// systemRevoke removes the write privileges from a REVOKE on the mysql schema. Such statements
-// occur in dumps of clusters that ran an earlier PhxSQL release, which protected that schema with
-// partial_revokes. Current clusters run without partial_revokes, so the statements would fail. They
-// are also unnecessary, because the cluster itself blocks writes to that schema.
+// systemRevoke removes the write privileges from the privilege list of a REVOKE on the mysql
+// schema. If no other privilege remains, it skips the statement.
+//
+// Such statements occur in dumps of clusters that ran an earlier PhxSQL release, which protected
+// the mysql schema with partial_revokes. Current clusters run without partial_revokes, so the
+// statements would fail. They are also unnecessary, because the cluster itself blocks writes to
+// that schema.
 func (r *rewriter) systemRevoke(s stmt, list sqltext.Tokens) {
 	names := privilegeNames(list)
 	switch kept := slices.DeleteFunc(names, func(name string) bool { return slices.Contains(SystemWrites, name) }); len(kept) {

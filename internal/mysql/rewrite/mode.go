@@ -36,8 +36,8 @@ func (m *modeTracker) ambiguous(text string) bool {
 	return m.sqlModeUnknown && strings.Contains(text, `\`)
 }
 
-// apply returns the lexer mode that is in effect after a SET statement. Like the server, it
-// evaluates all values before it assigns any.
+// apply returns the lexer mode that is in effect after a SET statement. As in the server, the value
+// of each assignment is evaluated with the settings from before the statement.
 func (m *modeTracker) apply(mode sqltext.Mode, items []setItem) sqltext.Mode {
 	before, known := mode, !m.sqlModeUnknown && !m.charsetUnknown
 	for _, item := range items {

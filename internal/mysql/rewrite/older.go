@@ -11,9 +11,9 @@ import (
 // also removes ALGORITHM and LOCK, whose support varies by release.
 func FromOlderVersion(text string, mode sqltext.Mode, version int) string {
 	text = sqltext.QuoteReserved(text, mode, version)
-	// If the statement comes from a version in which utf8mb4 defaults to utf8mb4_general_ci, write
-	// that collation into the text of stored programs. Table DDL does not need this, because the
-	// replica itself applies the old default to table DDL.
+	// In older versions, the default collation of utf8mb4 is utf8mb4_general_ci. If such a version
+	// logged the definition of a stored program, add that collation explicitly to the text. Table
+	// DDL does not need this, because the replica applies the old default to table DDL by itself.
 	if version < NewUTF8MB4Default && sqltext.Tokenize(text, mode).DefinesProgram() {
 		text = ExplicitCollation(text, mode)
 	}

@@ -7,9 +7,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// PrintedProgram corrects the SHOW CREATE output of a routine or event, so that it can be executed
-// again. The server prints the comment and the return type with backslash escapes, even if the
-// program must be created with NO_BACKSLASH_ESCAPES. Other statements are returned unchanged.
+// PrintedProgram corrects the SHOW CREATE output of a routine or scheduled event, so that the
+// output can be executed. The server prints the comment and the return type with backslash escapes,
+// even if the program's sql_mode has NO_BACKSLASH_ESCAPES. In that case, PrintedProgram removes the
+// escapes. Other statements are returned unchanged.
 func PrintedProgram(text string, mode sqltext.Mode) string {
 	if !mode.NoBackslashEscapes || !strings.Contains(text, `\`) {
 		return text

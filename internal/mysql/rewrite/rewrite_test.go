@@ -23,7 +23,8 @@ const (
 	ignored = "warn a dump does not change"
 )
 
-// play runs the steps in one session, and again as a single multi-statement text.
+// play checks how the steps are rewritten when a session sends them one by one. It then checks that
+// a single multi-statement text with all steps gives the same result.
 func play(t *testing.T, steps []step) {
 	t.Helper()
 	var s Session

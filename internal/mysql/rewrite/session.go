@@ -51,7 +51,7 @@ func AsDumpStatement(text string, mode sqltext.Mode) string {
 var rewrittenVerbs = []string{"set", "grant", "revoke", "lock", "unlock", "flush", "create", "alter", "prepare"}
 
 // mayRewrite quickly reports whether any rule might apply to a text. It can return false positives,
-// because it treats every semicolon as the end of a statement.
+// because it treats every semicolon as the end of a statement, even one inside a string.
 func mayRewrite(text string, c Context) bool {
 	const longestVerb = len("prepare")
 	if l := sqltext.NewLexer(text, c.Mode); l.Next().Is(rewrittenVerbs...) {

@@ -57,13 +57,13 @@ func parseSetItem(s sqltext.Tokens, in scope) setItem {
 	return setItem{in, s[0].Lower(), s[2:]}
 }
 
-// copies reports whether the assigned value is just the given session variable, as in @@name or
-// @@session.name.
+// copies reports whether the right side of the assignment consists only of the given session
+// variable, as in @@name or @@session.name.
 func (i setItem) copies(variable string) bool {
 	return len(i.value) == 2 && i.value.Match(0, "@@", variable) || len(i.value) == 4 && i.value.Match(0, "@@", "session", ".", variable)
 }
 
-// mentions reports whether the value refers to a user variable.
+// mentions reports whether the right side of the assignment refers to the given user variable.
 func (i setItem) mentions(variable string) bool {
 	for k := range i.value {
 		if i.value.Match(k, "@", variable) {

@@ -29,8 +29,8 @@ var (
 // statement in the body of a stored program.
 func (r *rewriter) definition(s sqltext.Tokens) {
 	r.collations(s)
-	// CREATE, ALTER and TABLE are reserved words, so these sequences begin a statement wherever
-	// they appear.
+	// Search all tokens for CREATE [TEMPORARY] TABLE or ALTER TABLE. CREATE, ALTER and TABLE are
+	// reserved words, so a match is always the start of a statement.
 	for i := range s {
 		if at := max(s.Skip(i, "create", "table"), s.Skip(i, "create", "temporary", "table"), s.Skip(i, "alter", "table")); at > i {
 			_, _, next := s.QualifiedName(s.SkipIfExists(at))

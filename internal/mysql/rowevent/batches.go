@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// batch is a sequence of consecutive rows in an UPDATE event. The rows are independent, so a
-// replica may apply them in any order.
+// batch is a sequence of consecutive row changes in an UPDATE event that do not depend on each
+// other. A replica may apply the changes of one batch in any order.
 type batch struct {
 	searched, produced map[uint32]bool // checksums of the before images and of the after images
 	released           map[columnValue]bool
@@ -59,14 +59,14 @@ func (n *netChange) batches(kind binlog.Type, body []byte) (sizes []int, ambiguo
 	return sizes, ambiguous
 }
 
-// conflicts reports whether a row change depends on a change in the batch, and must therefore be
-// applied after the batch. There are two kinds of dependency.
+// conflicts reports whether the row change c depends on a change in the batch, and must therefore
+// be applied after the batch. There are two kinds of dependency.
 //
-// First, the after image of one change may equal the before image of another. Within one event, a
-// replica would then update the same row twice. (In MySQL 9.7.4, TEXT and JSON values count as
-// equal if their lengths and checksums match.)
+// First, the after image of one change can equal the before image of another. If both changes were
+// in one event, a replica would update the same row twice. (In MySQL 9.7.4, TEXT and JSON values
+// count as equal if their lengths and checksums match.)
 //
-// Second, the change may assign a unique key value that an earlier change has freed.
+// Second, c can assign a unique key value that a change in the batch has freed.
 func (b *batch) conflicts(c *RawChange, before, after uint32) bool {
 	if b.searched[after] || b.produced[before] {
 		return true
@@ -102,11 +102,14 @@ func (c *RawChange) completeAfter() {
 	}
 }
 
-// checksum returns a row checksum that predicts which rows a replica could confuse. It imitates the
-// CRC-32 by which a replica looks up a row (Hash_slave_rows in the MySQL source). The checksum
-// covers the NULL flags and then the values, without their lengths and with JSON as text. The
-// result is not the number that MySQL computes. However, two rows whose values have the same
-// lengths get equal checksums here if and only if they do in MySQL.
+// checksum returns a checksum of a row image, to predict which rows a replica could mistake for
+// each other. A replica looks up rows by a CRC-32 (Hash_slave_rows in the MySQL source). Like that
+// CRC-32, this checksum covers the NULL flags and then the values, without their lengths and with
+// JSON as text.
+//
+// The result is not the number that MySQL computes, but it collides in the same cases. If the
+// values of two rows have the same lengths, the rows get equal checksums here exactly when they get
+// equal checksums in MySQL.
 func (t *Table) checksum(m Image) uint32 {
 	var b []byte
 	for i, cell := range m {

@@ -178,7 +178,7 @@ func (m *cascadeRewriter) replace(bodies [][]byte, flags uint16) error {
 	return m.release()
 }
 
-// release writes the events that were held back, if any.
+// release writes the row event that was held back, if any, followed by its filler events.
 func (m *cascadeRewriter) release() (err error) {
 	if m.held != nil {
 		err = m.out(m.held)

@@ -158,8 +158,9 @@ func TestCascadeCorrectionForExternalReadersKeepsEventSizes(t *testing.T) {
 }
 
 // A Corrector remembers only a limited number of a statement's changed rows. Beyond that limit, it
-// cannot recognize an update whose row images were read before a cascade. It must then leave
-// foreign key checks enabled, so that a replica stops instead of restoring an old key.
+// cannot detect an update with stale row images, that is, images that were read before a foreign
+// key cascade changed the row. The Corrector must then leave foreign key checks enabled, so that a
+// replica stops with an error instead of restoring an old key.
 func TestForeignKeyChecksStayEnabledWhenTooManyRowsChange(t *testing.T) {
 	var out []byte
 	c := NewCorrector(func(b []byte) error { out = append(out, b...); return nil })

@@ -50,8 +50,9 @@ func (col *Column) Convert(old *Column, cell Cell, sets Charsets) (Cell, error) 
 	return cell, err
 }
 
-// HasUnloggedLimits reports whether the column's type can have restrictions that Convert does not
-// check. These are an SRID, a specific geometry type, and the number of digits in FLOAT(M,D).
+// HasUnloggedLimits reports whether the column's type can have restrictions that are not in the
+// binary log, and that Convert therefore does not check. These are an SRID, a specific geometry
+// type, and the number of digits in FLOAT(M,D).
 func (col *Column) HasUnloggedLimits() bool {
 	return col.kind == typeGeometry || col.kind == typeFloat || col.kind == typeDouble
 }

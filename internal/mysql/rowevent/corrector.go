@@ -47,9 +47,10 @@ func (c *Corrector) Write(b []byte) error { return c.cascades.write(b) }
 // Inside reports whether the stream is in the middle of an event.
 func (c *Corrector) Inside() bool { return c.cascades.split.Inside() }
 
-// refresh corrects the row images of an update, if they were read before a foreign key cascade
-// changed the row. The parameter current holds the row's values after the cascade, for the columns
-// that could be in a foreign key. The result reports whether the images were changed.
+// refresh corrects the row images of an update if they are stale, that is, if they were read before
+// a foreign key cascade changed the row. The parameter current holds the row's values after the
+// cascade, but only for the columns whose types are allowed in a foreign key. The result reports
+// whether refresh has changed the images.
 func refresh(c *RawChange, current Image) (changed bool) {
 	for i, cell := range current[:min(len(current), len(c.Before))] {
 		if cell.State == Absent || cell.Equal(c.Before[i]) {
@@ -81,8 +82,8 @@ func (t *Table) keyableCells(m Image) (cells Image, size int) {
 }
 
 // pad enlarges the body of a row event by n bytes, which it adds to the event's extra data field.
-// If that field would exceed its maximum size, pad returns the body unchanged. The second result is
-// the number of bytes that could not be added: 0 or n.
+// The result missing is 0 on success. If the field would exceed its maximum size, pad returns the
+// body unchanged, and missing is n.
 func pad(body []byte, n int) (padded []byte, missing int) {
 	const sizeAt, unknownType = rowsHeadEnd - binlog.HeaderSize, 0xff
 	if n == 0 { // the body may be malformed here; with n > 0, parseRows has accepted it

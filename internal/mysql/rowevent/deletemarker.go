@@ -11,14 +11,17 @@ import (
 // rowsFlagsAt is the offset of the low byte of the flags in a row event.
 const rowsFlagsAt = rowsHeadEnd - 2
 
-// DeleteMarker prevents a replica from cascading deletions that the source did not cascade. It
-// marks the affected row events, by setting the flag that disables foreign key checks and cascades.
+// DeleteMarker prevents a replica from cascading deletions that the source did not cascade. To
+// "mark" a row event is to set the flag that disables foreign key checks and cascades.
 //
-// In MySQL 9.7, a REPLACE that keeps the referenced key does not change the child rows, but is
-// logged as a deletion and an insertion. A replica would cascade that deletion. REPLACE and DELETE
-// IGNORE can also leave rows without a parent, which a replica would reject. DeleteMarker therefore
-// marks each DELETE event, and the later INSERT events of the same statement. It does so only if
-// the source logs the rows that cascades change, as MySQL 9.6 and later do.
+// In MySQL 9.7, a REPLACE of a parent row that keeps the referenced key does not change the child
+// rows. However, it is logged as a deletion and an insertion, and a replica would cascade that
+// deletion. REPLACE and DELETE IGNORE can also leave rows without a parent, which a replica would
+// reject.
+//
+// DeleteMarker therefore marks each DELETE event, and the later INSERT events of the same
+// statement. It does so only if the source logs the row changes that cascades make, as MySQL 9.6
+// and later do.
 //
 // DeleteMarker reads a stream of events in constant memory. The zero value expects the start of an
 // event.
@@ -56,8 +59,8 @@ func (m *DeleteMarker) Mark(part []byte) (out []byte, changed bool) {
 
 func (m *DeleteMarker) size() int { return int(binary.LittleEndian.Uint32(m.header[9:])) }
 
-// next consumes a prefix of b that belongs to the current event. It returns the length of the
-// prefix, and the bits to invert in its first byte.
+// next processes the first n bytes of b, which all belong to the current event. The caller must XOR
+// the first of these bytes with flip, which sets the flag or updates a byte of the checksum.
 func (m *DeleteMarker) next(b []byte) (n int, flip byte) {
 	checksumAt := m.size() - binlog.ChecksumSize
 	kind := binlog.Type(m.header[4])

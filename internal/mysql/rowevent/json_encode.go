@@ -66,8 +66,9 @@ func encodeNode(n table.JSONNode) (jsonPart, error) {
 	return jsonPart{jsonLiteral, []byte{byte(slices.Index([]string{"null", "true", "false"}, text))}}, nil
 }
 
-// integerPart encodes an integer in as few bytes as possible. The first argument is the JSON type
-// code for 16 bits. The codes for 32 and 64 bits are that code plus 2 and plus 4.
+// integerPart encodes an integer in 16, 32 or 64 bits, whichever is the smallest that fits. The
+// parameter kind is the JSON type code of the 16-bit form. The codes of the 32-bit and 64-bit forms
+// are kind+2 and kind+4.
 func integerPart(kind byte, v uint64, fits16, fits32 bool) jsonPart {
 	b := binary.LittleEndian.AppendUint64(nil, v)
 	switch {

@@ -9,9 +9,10 @@ import (
 )
 
 const (
-	// maxPending limits the memory for buffered row changes, in bytes. At the limit, the changes
-	// are written before the statement has ended, which costs the replica one more table scan. The
-	// limit also bounds the size of the events written.
+	// maxPending limits the memory for buffered row changes, in bytes. When the limit is reached,
+	// the rewriter writes the buffered changes without waiting for the end of the statement. This
+	// costs the replica one more table scan. The limit also bounds the size of the events that the
+	// rewriter writes.
 	maxPending = 48 << 20
 	// maxCollected is the size of the largest event that is buffered for rewriting. Larger events
 	// pass through unchanged.
@@ -201,8 +202,9 @@ func (k *KeylessRewriter) rows() error {
 		r.flags |= rowsNoForeignKeys
 		setFlags(k.event, r.flags)
 	}
-	// This event may be reordered relative to the events of other tables if no foreign key is
-	// involved: either the statement changes no parent table, or foreign key checks are off.
+	// The variable unordered is true if this event may be reordered relative to the events of other
+	// tables. That is safe if no foreign key is involved: either the statement changes no parent
+	// table, or foreign key checks are off.
 	unordered := !k.referenced || r.flags&rowsNoForeignKeys != 0
 	if ok && n != nil && (unordered || r.flags&rowsCascades != 0) && k.collect(n, r) {
 		if end || k.store.size >= k.limit {
@@ -274,9 +276,9 @@ func (k *KeylessRewriter) collect(n *netChange, r rowsHead) bool {
 	return true
 }
 
-// updatesInPlace reports whether the rows of the current UPDATE event can remain updates, instead
-// of being converted to deletions and insertions. They can if the replica applies them correctly,
-// and needs at most maxBatches table scans to do so.
+// updatesInPlace reports whether the rows of the current UPDATE event can be sent as updates,
+// instead of being converted to deletions and insertions. This requires that the replica cannot
+// update a wrong row, and that it needs at most maxBatches table scans.
 func (k *KeylessRewriter) updatesInPlace(n *netChange, body []byte) bool {
 	if k.inexact {
 		return false
@@ -285,8 +287,8 @@ func (k *KeylessRewriter) updatesInPlace(n *netChange, body []byte) bool {
 	return len(sizes) <= maxBatches && !ambiguous
 }
 
-// flush writes the row changes that the rewriter has buffered. The argument is true if they are the
-// last changes of the statement.
+// flush writes the row changes that the rewriter has buffered. The parameter end is true if they
+// are the last changes of the statement.
 func (k *KeylessRewriter) flush(end bool) error {
 	if k.store.size == 0 {
 		return nil

@@ -26,10 +26,10 @@ type Merger struct {
 	closed  bool // the merged statement accepts no further statements, because its events do not all have the same flags
 }
 
-// Check reports whether the events are complete statements that may be merged with other
-// transactions. It also counts their row events. It rejects updates and deletions in tables without
-// a key, and partial JSON updates. It also rejects two kinds of change for which a FULLTEXT index
-// needs all earlier changes to be committed:
+// Check reports whether the events are complete statements that may be merged with the statements
+// of other transactions. It also counts their row events. It rejects updates and deletions in
+// tables without a key, and partial JSON updates. It also rejects two kinds of change that are
+// unsafe for a FULLTEXT index unless all earlier changes have been committed:
 //
 //   - Changes to a table with an FTS_DOC_ID column. InnoDB limits how far a new ID may be from the last
 //     committed ID.

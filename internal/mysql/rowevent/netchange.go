@@ -14,9 +14,8 @@ import (
 )
 
 const (
-	// minIdentical is the threshold for splitting a DELETE event. Up to this many identical rows
-	// always stay in one event. A larger number of identical rows can be spread over several
-	// events.
+	// minIdentical is the number of identical rows that always fit into one DELETE event. More
+	// identical rows can be spread over several events; see netChange.deletions.
 	minIdentical = 100
 	// insertEventSize is the size in bytes at which an INSERT event is closed and a new one is
 	// started.
@@ -113,9 +112,9 @@ func (n *netChange) flush(out func([]byte) error, end bool) error {
 	events := append(n.deletions(), n.insertions()...)
 	if len(events) == 0 && end {
 		// The statement's changes have canceled each other out, but a row event is still needed to
-		// carry the end-of-statement flag. Write two events that have no combined effect, using the
-		// last row image. If that row was inserted, delete and reinsert it. If it was deleted,
-		// insert it and delete it again.
+		// carry the end-of-statement flag. Write two events for the statement's last row that
+		// cancel each other out too. If the statement inserted that row, delete and reinsert the
+		// row. If the statement deleted the row, insert it and delete it again.
 		last := []imageRef{n.rows[len(n.rows)-1].image}
 		events = []netEvent{{binlog.DeleteRows, last}, {binlog.WriteRows, last}}
 		if n.header.Type == binlog.DeleteRows {
@@ -138,10 +137,11 @@ func (n *netChange) flush(out func([]byte) error, end bool) error {
 // deletions returns the DELETE events of the net change. It returns a single event, unless many of
 // the rows are identical.
 //
-// Each extra event costs the replica a table scan. However, identical rows in one event are
-// expensive too: for each row that the replica finds, it iterates over all identical rows in the
-// event. Each step of that iteration costs about a sixteenth as much as scanning a row. For d
-// identical rows, the total cost is therefore lowest with 4√d rows per event.
+// The number of events is a trade-off. Each extra event costs the replica a table scan. However,
+// many identical rows in one event are expensive too: for each matching row in the table, the
+// replica iterates over all identical rows in the event. Each step of that iteration costs about a
+// sixteenth as much as scanning a row. For d identical rows, the total cost is therefore lowest
+// with 4√d rows per event.
 func (n *netChange) deletions() (events []netEvent) {
 	for _, r := range n.rows {
 		if r.delta >= 0 {

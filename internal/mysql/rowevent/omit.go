@@ -34,8 +34,8 @@ type omission struct {
 
 // NewColumnOmitter returns a ColumnOmitter that passes the rewritten events to out. The callback
 // "columns" must return the lowercase names of the columns to remove from a table's before images.
-// It is called after the table's table map event, just before the next UPDATE or DELETE event is
-// processed, and never in the middle of an event.
+// The callback is not called for the table map event itself, but just before the next UPDATE or
+// DELETE event. It is never called in the middle of an event.
 func NewColumnOmitter(out func([]byte) error, columns func(t *Table) ([]string, error)) *ColumnOmitter {
 	return &ColumnOmitter{out: out, columns: columns, mapped: map[uint64]*omission{}, known: map[string]*omission{}}
 }

@@ -6,8 +6,8 @@ package rowevent
 type Payloads struct{ expander expander }
 
 // Measure returns the uncompressed size of a payload's events, including the checksums that Expand
-// adds. It also reports whether these events have foreign key cascades that a Corrector would
-// correct.
+// adds. The result corrected is true if a Corrector would change these events, for example because
+// of a foreign key cascade.
 func (p *Payloads) Measure(payload []byte) (size int, corrected bool, err error) {
 	c := NewCorrector(func([]byte) error { return nil })
 	err = p.Expand(payload, func(b []byte) error {
