@@ -16,8 +16,9 @@ type acceptor struct {
 	ackDue       bool
 }
 
-// promise raises the durably promised ballot to b. The promised ballot never decreases. It is
-// stored in a separate record, so that no accepted or learned value can lower it.
+// promise raises the promised ballot to b, and writes it to disk. The promised ballot must never
+// decrease. It therefore has its own record, instead of being derived from the ballots of the
+// stored entries, which can be overwritten.
 func (a *acceptor) promise(b Ballot) {
 	if !a.promised.Less(b) {
 		return
@@ -45,9 +46,9 @@ func (a *acceptor) unchosenEntries(first Instance) []Entry {
 	return out
 }
 
-// follow switches the acceptor to a leader's ballot. Entries accepted under another ballot do not
-// count as votes under the new ballot. The leader must send those instances again, unless they are
-// already chosen.
+// follow switches the acceptor to a leader's ballot b. Entries that this member accepted under an
+// earlier ballot do not count as accepted under b. The leader must therefore send the entries for
+// those instances again, unless they are already chosen.
 func (a *acceptor) follow(b Ballot) {
 	if a.ballot != b {
 		a.lead(b)
@@ -103,7 +104,8 @@ func (a *acceptor) acknowledge(m Message) { a.ack, a.ackDue = m, true }
 func (a *acceptor) dropAck() { a.ackDue = false }
 
 // sendAck queues the scheduled MsgAccepted, to be sent to the leader after the next sync. It also
-// addresses a copy to this member itself, which is how the Core learns that the sync has completed.
+// queues a copy for this member itself. The Core does no I/O, so the arrival of that copy is what
+// tells it that the sync has completed.
 func (a *acceptor) sendAck() {
 	if !a.ackDue {
 		return

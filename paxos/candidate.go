@@ -33,8 +33,8 @@ const (
 
 func (s stage) String() string { return [...]string{"following", "canvassing", "preparing"}[s] }
 
-// attempt holds the request and the responses of one election attempt. A leader that repeats phase
-// 1 with a higher ballot also uses an attempt.
+// attempt holds the state of one election attempt: the request and the responses to it. It also
+// serves an existing leader that repeats phase 1 with a higher ballot.
 type attempt struct {
 	stage      stage
 	ballot     Ballot
@@ -67,9 +67,9 @@ func (d *candidate) mayLead() bool {
 	return ok && me.Role == Voter && d.able && !d.abstains
 }
 
-// postpone schedules this member's next election attempt for time t plus two delays. A random delay
-// keeps members from campaigning at the same time. The delay set by EventCandidacy lets better
-// candidates start first.
+// postpone schedules this member's next election attempt for shortly after time t. It adds two
+// delays to t. The first is random, so that members do not campaign at the same time. The second is
+// set by EventCandidacy, and lets better candidates start first.
 func (d *candidate) postpone(t Time) {
 	d.at = t.Add(d.delay + time.Duration(d.env.cfg.Rand(int64(d.env.cfg.Spread)+1)))
 }
@@ -146,9 +146,9 @@ func (d *candidate) request(k MessageKind, to NodeID) Message {
 }
 
 // recordVote counts a vote, and reports whether this member now has a majority in the pre-vote or
-// in phase 1. In phase 1, the majority must include this member's own promise. The ballot is then
-// on this member's disk before the member leads, so it cannot use the same ballot again after a
-// restart.
+// in phase 1. In phase 1, the majority must include this member's own promise. That promise puts
+// the ballot on this member's disk before it leads, and so prevents the member from reusing the
+// ballot after a restart.
 func (d *candidate) recordVote(from NodeID) bool {
 	if m, ok := d.log.members.Find(from); !ok || !m.Votes() || slices.Contains(d.try.votes, from) {
 		return false
@@ -188,8 +188,9 @@ func (d *candidate) onPromise(m *Message) bool {
 		d.onRejection(m)
 		return false
 	}
-	// Ignore duplicate promises. Also ignore a promise for a different range of instances, because
-	// it might answer a request that this member sent before a restart.
+	// Ignore duplicate promises. Also ignore a promise whose first instance differs from the
+	// request's. Although its ballot matches, it may answer an older request that this member sent
+	// before a restart.
 	if m.First != d.try.first || slices.Contains(d.try.votes, m.From) {
 		return false
 	}

@@ -42,8 +42,8 @@ func sampleMessages() []Message {
 	}
 }
 
-// sampleLeases returns messages that carry a lease duration. This field extends version 1 of the
-// wire format, and older releases ignore it.
+// sampleLeases returns messages that carry a lease duration (Message.Lease). The field is an
+// extension of version 1 of the wire format, and older releases ignore it.
 func sampleLeases() []Message {
 	return []Message{
 		{Kind: MsgAccept, From: 1, To: 2, Ballot: Ballot{3, 1}, First: 7, Chosen: 6, Sent: 123456789, Lease: 900 * time.Millisecond},

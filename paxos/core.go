@@ -33,10 +33,10 @@ import (
 // Config holds the settings of a Core. Rand must not be nil.
 type Config struct {
 	Self NodeID
-	// Lease is how long a follower rejects other candidates after a message from the leader. It is
-	// at most MaxLease, and applies until an EventLease changes it. Each lease grant states its
-	// duration, so members may use different values. Older releases do not send the duration, so
-	// members that run an older release must all use the same value.
+	// Lease is how long a follower rejects other candidates after each message from the leader. It
+	// is at most MaxLease, and can be changed with EventLease. Members may use different values,
+	// because each lease grant states its duration. The exception is members that run an older
+	// release: they do not send the duration, and must all use the same value.
 	Lease time.Duration
 	// Heartbeat is the longest interval between two messages from a leader to a member.
 	Heartbeat time.Duration
@@ -66,9 +66,9 @@ func Defaults(self NodeID, rand func(n int64) int64) Config {
 	}
 }
 
-// PendingAck is a message that tells its receiver that something is on this member's disk, such as
-// a MsgPromise or MsgAccepted. The type is opaque so that the message cannot be sent before the
-// sync by accident; AfterSync returns the message.
+// PendingAck wraps a message that may be sent only after a sync, such as a MsgPromise or
+// MsgAccepted. Such a message tells its receiver that something is on this member's disk. The
+// wrapper prevents sending the message too early by accident; AfterSync unwraps it.
 type PendingAck struct{ m Message }
 
 // AfterSync returns the message, which may be sent only after a sync. The sync must cover the
@@ -282,8 +282,8 @@ func (c *Core) Take() Effects {
 }
 
 // learnChosen marks all entries through instance i as chosen. The entries must already be stored.
-// If they include a membership change, a candidate abandons its election attempt, because the
-// attempt's votes came from the previous membership.
+// If they include a membership change while this member is campaigning, the member abandons the
+// election attempt, because it has collected its votes under the previous membership.
 func (c *Core) learnChosen(i Instance) {
 	for c.log.learn(i) {
 		if c.lead.active() {
@@ -395,8 +395,9 @@ func (c *Core) grant(m *Message) time.Duration {
 }
 
 // onRenew handles the current leader's request to renew its lease, and answers without waiting for
-// a sync. It ignores the request until this member has synced its promise to that leader. Until
-// then, the lease is granted only in a MsgAccepted, which waits for the sync.
+// a sync. That is safe only after this member's promise to the leader is on disk, so onRenew
+// ignores earlier requests. Until then, the leader gets its lease through a MsgAccepted, which is
+// sent after the sync.
 func (c *Core) onRenew(m *Message) {
 	a := &c.acceptor
 	if c.lead.active() || m.Ballot != a.ballot || a.durableAt != a.ballot || m.Ballot.Less(a.promised) {
@@ -429,9 +430,10 @@ func (c *Core) onAccepted(m *Message) {
 	}
 }
 
-// onHigherBallot handles a rejection by a member that has promised a higher ballot than this
-// leader's. If this leader's lease is still valid, no other member can lead, so this leader repeats
-// phase 1 with a still higher ballot. If the lease has expired, this leader steps down.
+// onHigherBallot runs on a leader whose entries a member has rejected, because that member has
+// promised a higher ballot. If the leader's lease is still valid, no other member can have become
+// the leader. The leader then keeps its role, and repeats phase 1 with an even higher ballot. If
+// the lease has expired, the leader steps down.
 func (c *Core) onHigherBallot(m *Message) {
 	c.env.sawRound(m.Promised)
 	switch {
@@ -484,8 +486,9 @@ func (c *Core) onLearn(m *Message) {
 	}
 }
 
-// prepare runs phase 1, and requests promises from all voters, including this member. It is used by
-// a candidate, and by a leader that raises its ballot while keeping its term and lease.
+// prepare runs phase 1: it requests promises from all voters, including this member. A candidate
+// calls it to become the leader. An existing leader calls it, with raising set, to move to a higher
+// ballot while keeping its term and lease.
 func (c *Core) prepare(raising bool) {
 	own := c.candidate.prepare(raising)
 	c.onPrepare(&own)
@@ -563,8 +566,8 @@ func (c *Core) onHandover(m *Message) {
 type Leadership struct {
 	Leader NodeID // 0 if no leader is known
 	// Term is the ballot with which this member became leader. It changes each time the member
-	// becomes leader, and is zero while the member does not lead. Proposals of one term are chosen
-	// in order or not at all.
+	// becomes leader, and is zero while the member does not lead. Within one term, proposals are
+	// chosen in the order in which they were made, although some may never be chosen.
 	Term Ballot
 	// Ready reports that this member leads and knows everything that was chosen
 	// before its term.

@@ -56,8 +56,8 @@ func (e *env) take() Effects {
 }
 
 // reset returns an empty Effects that reuses the slices of e. The effects in e must already have
-// been executed. The slice of pending acknowledgments (Vows) is not reused, because the caller of
-// Take retains it.
+// been executed. Only the slice Vows (the pending acknowledgments) is not reused, because the
+// caller of Take keeps it.
 func (e *Effects) reset() Effects {
 	return Effects{Records: reuse(e.Records), Free: reuse(e.Free), Chosen: reuse(e.Chosen)}
 }

@@ -15,10 +15,10 @@ import (
 // TestLeadershipTransferDoesNotWaitForLeaseExpiry rotates leadership among three members whose
 // messages are delayed, but not lost or reordered.
 //
-// The successor's Prepare also announces that the old leader has given up its lease. A member that
-// has more chosen entries than the successor rejects the Prepare, but must still remember that the
-// lease was given up. Otherwise that member would keep honoring the lease, which would delay a
-// later election.
+// The successor's Prepare also announces that the old leader has given up its lease. A member must
+// record this announcement even if it rejects the Prepare, as it does when it has more chosen
+// entries than the successor. Otherwise that member would keep honoring the old lease, and delay
+// the next election attempt.
 func TestLeadershipTransferDoesNotWaitForLeaseExpiry(t *testing.T) {
 	base, count := testenv.Seed(t, 0), uint64(500)
 	if testing.Short() {

@@ -43,10 +43,10 @@ type leadership struct {
 type term struct {
 	won   Ballot // the ballot with which the term began
 	since Time
-	// start is the instance of the no-op that a new leader proposes at the end of phase 1, or 0
-	// before that. Once the no-op is chosen, the leader knows the values of all earlier instances.
-	// If phase 1 finds a membership change that is not chosen yet, the leader first gets that
-	// change chosen, repeats phase 1, and only then proposes the no-op.
+	// start is the instance of the no-op entry that a new leader proposes at the end of phase 1, or
+	// 0 until then. Once the no-op is chosen, the leader knows the values of all earlier instances.
+	// The no-op is delayed if phase 1 finds a membership change that is not chosen yet: the leader
+	// first gets that change chosen, and repeats phase 1.
 	start          Instance
 	last           Instance // newest proposal
 	peers          []peer
@@ -94,9 +94,10 @@ func (l *leadership) setPeers() {
 	}
 }
 
-// adopt starts phase 2 under the ballot that has just won phase 1. It proposes again the values
-// that the voters reported in their promises. It stops after the first membership entry, because
-// later instances need another phase 1 with the new members.
+// adopt starts phase 2 after this member has won phase 1. The voters' promises report the values
+// that they accepted under earlier ballots, and adopt proposes those values again under the new
+// ballot. It stops after the first membership entry, because later instances need another phase 1
+// with the new members.
 func (l *leadership) adopt(try *attempt) {
 	l.acceptor.lead(try.ballot)
 	l.restart(try.positions)
@@ -231,10 +232,10 @@ func (l *leadership) replicate(force bool) {
 	}
 }
 
-// maxWindow is the largest send window, which limits the unacknowledged bytes sent to one member.
-// After messages are lost or reordered, the window shrinks to one message, and then doubles with
-// each acknowledgment. On an unreliable link, a large window would waste bandwidth, because
-// everything sent after a lost message must be resent.
+// maxWindow is the maximum size of a member's send window: the number of bytes that the leader may
+// have sent to the member without an acknowledgment. After messages are lost or reordered, the
+// window shrinks to one message, and then doubles with each acknowledgment. This saves bandwidth on
+// an unreliable link, because everything sent after a lost message must be resent.
 const maxWindow = 16 << 20
 
 // sendEntries sends entries to a member as far as its window allows.
@@ -348,8 +349,9 @@ func (l *leadership) passBarrier() bool {
 	return true
 }
 
-// tick sends the heartbeats that are due. A member is due for a heartbeat if nothing was sent to it
-// for a heartbeat interval, or if it has not been told the latest chosen instance.
+// tick sends the heartbeats that are due. A member needs a heartbeat in two cases: nothing was sent
+// to it for one heartbeat interval, or more entries have been chosen than the leader has announced
+// to it.
 func (l *leadership) tick() {
 	for i := range l.peers {
 		p := &l.peers[i]

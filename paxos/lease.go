@@ -43,17 +43,16 @@ type grants struct {
 	barred Time   // no promises are made before this time, because a lease granted before the restart may still be valid
 	to     Ballot // newest ballot of the member that holds the current lease
 	end    Time
-	// earlierTo and earlierEnd describe a lease that was still valid when this member granted a new
-	// lease to another leader. The earlier lease must be honored too; see grant. earlierTo is the
-	// ballot of its holder, and earlierEnd is the time at which it expires.
+	// earlierTo and earlierEnd describe a previous leader's lease that had not yet expired when
+	// this member granted a lease to the current leader. Both leases must be honored; see grant.
+	// earlierTo is the previous leader's ballot, and earlierEnd is when its lease expires.
 	earlierTo  Ballot // zero if there are several holders
 	earlierEnd Time
 	renounced  Ballot // the holder renounced its leases up to and including this ballot
 
 	length time.Duration // duration of the next lease
-	// bound is an upper bound on the duration of every lease that this member has granted and that
-	// may still be valid. It is stored in the newest RecordLease, and is 0 if there is no such
-	// record yet.
+	// bound is the duration in the newest RecordLease, or 0 if there is no such record yet. No
+	// unexpired lease that this member has granted is longer than bound.
 	bound time.Duration
 	// durableBound is the longest lease that this member may grant without waiting for a sync.
 	// After a restart, a member honors its forgotten leases by waiting for the duration in the
@@ -61,8 +60,8 @@ type grants struct {
 	// shortest duration that could be found there. It can be lower than grants.bound.
 	durableBound time.Duration
 	records      uint64 // sequence number of the newest RecordLease since the start
-	// longUntil is the time by which all leases that are longer than the current duration have
-	// expired. Longer leases can remain from before the duration was reduced, or from before the
+	// longUntil is when the last lease that is longer than the current duration (length) expires.
+	// This member may have granted such leases before the duration was reduced, or before a
 	// restart.
 	longUntil Time
 }
@@ -106,8 +105,9 @@ func (g *grants) setLength(d time.Duration) {
 }
 
 // persistBound writes the current lease duration to disk, in a RecordLease, if it exceeds the
-// duration that was last recorded. It must be called before a lease of the new duration is granted,
-// so that this member waits long enough after a restart.
+// duration that was last recorded. It must be called before a lease of the new duration is granted.
+// After a restart, this member rejects all candidates for the recorded duration, which must cover
+// every lease that it has granted.
 func (g *grants) persistBound() {
 	if d := g.longest(); g.bound < d {
 		g.recordBound(d)
@@ -132,8 +132,9 @@ func (g *grants) recordBound(d time.Duration) {
 }
 
 // onBoundDurable is called when a RecordLease has been synced. From then on, this member may grant
-// leases of the recorded duration without waiting for a sync. onBoundDurable does nothing if a
-// newer RecordLease has been written since, because the newer record may hold a shorter duration.
+// leases of the recorded duration without waiting for a sync. The call is ignored if a newer
+// RecordLease has been written since. The newer record may hold a shorter duration, and a restart
+// could use that one.
 func (g *grants) onBoundDurable(m *Message) {
 	if m.Through == Instance(g.records) {
 		g.durableBound = m.Lease
@@ -206,9 +207,9 @@ func (g *grants) renounce(b Ballot) {
 	}
 }
 
-// reserve is called on a leader that transfers leadership, and gives the successor time to win. For
-// one grace period (grants.grace), this member rejects all other candidates. The argument b is the
-// ballot under which this member led.
+// reserve gives the successor time to win the election, after this member has transferred
+// leadership. For one grace period (grants.grace), this member rejects all candidates except the
+// successor. The argument b is the ballot under which this member led.
 func (g *grants) reserve(b Ballot) { g.to, g.end = b, g.env.now.Add(g.grace()) }
 
 // release ends the lease that this member granted most recently, if the given member holds it.
@@ -262,8 +263,8 @@ func (l *leadership) safeDuration(length time.Duration) time.Duration {
 // countGrants computes when the leader's lease expires. Each voter grants the lease for a limited
 // time, and the lease lasts as long as a majority of these grants is valid.
 //
-// The leader's own grant always counts as a full lease that starts now, because the leader makes no
-// promise to other members while it holds the lease.
+// The leader is one of the voters. It counts as having just granted itself a full lease, because it
+// rejects all other candidates for as long as it holds the lease.
 func (l *leadership) countGrants() {
 	var buf [MaxMembers]Time
 	n := 0
@@ -310,8 +311,9 @@ func (l *leadership) lapsedForLong() bool {
 // LeaseLength is the length of the leases that this member grants now.
 func (c *Core) LeaseLength() time.Duration { return c.grants.length }
 
-// BarredUntil returns when this member may first take part in elections after a restart, on its own
-// clock. Leadership should not be transferred to the member before that time.
+// BarredUntil returns the time, on this member's clock, until which it stays out of elections after
+// a restart. The member may have granted a lease before the restart, and waits for that lease to
+// expire. Leadership should not be transferred to the member before that time.
 func (c *Core) BarredUntil() Time { return c.grants.barred }
 
 // LeaseEnd returns when this member's lease expires, on its own clock, or 0 if it holds no lease.

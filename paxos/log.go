@@ -185,9 +185,10 @@ func (c *Core) Accepted(i Instance) (Entry, bool) {
 // first membership.
 func (c *Core) Members() Members { return c.log.members }
 
-// Lacking returns 0 unless another member has trimmed entries that this member needs. In that case,
-// Lacking returns the oldest instance that the other member can still send. If the result stays
-// nonzero, this member needs an application snapshot through instance Lacking-1 or later.
+// Lacking reports a gap that prevents this member from catching up. It returns 0 unless another
+// member has trimmed entries that this member needs. In that case, it returns the oldest instance
+// that the other member still has. If no member can fill the gap, the result stays nonzero, and
+// this member needs an application snapshot through instance Lacking-1 or later.
 func (c *Core) Lacking() Instance {
 	if c.log.lacking <= c.log.chosen+1 {
 		return 0

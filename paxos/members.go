@@ -31,8 +31,8 @@ type Member struct {
 	// member's disk has an earlier address and a lower count. The count thus distinguishes that
 	// process from the real member.
 	Moves uint64 `json:"moves,omitempty"`
-	// Recovery identifies the member's latest request to resume voting. A member makes this request
-	// after it has lost its stored promises or votes; see EventAbstain.
+	// Recovery is the ID of the member's latest request to be allowed to vote again. A member stops
+	// voting when it has lost its stored promises or votes; see EventAbstain.
 	Recovery uint64 `json:"recovery,omitempty"`
 }
 

@@ -10,8 +10,9 @@ import (
 // MessageKind is the type of a Message.
 type MessageKind uint8
 
-// The kinds of messages. A pre-vote and its response change no state. They ask whether a Prepare
-// would be granted, so that a node that cannot win an election does not raise ballots.
+// The kinds of messages. A pre-vote asks a member whether it would grant a Prepare. Neither the
+// pre-vote nor its response changes any state. A candidate that cannot win thus finds out before it
+// has made any member promise a higher ballot.
 const (
 	MsgPreVote     MessageKind = 1 // pre-vote: asks whether the receiver would promise Ballot
 	MsgPreVoteResp MessageKind = 2 // response to MsgPreVote; Reject is set on rejection
@@ -20,8 +21,9 @@ const (
 	MsgAccept      MessageKind = 5 // phase 2a: carries Entries, contiguous from First; also serves as a heartbeat and announces Chosen
 	MsgAccepted    MessageKind = 6 // phase 2b: all entries up to the instance in Through are durable on the sender under Ballot
 	MsgHandover    MessageKind = 7 // leadership transfer: the leader renounces Ballot and all its earlier ballots in favor of the receiver
-	// MsgLearn carries chosen Entries, contiguous from First, and needs no ballot. Without Entries, the
-	// requested range was trimmed, and First is the oldest instance kept.
+	// MsgLearn carries chosen Entries, contiguous from First, and needs no ballot. A MsgLearn
+	// without Entries means that the sender has trimmed the requested range; First is then the
+	// oldest instance that the sender still has.
 	MsgLearn MessageKind = 8
 	MsgAsk   MessageKind = 9 // asks any member to send the chosen entries from instance First on, in a MsgLearn
 	// MsgRenew and its response renew the lease and carry no log state, so they may overtake

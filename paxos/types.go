@@ -78,8 +78,9 @@ type Entry struct {
 func (e Entry) size() int { return len(e.Data) + entryOverhead }
 
 // entryOverhead is the number of bytes that are added to each entry's size when memory and message
-// limits are checked. A limit in bytes thus also limits the number of tiny entries. For example,
-// the default Config.MaxInflight keeps a MsgPromise within MaxMessageEntries entries.
+// limits are checked. Even an empty entry thus counts toward a limit in bytes, so the limit also
+// bounds the number of entries. For example, with the default Config.MaxInflight, a MsgPromise
+// never has more than MaxMessageEntries entries.
 const entryOverhead = 64
 
 // RecordKind is the type of a Record.
@@ -99,10 +100,11 @@ const (
 	// Everything through that instance is chosen and was recorded earlier. The membership and its
 	// instance share one record, so that a crash cannot separate them.
 	RecordMembers RecordKind = 4
-	// RecordLease stores the duration of the longest lease that the member may have granted. Like
-	// the promised ballot, it is stored separately from the entries. The record is durable before a
-	// lease of that duration is granted. A shorter duration replaces it only after all longer
-	// leases have expired.
+	// RecordLease stores the duration of the longest lease that the member may have granted. After
+	// a restart, the member rejects all candidates for that long. Like the promised ballot, the
+	// duration is stored separately from the entries. The record must be durable before a lease of
+	// that duration is granted. A shorter duration replaces it only after all longer leases have
+	// expired.
 	RecordLease RecordKind = 5
 )
 

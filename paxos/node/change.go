@@ -13,9 +13,9 @@ import (
 // This file implements membership changes. They run on the leader, one at a time. Unless forced, a
 // change is rejected if it would leave the group without a working majority.
 
-// maxBehind is the largest lag, in instances, at which a member still counts as caught up. A member
-// can close a gap of this size almost immediately. A membership change requires a majority of the
-// new voters to be caught up.
+// maxBehind is the largest lag, in instances, at which a member still counts as caught up. A lag of
+// this size is harmless, because the member can fetch the missing entries almost immediately. A
+// membership change is allowed only if a majority of the resulting voters is caught up.
 const maxBehind = 10_000
 
 // AddMember adds a member to a group, or changes the role and address of an existing member, and
@@ -275,9 +275,9 @@ const (
 // to the leader.
 type liveCount struct{ ready, unknown int }
 
-// awaitLiveQuorum calls count to find out whether a quorum of members is up and caught up, and
-// returns the last result. While the outcome depends on members that have not yet reported their
-// progress, it calls count again, for up to progressTimeout.
+// awaitLiveQuorum finds out whether a quorum of members is up and caught up. It calls count
+// repeatedly while the answer depends on members that have not yet reported their progress, for at
+// most progressTimeout. It returns the last result of count.
 func awaitLiveQuorum(ctx context.Context, quorum int, count func() (liveCount, error)) (liveCount, error) {
 	for until := time.Now().Add(progressTimeout); ; {
 		c, err := count()

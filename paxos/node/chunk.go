@@ -129,8 +129,9 @@ func (g *group) assemble(e paxos.Entry, through paxos.Instance) (value []byte, o
 	return value, true, nil
 }
 
-// proposeChunks proposes a value in chunks. While this member leads, no other value comes between
-// the chunks. The value counts as proposed only once its last chunk is queued.
+// proposeChunks proposes a large value as several chunks. While this member leads, no other value
+// comes between the chunks. The value takes effect only with its last chunk, so it counts as not
+// proposed until that chunk is queued.
 func (g *group) proposeChunks(ctx context.Context, value []byte, count uint32) outcome {
 	if err := g.gate.Acquire(ctx, gateWidth); err != nil {
 		return outcome{err: fmt.Errorf("%w: %w", ErrOverload, err)}
@@ -188,7 +189,7 @@ func (g *group) proposeChunk(ctx context.Context, p *chunk, lost chan error) err
 	return err
 }
 
-// errVoid reports that all members skip a large value, because another leader's values were chosen
-// between its chunks. It wraps ErrNotLeader, which tells the caller that the value has had no
-// effect.
+// errVoid means that a large value is never applied, because another leader's values were chosen
+// between its chunks. It wraps ErrNotLeader, the error from which callers of Propose know that a
+// value has had no effect.
 var errVoid = fmt.Errorf("another leader's values came between its chunks: %w", ErrNotLeader)

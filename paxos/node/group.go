@@ -14,8 +14,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// gateWidth is the total weight of the semaphore group.gate. A proposer that splits its value into
-// chunks acquires the whole weight, so that no other value is queued between the chunks.
+// gateWidth is the total weight of the semaphore group.gate, which works like a read-write lock. A
+// Propose call that splits its value into chunks acquires the whole weight, so that no other value
+// is queued between the chunks.
 const gateWidth = 1 << 30
 
 // callSize is the approximate memory use of a proposal, excluding its value.
@@ -313,8 +314,8 @@ func (g *group) applyWaiting() {
 	g.checkpoint()
 }
 
-// applyThrough applies all instances up to and including target, and sends the results to the given
-// waiting proposers. After an error, it returns the proposers that have no result yet.
+// applyThrough applies all instances up to and including target, and sends the results to the
+// Propose calls in waiting. After an error, it returns the calls that have not received a result.
 func (g *group) applyThrough(target paxos.Instance, waiting []chosenCall) ([]chosenCall, error) {
 	i := paxos.Instance(g.applied.Load())
 	for len(waiting) > 0 && waiting[0].instance <= i { // a restored snapshot already includes this instance

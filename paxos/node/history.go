@@ -23,9 +23,9 @@ type membership struct {
 	members paxos.Members
 }
 
-// maxHistory limits the number of memberships that a history keeps. A snapshot that is older than
-// all of them cannot be sent to another member, because its membership is unknown. The state
-// machine is then asked for a new checkpoint.
+// maxHistory limits the number of memberships that a history keeps. If a snapshot is older than all
+// of these memberships, its own membership is unknown, and it cannot be sent to another member. The
+// group then asks the state machine for a new checkpoint.
 const maxHistory = 16
 
 // begin resets the history. Its arguments are the state machine's applied instance, the log's last

@@ -77,9 +77,9 @@ func (n *Node) Barrier(ctx context.Context, id paxos.Group) error {
 	if err != nil {
 		return fmt.Errorf("barrier: %w", err)
 	}
-	// While its lease is valid, the leader need not contact other members, because it already has
-	// every acknowledged value. Values of the current term were acknowledged by this leader. Values
-	// of earlier terms are in its log by the time LeaseValid returns true.
+	// A leader with a valid lease need not contact other members, because its log already has every
+	// acknowledged value. It has acknowledged the values of the current term itself. LeaseValid
+	// returns true only once the log also has the values of all earlier terms.
 	term := g.log.Leader().Term
 	if !n.LeaseValid(id) {
 		return fmt.Errorf("barrier of group %d: %w", id, ErrNoLease)

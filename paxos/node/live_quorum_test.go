@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// TestLeaderWaitsForLiveMembersBeforeReportingNoQuorum checks that a new leader waits for the
-// progress of live members before it reports that there is no majority. It does not wait for
-// members that are down or far behind, and the wait is bounded.
+// A new leader does not yet know how far the other members have caught up. Before it reports that
+// there is no majority, it must wait for the live members to report their progress. It must not
+// wait for members that are down or far behind, and the wait must be bounded.
 func TestLeaderWaitsForLiveMembersBeforeReportingNoQuorum(t *testing.T) {
 	gone := errors.New("not the leader any more")
 	for name, c := range map[string]struct {

@@ -460,9 +460,10 @@ func TestGroupFormsIfLowestIDIsWitness(t *testing.T) {
 	newCluster(t, func(c *cluster) { c.witness = 1 }).propose(0, 1, 1)
 }
 
-// A waiting Propose call may be asked to apply its value itself. That request must be sent before
-// the applier goroutine can see the call. Otherwise the applier could send the result first, and
-// the request would reach the next Propose that reuses the pooled call struct.
+// As an optimization, a waiting Propose call may be asked to apply its own value, instead of
+// leaving that to the applier goroutine. The request must be sent before the applier can see the
+// call. Otherwise the applier could complete the call first. Call structs are pooled, so the
+// request would then reach an unrelated Propose call.
 func TestApplyRequestPrecedesProposalResult(t *testing.T) {
 	c := &call{done: make(chan outcome)} // unbuffered, so that advanced stops at the send
 	g := &group{newlyChosen: []chosenCall{{1, c}}}

@@ -63,8 +63,8 @@ type Group struct {
 	// than the number of instances chosen in a few seconds. 0 means no limit: the log then grows
 	// while a member is down.
 	Retain uint64
-	// Delay is how long this member waits for other candidates when there is no leader.
-	// Different delays act as priorities.
+	// Delay is how long this member waits before it campaigns when there is no leader. It acts as a
+	// priority: the member with the shortest delay campaigns first.
 	Delay time.Duration
 	// Never, if true, prevents this member from becoming the leader until SetCandidacy allows it.
 	// The member still votes.
@@ -175,7 +175,8 @@ func (o *Options) config() paxos.Config {
 	return c
 }
 
-// first returns the initial membership, without the members' log identities.
+// first returns the initial membership. The field Member.Log, which identifies each member's
+// write-ahead log, is not filled in.
 func (o *Options) first() paxos.Members {
 	return paxos.Members{Cluster: o.Cluster, List: o.Members}
 }

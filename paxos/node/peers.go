@@ -36,7 +36,9 @@ func (p *peers) hello() transport.Hello {
 }
 
 // admit accepts or refuses a connection from another node. That node must belong to the same
-// cluster. If it is a member of any group, it must also still have the log with which it joined.
+// cluster. If it is a member of any group, the ID of its write-ahead log must also match the ID in
+// the membership. A different ID means that the node has lost its log, for example with a replaced
+// disk.
 func (p *peers) admit(h transport.Hello) error {
 	if h.Cluster != p.opt.Cluster {
 		return fmt.Errorf("node %d belongs to cluster %q, this is %q: %w", h.Node, h.Cluster, p.opt.Cluster, transport.ErrWrongCluster)
@@ -137,9 +139,10 @@ func (p *peers) identity(ctx context.Context, of paxos.NodeID) (r identityReply,
 	return r, err
 }
 
-// firstMembers returns the initial membership of a group, including each member's log identity. It
-// fails if a member is down or already has a membership, or if this node is not the first voter
-// that may lead the group.
+// firstMembers returns the initial membership of a group, with the ID of each member's write-ahead
+// log. It fails if a member is down or already has a membership. It also fails unless this node is
+// responsible for the bootstrap: it must have the lowest ID among the voters that may lead the
+// group.
 func (p *peers) firstMembers(ctx context.Context, id paxos.Group) (paxos.Members, error) {
 	ms := p.opt.first()
 	if !p.mayLead(id) {

@@ -183,9 +183,10 @@ func (p *peers) askSnapshot(ctx context.Context, of paxos.NodeID, id paxos.Group
 // take a checkpoint first.
 const snapshotTimeout = 30 * time.Second
 
-// restore installs a snapshot in two steps: it replaces the state machine's state, then makes the
-// log continue after the snapshot. Nothing is applied meanwhile. If the process ends between the
-// two steps, the state machine is ahead of the log, and the next restore completes the second step.
+// restore installs a snapshot in two steps. First, it replaces the state machine's state. Second,
+// it makes the log continue at the instance after the snapshot. No values are applied meanwhile. If
+// the process ends between the two steps, the state machine is ahead of the log, and the next
+// restore completes the second step.
 func (g *group) restore(s Snapshotter, from paxos.NodeID, o offer) error {
 	g.applyMu.Lock()
 	defer g.applyMu.Unlock()
@@ -200,10 +201,10 @@ func (g *group) restore(s Snapshotter, from paxos.NodeID, o offer) error {
 	if err := s.Restore(n.ctx, o.Through, o.Reference); err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	// Install the snapshot in the log before publishing the applied instance. A reader that sees an
-	// instance as applied then also sees the membership at that instance. Record the state
-	// machine's new position even if Install fails, so that values in the snapshot are not applied
-	// again.
+	// Install the snapshot in the log before updating g.applied. Install also sets the snapshot's
+	// membership, so a goroutine that sees the new g.applied sees the matching membership too.
+	// Update g.applied even if Install fails: the state machine already contains the snapshot's
+	// values, and must not apply them again.
 	err := g.log.Install(n.ctx, o.Through, o.Members)
 	g.history.begin(o.Through, o.Through, o.Members)
 	g.saved.Store(uint64(o.Through))

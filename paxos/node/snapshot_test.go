@@ -118,7 +118,8 @@ func TestLaggingMemberRestoresSnapshot(t *testing.T) {
 	store.failRestores = 1
 	store.mu.Unlock()
 	n := c.restart(away)
-	// Poll without sleeping, to detect a partial restore even if it is visible only briefly.
+	// Poll without sleeping. The applied instance must never advance before the membership does,
+	// even for a moment.
 	for ctx := testContext(t); n.groups[0].applied.Load() <= uint64(chosen) && ctx.Err() == nil; {
 		runtime.Gosched()
 	}

@@ -9,8 +9,9 @@ import (
 // as the previous one commits. The sessions work one at a time, as on one CPU.
 type groupLoad struct {
 	writers int
-	// working is the number of commits that can arrive before a group is proposed. The remaining
-	// sessions are blocked, either on a lock or behind that group in mysqld's commit queue.
+	// working limits how many commits can join a group before the group is proposed. The other
+	// sessions cannot commit, because they wait for a lock, or wait behind the group in mysqld's
+	// commit queue.
 	working int
 	// busy reports whether the CPUs are saturated, given the number of sessions that are working.
 	busy func(working int) bool

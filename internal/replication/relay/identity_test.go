@@ -26,7 +26,8 @@ func (k *keylessRig) similarRows(t *testing.T) {
 }
 
 // collidingResults checks that the follower does not confuse two rows that have the same checksum.
-// It runs an UPDATE that gives one row the same checksum as the next row to be updated.
+// It runs an UPDATE of several rows, in which one row's new value has the same checksum as the next
+// row's old value.
 func (k *keylessRig) collidingResults(t *testing.T) {
 	k.run(t, "CREATE TABLE words (a TEXT, j JSON)",
 		`INSERT INTO words VALUES ('plumless', NULL), ('plumless', NULL), (NULL, '"x"'), (NULL, '"buckeroo"')`,
@@ -35,8 +36,8 @@ func (k *keylessRig) collidingResults(t *testing.T) {
 }
 
 // chainedJSONTypes checks that the follower does not confuse two rows that differ only in the type
-// of a JSON value. It runs an UPDATE that makes one row equal to the next row to be updated, except
-// for that type.
+// of a JSON value. It runs an UPDATE of several rows, in which one row's new value differs from the
+// next row's old value only in that way.
 func (k *keylessRig) chainedJSONTypes(t *testing.T) {
 	const rows = "INSERT INTO chained VALUES (0, JSON_ARRAY(1.5)), (1, JSON_ARRAY(1.5e0))"
 	k.run(t, "CREATE TABLE chained (v INT, j JSON)", "CREATE TABLE chained_log (v INT)", rows, "UPDATE chained SET v = 3 * v + 1")
@@ -55,9 +56,9 @@ func (k *keylessRig) shiftedParentKeys(t *testing.T) {
 	k.compare(t, "follows", "t.follows")
 }
 
-// triggersWithCascades runs triggers that change a parent row. The foreign key cascade then changes
-// the row that fired the trigger. The test covers each kind of row image, and a transaction that is
-// too large to be corrected in memory.
+// triggersWithCascades runs triggers on a child table that change the parent row. The foreign key
+// cascade then changes the child row that fired the trigger. The test covers each binlog_row_image,
+// and a transaction that is too large for its cascades to be rewritten in memory.
 func (k *keylessRig) triggersWithCascades(t *testing.T) {
 	if !mysqltest.Engine(t).Version.AtLeast(9, 6) {
 		t.Skip("this version does not log cascades")

@@ -217,9 +217,9 @@ func (k *keylessRig) documentID(t *testing.T) {
 	}
 }
 
-// generatedStatements runs random statements that use only a few distinct values. As a result,
-// tables contain duplicate rows, rows take each other's values, and a row can change several times
-// in one statement.
+// generatedStatements runs random statements that use only a few distinct values. This produces the
+// difficult cases: duplicate rows, a row that gets another row's old values, and a row that changes
+// several times in one statement.
 func (k *keylessRig) generatedStatements(t *testing.T) {
 	rounds := 12
 	if testenv.Long() {
@@ -282,8 +282,8 @@ func (k *keylessRig) generatedTable(t *testing.T, g *tablegen.Table) {
 	}
 	inserts, changes := g.Inserts("t"), g.Changes("t")
 	k.run(t, inserts...)
-	// Omit the changes whose rows differ only in the type or scale of a JSON value, because a MySQL
-	// replica confuses such rows.
+	// Omit the statements that produce rows that differ only in the type or scale of a JSON value,
+	// such as 1.5 and 1.5e0. A MySQL replica cannot tell such rows apart.
 	changes = slices.DeleteFunc(changes, regexp.MustCompile(`1\.5e0|19\.90|CAST\(1 AS UNSIGNED\)|DATE'2026-01-02'`).MatchString)
 	for i := range changes {
 		changes[i] = strings.Replace(changes[i], " LIMIT 1", " LIMIT "+strconv.Itoa(2+i%5), 1)

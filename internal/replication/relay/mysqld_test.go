@@ -349,8 +349,8 @@ func tailReconnects(t *testing.T, r *rig) {
 }
 
 // repeatedPromotion checks that two operations are fast: the first commit after a promotion, and
-// disconnecting the Tail from the master. mysqld's acknowledgement receiver thread could delay
-// both, because it wakes only once a second when it is idle.
+// disconnecting the Tail from the master. Both can end up waiting for mysqld's semi-sync
+// acknowledgement receiver thread, which wakes only once a second while it is idle.
 func repeatedPromotion(t *testing.T, r *rig) {
 	r.drain()
 	r.stop()
@@ -392,7 +392,8 @@ func repeatedPromotion(t *testing.T, r *rig) {
 	r.attach()
 }
 
-// deposedTail checks that a deposed master's tail stops, and that pending commits stay blocked.
+// deposedTail checks that the Tail stops when its node is no longer the master. Commits that are
+// waiting for an acknowledgement must stay blocked in mysqld.
 func deposedTail(t *testing.T, r *rig) {
 	r.drain()
 	acked := r.tail.Stats().Acked
@@ -521,8 +522,9 @@ func unfitMaster(t *testing.T, r *rig, plain *server) {
 	}
 }
 
-// tailReportsStopReason checks the tail's error when the server has more or fewer transactions than
-// the log, or is killed.
+// tailReportsStopReason checks which error stops the Tail in three cases: the server has
+// transactions that the log lacks, the server lacks transactions from the log, and the server is
+// killed.
 func tailReportsStopReason(t *testing.T, r *rig) {
 	r.drain()
 	r.stop()
@@ -539,8 +541,9 @@ func tailReportsStopReason(t *testing.T, r *rig) {
 		t.Errorf("a server that lacks a part of the log: tail ended with %v", err)
 	}
 	r.attach()
-	// Rotate the binary log to persist the GTIDs of statements that change no rows. Otherwise a
-	// crash loses those GTIDs, and a follower receives the statements again from a Source.
+	// Rotate the binary log, which makes mysqld persist the GTIDs of statements that changed no
+	// rows. Otherwise the kill below would lose those GTIDs, and the server would lack a part of
+	// the log.
 	r.master.exec("FLUSH BINARY LOGS")
 	r.drain()
 	r.master.Kill()
@@ -567,9 +570,9 @@ func testLogger(t testing.TB) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
-// WaitDrained returns when all received transactions are chosen and acknowledged. It does not wait
-// for transactions that the server has not sent yet. The caller should therefore first make the
-// server read-only, which waits for earlier commits.
+// WaitDrained waits until all transactions that the Tail has received are chosen and acknowledged.
+// It does not wait for transactions that the server has not sent yet. To include those, first make
+// the server read-only: that statement returns only after the running commits have finished.
 func (t *Tail) WaitDrained(ctx context.Context) error {
 	return t.waitFor(ctx, func() bool { return t.stats.Attached && !t.receiving && t.tracker.Drained() })
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// A replica's coordinator thread spins if all N workers are busy. To prevent this, the source must
-// make each transaction depend on the transaction N positions earlier. The source must leave the
-// rest of the transaction unchanged. It must not modify the log's buffer either, because other
-// readers share that buffer.
+// A replica's coordinator thread spins if it has a transaction to assign while all N workers are
+// busy. To prevent this, the Source must set each transaction's last_committed so that it waits for
+// the Nth transaction before it. Nothing else in the transaction may change. The Source must also
+// make the change in a copy, because other readers share the log's buffer.
 func TestTransactionsWaitForAFreeWorker(t *testing.T) {
 	for _, c := range []struct {
 		name                 string

@@ -11,10 +11,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
-// rowlessXA tracks prepared XA transactions that change no rows. A master logs such a transaction,
-// for example, after a failed INSERT and a SAVEPOINT. A replica would stop at its XA PREPARE with
-// error 3898. The Tail therefore replaces the XA PREPARE, and the matching XA COMMIT or XA
-// ROLLBACK, with empty transactions. Only the goroutine of Tail.Run uses this type.
+// rowlessXA tracks prepared XA transactions that change no rows. A master logs such a transaction
+// if, for example, it contains only a failed INSERT and a SAVEPOINT. A replica would stop with
+// error 3898 when it applies the XA PREPARE. The Tail therefore replaces the XA PREPARE, and the
+// matching XA COMMIT or XA ROLLBACK, with empty transactions. Only the goroutine of Tail.Run uses
+// this type.
 type rowlessXA struct {
 	reader    queryevent.XAReader
 	undecided map[string]bool    // XIDs of the rowless XA transactions that are not yet committed or rolled back

@@ -11,9 +11,10 @@ import (
 const (
 	// policyEvery is the interval at which the server's scheduling policy is reconsidered.
 	policyEvery = 250 * time.Millisecond
-	// mysqld is switched to SCHED_BATCH when at least batchWriters sessions write while the CPUs
-	// are saturated. It is switched back when fewer than normalWriters sessions write, or when the
-	// CPUs were not saturated at idleChecks consecutive checks.
+	// These thresholds decide when mysqld runs with the CPU scheduling policy SCHED_BATCH. The
+	// policy is enabled when the CPUs are saturated and at least batchWriters sessions write. It is
+	// disabled when fewer than normalWriters sessions write, or after idleChecks consecutive checks
+	// have found the CPUs not saturated.
 	batchWriters, normalWriters, idleChecks = 32, 24, 4
 )
 

@@ -25,9 +25,9 @@ import (
 // connections may still be closing. Connections above the limit are closed immediately.
 const maxReplicas = 16
 
-// divergenceCheckTimeout applies when a replica has transactions that are not yet known to be
-// chosen. The source waits this long for those transactions to appear in the log. If they do not
-// appear, the source closes the connection, and the replica reconnects.
+// divergenceCheckTimeout is how long the Source waits for the local log to catch up, if a replica
+// has transactions that the log does not have yet. After the timeout, the Source closes the
+// connection, and the replica reconnects.
 const divergenceCheckTimeout = 30 * time.Second
 
 // DivergenceError reports that a replica has transactions that are not in the log. The replica must
@@ -62,9 +62,10 @@ type SourceOptions struct {
 	// the source forms larger batches.
 	Saturated func() bool
 
-	// CaughtUp returns the instance that this node's log must reach to be up to date with the
-	// cluster, or false if that instance is not known yet. The source reports a replica as diverged
-	// only after the journal has reached that instance.
+	// CaughtUp returns the position that this node's log must reach to be up to date with the
+	// cluster, or false if that position is not known yet. Before the journal reaches it, a
+	// replica's extra transactions may simply not have arrived in the log, so the source does not
+	// report a divergence.
 	CaughtUp func() (paxos.Instance, bool)
 	// SyncLog, if set, syncs this node's log to disk, including the information about which entries
 	// are chosen.
@@ -96,13 +97,16 @@ type SourceOptions struct {
 	// Variables, if set, lets the replica execute DDL with the variables of the master's session.
 	Variables Variables
 	// EndPartialRevokes, if set, waits until the replica has executed the given GTID set, and then
-	// turns partial_revokes off on the replica. The source calls it before sending the statement at
-	// which the master turned that setting off; see rewrite.RecordsConversion.
+	// turns partial_revokes off on the replica. The master logs a marker statement when it turns
+	// partial_revokes off (see rewrite.RecordsConversion), and the source calls this function
+	// before sending the marker.
 	EndPartialRevokes func(ctx context.Context, executed string) error
-	// Options, if set, lets the replica execute each transaction with the master's server options.
+	// Options, if set, restarts the replica when necessary, so that it executes each transaction
+	// with the same mysqld startup options as the master.
 	Options ServerOptions
 	// VariableColumns, if set, returns the lowercase names of a table's generated columns that
-	// depend on the time zone. It first waits until the replica has executed the GTID set.
+	// depend on the time zone. Before it reads the table definition, it waits until the replica has
+	// executed the given GTID set.
 	VariableColumns func(ctx context.Context, executed string, name table.Name) ([]string, error)
 
 	Logger *slog.Logger

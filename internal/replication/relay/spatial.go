@@ -74,9 +74,9 @@ func (d *dump) prepareIndexes(first []byte, open func() io.Reader) error {
 	if len(tables) == 0 && !indexes.Hidden() {
 		return nil
 	}
-	// Do not hide indexes for an XA PREPARE, because they could not be made visible again. A
-	// prepared XA transaction keeps its metadata locks, even across a promotion, and those locks
-	// would block the ALTER TABLE that makes the indexes visible.
+	// An XA PREPARE must be applied with all indexes visible. A prepared XA transaction keeps its
+	// metadata locks, even if the replica is promoted. Those locks would block the ALTER TABLE that
+	// makes a hidden index visible again.
 	if _, kind, err := d.xa.Read(open()); err != nil {
 		return err
 	} else if kind == queryevent.XAPrepared {
@@ -120,9 +120,10 @@ func (d *dump) showIndexes() error {
 	return failed
 }
 
-// withHeartbeats pauses the binary log dump while it runs a callback, and sends only heartbeats to
-// the replica meanwhile. The callback receives the GTIDs that the replica has executed or has been
-// sent. The first result is the callback's error. The second result is an error that ends the dump.
+// withHeartbeats runs the callback change while the binary log dump is paused. The replica receives
+// only heartbeats meanwhile. The callback's argument is the set of GTIDs that the replica has
+// executed or has been sent. withHeartbeats returns two errors: first the callback's error, and
+// second any error that must end the dump.
 func (d *dump) withHeartbeats(change func(ctx context.Context, executed string) error) (failed, err error) {
 	ctx, cancel := context.WithCancel(d.spatial.ctx)
 	defer cancel()

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// concurrentStatements commits account statements together with DDL that checks a definer. If a
-// replica applied them in parallel, they would deadlock, and the replica would stall or leave gaps
-// in its GTID set.
+// concurrentStatements concurrently commits account management statements, and DDL that checks a
+// DEFINER account. A replica must not apply these in parallel. They would deadlock, and the replica
+// would stall or leave gaps in its GTID set.
 func concurrentStatements(t *testing.T, r *rig, follower *server) {
 	for _, q := range []string{"CREATE USER ddl", "CREATE DEFINER = ddl EVENT t.ddl ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO DO 1"} {
 		r.master.exec(q)

@@ -79,8 +79,8 @@ func (s *stream) run() error {
 	}
 	for {
 		if s.idle() && !s.awaitMore() {
-			// Propose the transactions collected so far. Further transactions accumulate while
-			// these are being replicated.
+			// Propose the transactions collected so far. Transactions that arrive while this group
+			// is being replicated form a later group.
 			if err := s.proposeGroup(); err != nil {
 				return err
 			}

@@ -195,8 +195,8 @@ func (r *slowReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Transactions that arrive together are proposed as one value. That value is proposed without
-// waiting for a partially received transaction.
+// Transactions that arrive together are proposed as one log value. If the next transaction has
+// arrived only in part, the Tail proposes the complete ones without waiting for it.
 func TestBufferedTransactionsAreProposedTogether(t *testing.T) {
 	f := newFakeServer()
 	for range 10 {
@@ -255,9 +255,9 @@ func TestTransactionReceivedTwiceIsProposedOnce(t *testing.T) {
 	}
 }
 
-// A master that lacks a transaction from the log can assign that transaction's GTID to a new
-// transaction. The Tail must reject the new transaction instead of skipping it as a duplicate.
-// Otherwise the Tail would acknowledge a transaction that is not in the log.
+// If a master's mysqld lacks a transaction that is in the log, it can assign the same GTID to a new
+// transaction. The Tail must reject the new transaction. If the Tail skipped it as a duplicate, the
+// client would get OK for a transaction that is not in the log.
 func TestTransactionWithReusedGTIDIsRejected(t *testing.T) {
 	f := newFakeServer()
 	f.txn(true, 100, 31)

@@ -22,8 +22,8 @@ import (
 
 // Errors that end a Tail, other than the cancellation of its context.
 var (
-	// ErrNotChosen means that a value that the Tail proposed was rejected or has an unknown
-	// outcome, because this node is no longer the leader. The commits that wait for an
+	// ErrNotChosen means that this node lost leadership while the Tail was proposing a value. The
+	// value was either rejected, or its outcome is unknown. The commits that wait for an
 	// acknowledgement stay blocked in mysqld.
 	ErrNotChosen = errors.New("the value is not known to be chosen")
 	// ErrServerGone means that the server process is unreachable or has been replaced. Its pending
@@ -45,13 +45,14 @@ type Proposer interface {
 	Propose(data []byte, done func(i paxos.Instance, err error)) error
 }
 
-// Validator tells the Tail which chosen log values take effect. A value that a deposed master
-// proposed can be chosen and still be ignored. *journal.Journal implements Validator.
+// Validator tells the Tail whether its chosen log values take effect. Being chosen is not enough:
+// all members ignore a master's value if it enters the log after a newer master's epoch has begun.
+// *journal.Journal implements Validator.
 type Validator interface {
 	// Executed returns all valid transactions in the log so far.
 	Executed() *gtid.Set
-	// Confirm returns nil if every value that the master of the given epoch proposed, up to and
-	// including instance i, takes effect.
+	// Confirm returns nil if all values that the master of the given epoch has proposed through log
+	// position i take effect.
 	Confirm(ctx context.Context, epoch uint64, i paxos.Instance) error
 }
 
@@ -79,15 +80,16 @@ type TailOptions struct {
 	Errant ErrantFunc
 	// Amender, if set, sees each transaction before it is proposed.
 	Amender Amender
-	// ExpandDeletions makes the Tail decompress a compressed transaction before proposing it, if
-	// the transaction's delete events or foreign key cascades must later be corrected for external
-	// binary log readers; see rowevent.Corrector.
+	// ExpandDeletions makes the Tail decompress certain compressed transactions before proposing
+	// them. These are the transactions whose delete events or foreign key cascades must later be
+	// corrected for external binary log readers; see rowevent.Corrector.
 	ExpandDeletions bool
 	// Saturated, if set, reports whether threads are queued for the CPUs. While it returns true,
 	// commits wait briefly for each other; see groupCommit.
 	Saturated func() bool
-	// Grouped, if set, is called after each group commit delay during which further commits arrived.
-	// The call signals that the node is CPU-bound; see host.Group.Coalesce.
+	// Grouped, if set, is called each time that commits have waited for further commits to join
+	// their group, and some have arrived. Commits wait only while the CPUs are saturated, so the
+	// call signals that the node is CPU-bound; see host.Group.Coalesce.
 	Grouped func()
 	// UseBatchPolicy, if set together with Saturated, gives mysqld the CPU scheduling policy
 	// SCHED_BATCH until the returned function is called; see Tail.adaptPolicy.
@@ -301,8 +303,7 @@ func (t *Tail) Stats() TailStats {
 	return s
 }
 
-// WaitAttached returns when the server treats this Tail as its semi-synchronous
-// replica.
+// WaitAttached waits until the server has accepted this Tail as its semi-synchronous replica.
 func (t *Tail) WaitAttached(ctx context.Context) error {
 	return t.waitFor(ctx, func() bool { return t.stats.Attached })
 }
@@ -346,8 +347,8 @@ func (t *Tail) acknowledge(ctx context.Context, send func(semisync.Position) err
 		if !ok {
 			continue
 		}
-		// Confirm that the value takes effect before acknowledging it to mysqld. If the value was
-		// chosen after a newer master's epoch began, it is never applied.
+		// Before acknowledging a chosen value to mysqld, confirm that the value takes effect. It
+		// has no effect if it entered the log after a newer master's epoch began.
 		if newest > 0 {
 			if err := t.ledger.Confirm(ctx, t.o.Epoch, newest); err != nil {
 				return err

@@ -33,9 +33,9 @@ type Tails struct {
 	newest  atomic.Pointer[Tail]
 }
 
-// NewTails returns a Tails that creates each tail with newTail, and runs tails until ctx is done.
-// The release function must disable semi-sync if the server is read-only, so that commits do not
-// wait for a tail.
+// NewTails returns a Tails that creates each Tail with newTail. All its Tails stop when ctx is
+// done. Detach calls the function release before it stops a Tail. If the server is read-only,
+// release must disable semi-sync, so that commits do not wait for a Tail that is gone.
 func NewTails(ctx context.Context, newTail func(epoch uint64) *Tail, release func(context.Context)) *Tails {
 	return &Tails{ctx: ctx, newTail: newTail, release: release}
 }
@@ -102,10 +102,10 @@ func (t *Tails) Attach(ctx context.Context, epoch uint64, ended func(error)) err
 // Detach stops the tail, if there is one, and waits for it to exit. The server must have no commits
 // with an unknown outcome.
 //
-// Detach first calls release to disable semi-sync. The server then waits for its acknowledgement
-// receiver thread to stop, and blocks reads of global variables meanwhile. That thread wakes only
-// once a second unless data arrives. To wake it sooner, the tail sends empty acknowledgements until
-// release returns.
+// Detach first disables semi-sync, with the release function that was passed to NewTails. That
+// makes mysqld wait for its acknowledgement receiver thread to stop, and reads of global variables
+// block meanwhile. The wait can last a second, because the thread wakes only that often unless data
+// arrives. The tail therefore sends empty acknowledgements until release returns.
 func (t *Tails) Detach(ctx context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -148,8 +148,8 @@ func (t *Tails) finish() {
 	t.end = nil
 }
 
-// Progress returns the number of bytes that the newest tail has received, and the number of its
-// values that are in flight.
+// Progress returns two counters of the most recently started Tail: the bytes that it has received,
+// and the log values that it has proposed but that are still in flight.
 func (t *Tails) Progress() (bytes uint64, inFlight int) {
 	tail := t.newest.Load()
 	if tail == nil {

@@ -14,9 +14,9 @@ import (
 
 // Variables controls the session variables of a replica's applier; see sqladmin.ApplierVariables.
 type Variables interface {
-	// Use sets the given variables for the applier, and resets all other variables to their global
-	// values. If any variable has to change, Use first waits until the replica has executed the
-	// GTID set.
+	// Use sets the given session variables for the replica's applier, and resets all other
+	// variables to their global values. If any variable has to change, Use first waits until the
+	// replica has applied the transactions in the GTID set executed.
 	Use(ctx context.Context, executed string, values map[string]string) error
 	// Overridden reports whether the last call of Use has left any of the applier's variables
 	// overridden.
@@ -59,10 +59,10 @@ func (d *dump) endPartialRevokes(events []byte) error {
 	return cmp.Or(err, failed)
 }
 
-// ServerOptions controls the options with which a replica's server runs.
+// ServerOptions controls the startup options of a replica's mysqld.
 type ServerOptions interface {
-	// NeedsRestart reports whether the transactions at the given log position need different server
-	// options than the replica currently has.
+	// NeedsRestart reports whether the replica's mysqld needs different startup options to apply
+	// the transactions at the given log position.
 	NeedsRestart(ctx context.Context, at journal.Point) (bool, error)
 	// Change waits until the replica has executed the GTID set. It then requests a restart of the
 	// replica's server, with the options that apply at the given log position. It blocks until the

@@ -34,8 +34,9 @@ type Query struct {
 	// Key selects the rows that have all of these column values, either before or after the change.
 	Key []Match
 	// Cascades, if set, returns a map from each parent table to the child tables that its foreign
-	// key cascades can change. The search uses the map to warn of row changes that MySQL has not
-	// logged. It calls Cascades at most once, at the first change whose cascades were not logged.
+	// key cascades can change. MySQL does not always log the row changes of a cascade, so the
+	// search uses the map to warn that changes to a child table may be missing. Cascades is called
+	// at most once, when the map is first needed.
 	Cascades func() (children map[string][]string, err error)
 }
 
@@ -104,8 +105,9 @@ func newSearch(q Query, f func(Found) error, trimmed bool) *search {
 	return s
 }
 
-// withUnquoted returns the table names, plus the unquoted form of each quoted name: `shop`.`orders`
-// adds shop.orders. The quoted form is kept, because the backticks may be part of the name.
+// withUnquoted returns the table names, plus the unquoted form of each quoted name: for
+// `shop`.`orders`, it adds shop.orders. The original text stays in the list, because a table's real
+// name can contain backticks.
 func withUnquoted(tables []string) []string {
 	all := slices.Clone(tables)
 	for _, text := range tables {
@@ -180,8 +182,8 @@ func (s *search) report(f Found) error {
 	return s.failed
 }
 
-// noteOnce reports a note that explains why rows of a table may be missing from the results. Each
-// note is reported only for the first affected transaction.
+// noteOnce reports a note that explains why rows of a table may be missing from the results. If the
+// same note applies to several transactions, it is reported only once.
 func (s *search) noteOnce(table, why string) error {
 	text := "rows of " + table + " may be missing from this point: " + why
 	if s.reportedNotes[text] {
@@ -232,7 +234,8 @@ func (s *search) selects(schema, text string) bool {
 	return false
 }
 
-// noteCascades reports the selected tables to which a change of the parent table may have cascaded.
+// noteCascades warns that a change of the parent table may have cascaded to tables that the query
+// selects.
 func (s *search) noteCascades(parent string) error {
 	if list := s.q.Cascades; list != nil {
 		var err error

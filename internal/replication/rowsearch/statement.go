@@ -75,8 +75,8 @@ func (s Statement) EffectOn(schema, table string) Effect {
 	return e
 }
 
-// mentions reports whether any identifier in the statement could be the name of a table for which
-// the given function returns true. It ignores the identifier's role, so a column name also counts.
+// mentions reports whether the statement may refer to a table for which matches returns true. It
+// treats every identifier as a possible table name, so a column with the same name also counts.
 func (s Statement) mentions(r parse, matches func(ddl.Name) bool) bool {
 	for i := r.ddl.Keyword + 1; i < len(r.tokens); {
 		in, name, next := r.tokens.QualifiedName(i)
