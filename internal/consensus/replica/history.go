@@ -15,9 +15,12 @@ const maxCheckpoints = 64
 //
 // The checksum is a sum of per-entry checksums. Members start summing at different instances, so
 // their totals differ even if their logs agree. Two members therefore compare how much their sums
-// grew between the same two instances. For this purpose, the history saves the intermediate sum (a
-// checkpoint) at each no-op and at the entry after it. Logs can diverge only when the leader
-// changes, and every new leader begins with a no-op.
+// grew between the same two instances. For this purpose, the history saves intermediate sums,
+// called checkpoints.
+//
+// Checkpoints are needed only where logs can diverge, that is, at a change of leader. Every new
+// leader begins with a no-op, so the history saves a checkpoint at each no-op and at the next
+// entry.
 type history struct {
 	from        paxos.Instance // the history has all checkpoints from this instance on
 	through     paxos.Instance // the last instance included in the checksum

@@ -44,10 +44,11 @@ func recoverVotes(log Reader, group wal.Group, chosen paxos.Instance) ([]paxos.E
 	return votes, nil
 }
 
-// checkFirstInstance returns an error if votes are missing at the beginning of the log. Entries are
-// written without gaps, so each instance before the first entry was either trimmed or lost. Only
-// chosen entries are trimmed. A missing entry after the last chosen instance is therefore a lost
-// vote, and Paxos is unsafe if a member forgets a vote.
+// checkFirstInstance returns an error if votes (accepted entries) are missing at the beginning of
+// the log. Entries are written without gaps, so each instance before the first entry was either
+// trimmed or lost. Only chosen entries are trimmed. If a missing instance comes after the newest
+// chosen instance, this member has therefore lost a vote. Paxos is unsafe if a member forgets a
+// vote.
 func checkFirstInstance(log Reader, group wal.Group, chosen paxos.Instance) error {
 	first, last := log.Bounds(group)
 	if first <= last && paxos.Instance(first) > chosen+1 {
@@ -57,8 +58,8 @@ func checkFirstInstance(log Reader, group wal.Group, chosen paxos.Instance) erro
 }
 
 // RecoverMetadata is like Recover but does not read the entries, so it succeeds even if entries are
-// damaged. It returns the promised ballot, the newest chosen instance, the longest lease granted
-// and the membership.
+// damaged. It returns the promised ballot, the newest chosen instance, the membership, and the
+// duration of the longest lease that this member has granted.
 func RecoverMetadata(log Reader, group wal.Group) (paxos.State, error) {
 	var st paxos.State
 	if b, ok := log.State(group, stateBallot); ok {
@@ -136,13 +137,13 @@ type SyncedLog interface {
 }
 
 // Install records in a group's log that the application has restored a snapshot, and syncs the log.
-// The arguments are the last instance that the snapshot covers, and the membership at that
-// instance. The log continues after that instance. The member's promise is kept. The group must not
-// be running; for a running group, see Replica.Install.
+// The argument through is the last instance that the snapshot covers, and ms is the membership at
+// that instance. The log continues after that instance. The member's promised ballot is kept. The
+// group must not be running; for a running group, see Replica.Install.
 //
-// Install writes a single record, so that it is atomic even in a crash. The next Open trims the
-// entries that the snapshot covers, so damage to those entries does not matter. If a vote after the
-// snapshot cannot be read, Install fails and changes nothing.
+// Install writes a single record, so the installation is atomic even in a crash. Damage to the
+// entries that the snapshot covers does not matter, because the next Open trims those entries. If
+// an accepted entry after the snapshot cannot be read, Install fails and changes nothing.
 func Install(log SyncedLog, group wal.Group, through paxos.Instance, ms paxos.Members) error {
 	if err := ms.Check(); err != nil {
 		return fmt.Errorf("install snapshot through %d: %w", through, err)
@@ -217,9 +218,9 @@ func (r *Replica) Install(log SyncedLog, cfg paxos.Config, through paxos.Instanc
 	return next, r.Abandon(), nil
 }
 
-// rewriteVotes repairs the accepted entries (votes) after the given instance that are damaged on
-// disk. It appends the copies that the Paxos core has in memory. Install calls it before opening a
-// new replica, because the new replica can read those entries only from disk.
+// rewriteVotes repairs the damaged votes (accepted entries) that follow the given instance in the
+// log. It appends intact copies from the memory of the Paxos core. Install calls rewriteVotes
+// before it opens a new replica, because the new replica can read the votes only from disk.
 func (r *Replica) rewriteVotes(through paxos.Instance) error {
 	_, last := r.log.Bounds(r.group)
 	for i := through + 1; uint64(i) <= last; i++ {

@@ -40,8 +40,8 @@ func ForceMembership(log SyncedLog, group wal.Group, ms paxos.Members) error {
 		}
 	}
 	put(paxos.Entry{Instance: last + 1, Ballot: ballot, Kind: paxos.Membership, Data: data})
-	// Write the membership's state record after the entries. If a crash truncates the log before
-	// this record, the old membership stays in effect.
+	// This record activates the new membership, so it must follow the entries. If a crash cuts off
+	// some of the entries, this record is lost too, and the old membership stays in effect.
 	recs = append(recs, wal.Record{
 		Group: group, Kind: wal.KindState, Key: stateMembers,
 		Head: binary.LittleEndian.AppendUint64(nil, uint64(st.Chosen)), Payload: data,

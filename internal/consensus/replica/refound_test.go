@@ -13,9 +13,10 @@ import (
 )
 
 // TestQuorumLossRecoveryKeepsAllAcceptedEntries simulates the permanent failure of two of three
-// members. Any value that the survivor has accepted may have reached a majority. Each of those
-// values must therefore be chosen at its original instance. The new membership must stay in effect
-// throughout.
+// members, and forces a new membership on the survivor. Any value that the survivor has accepted
+// may already have reached a majority. Each of those values must therefore be chosen at its
+// original instance. Older membership entries among those values must not replace the forced
+// membership.
 func TestQuorumLossRecoveryKeepsAllAcceptedEntries(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)

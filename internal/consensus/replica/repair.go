@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// A damaged entry that is known to be chosen can be repaired. Another member sends a copy, which is
-// appended to the log and supersedes the damaged record. Any other damage may have destroyed a
-// promise or a vote of this member, which no other member can restore.
+// A damaged entry can be repaired if it is known to be chosen: another member sends a copy, which
+// is appended to the log and supersedes the damaged record. Any other damage cannot be repaired. It
+// may have destroyed a promise or a vote of this member, and no other member has a copy of those.
 
 // ErrDamaged reports that a member cannot run because its log may have lost a promise or a vote.
 // The member must rejoin under a new ID, as after the loss of its disk.
@@ -25,8 +25,9 @@ const (
 	maxDamaged = 4096
 )
 
-// Assess evaluates the damage found when a log was opened with wal.Options.Salvage. It returns the
-// damaged entries of a group, or ErrDamaged if other members cannot repair all of the damage.
+// Assess decides whether other members can repair the damage that was found when a log was opened
+// with wal.Options.Salvage. If they can repair all of it, Assess returns the instances of the
+// group's damaged entries. Otherwise it returns ErrDamaged.
 func Assess(log Reader, group wal.Group, ds []wal.Damage) ([]paxos.Instance, error) {
 	if len(ds) == 0 {
 		return nil, nil
@@ -68,9 +69,9 @@ func (r *Replica) Repair(now paxos.Time, i paxos.Instance) {
 	}
 }
 
-// requestRepair sends all other members a MsgAsk for one damaged entry and the entries after it.
-// Each call picks the next damaged entry, oldest first, and wraps around after the newest. An entry
-// that no member can supply therefore does not block the repair of other entries.
+// requestRepair asks all other members (with a MsgAsk) for the entries from one damaged instance
+// on. Successive calls go through the damaged instances from oldest to newest, and then start over.
+// An entry that no member can supply therefore does not block the repair of other entries.
 func (r *Replica) requestRepair(now paxos.Time) {
 	r.damagedAsked = now
 	kept := paxos.Instance(r.log.Trimmed(r.group))

@@ -50,8 +50,9 @@ func entryRecord(g wal.Group, i uint64, data []byte) wal.Record {
 	return wal.Record{Group: g, Kind: wal.KindEntry, Index: i, Payload: paxos.AppendEntry(nil, e)}
 }
 
-// damagedLog creates a log for tests to damage. It writes two batches; the first holds five
-// entries, of which three are chosen. It then simulates a process kill.
+// damagedLog returns a file system with a log that is still intact, for the caller to damage. The
+// log has two write batches. The first batch holds five entries of group 0, of which three are
+// chosen. The log is left as after a process kill.
 func damagedLog(t *testing.T, more ...wal.Record) *vfs.Mem {
 	t.Helper()
 	mem := vfs.NewMem()
@@ -91,8 +92,8 @@ func TestLogDamageIsClassifiedByRepairability(t *testing.T) {
 	in := func(what []byte, off int64) func(*testing.T, *vfs.Mem) {
 		return func(t *testing.T, mem *vfs.Mem) { mem.Rot(firstSegment, 8*(find(t, mem, what)+off)) }
 	}
-	// This byte sequence locates the stateChosen record in the file. It consists of the end of the
-	// record's header and the first byte of its payload.
+	// The test finds the stateChosen record in the file by searching for these bytes: the end of
+	// the record's header, followed by the first byte of its payload.
 	mark := append([]byte{byte(wal.KindState), stateChosen, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}, 3)
 	for _, test := range []struct {
 		name    string
@@ -310,9 +311,9 @@ func TestSnapshotIsInstalledOnceDiskSpaceIsFreed(t *testing.T) {
 	}
 }
 
-// TestSnapshotInstallToleratesDamagedVotes checks that Install discards damaged entries that the
-// snapshot covers. If a damaged vote comes after the snapshot, a running member must rewrite that
-// vote from memory.
+// TestSnapshotInstallToleratesDamagedVotes installs a snapshot on a running member that has two
+// damaged votes (accepted entries). Install must discard the vote that the snapshot covers, and
+// must rewrite the later vote from memory.
 func TestSnapshotInstallToleratesDamagedVotes(t *testing.T) {
 	mem := damagedLog(t)
 	l := salvage(t, mem)

@@ -105,8 +105,12 @@ type Answer struct {
 // Deliver delivers the result to the proposer.
 func (a Answer) Deliver() { a.done(a.instance, a.err) }
 
-// Output lists the actions that the caller of Flush must take, in this order. First, publish
-// Leadership, Lease and Chosen. Second, send Messages. Third, call Deliver on each of the Answers.
+// Output lists the actions that the caller of Flush must take, in this order:
+//
+//   - Make Leadership, Lease and Chosen visible to the rest of the process (publish them).
+//   - Send Messages.
+//   - Call Deliver on each of the Answers.
+//
 // If Sync is set, the caller must also sync the log and then call Synced.
 type Output struct {
 	Answers    []Answer
@@ -194,9 +198,12 @@ func (r *Replica) failWaiters() {
 	r.waiters = nil
 }
 
-// Flush executes the effects of all steps since the last Flush. Any error comes from the log and is
-// fatal, because the core does not emit the failed records again. Chosen and Answers are valid
-// until the next Flush, which reuses their memory; Messages may be retained.
+// Flush executes the effects of all steps since the last Flush. An error means that a log operation
+// has failed. Such an error is fatal, because the Paxos core does not emit the unwritten records
+// again.
+//
+// Output.Chosen and Output.Answers are valid only until the next Flush, which reuses their memory.
+// The caller may retain Output.Messages.
 func (r *Replica) Flush(now paxos.Time) (Output, error) {
 	r.flushed.Chosen, r.flushed.Answers = reuse(r.flushed.Chosen), reuse(r.flushed.Answers)
 	for {

@@ -135,9 +135,9 @@ func TestRecoveryTreatsTrimmedEntriesAsChosen(t *testing.T) {
 	}
 }
 
-// TestRecoveryTreatsStoredMembershipAsChosen recovers from a log that stores a membership chosen at
-// instance 1, but has no up-to-date record of the newest chosen instance. Recovery must conclude
-// from the membership that instance 1 is chosen.
+// TestRecoveryTreatsStoredMembershipAsChosen recovers from a log whose record of the newest chosen
+// instance is out of date. The log also has a record of the membership that was chosen at instance
+// 1. Recovery must conclude from this second record that instance 1 is chosen.
 func TestRecoveryTreatsStoredMembershipAsChosen(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
@@ -152,7 +152,7 @@ func TestRecoveryTreatsStoredMembershipAsChosen(t *testing.T) {
 	}
 }
 
-func TestLearnedEntryDoesNotChangePromisedBallot(t *testing.T) {
+func TestBallotOfLearnedEntryIsNotRecoveredAsPromise(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
 	r := openSoleLeader(t, l)
@@ -245,8 +245,8 @@ func TestSnapshotInstallIsAtomic(t *testing.T) {
 }
 
 // installAndCrash runs Install on a disk that fails after opsLeft operations, and returns the
-// resulting file system. The parameter pad shifts the offset at which Install writes in the log
-// segment.
+// resulting file system. It first appends pad bytes to the log, so that callers can vary the offset
+// at which Install writes.
 func installAndCrash(t *testing.T, pad, opsLeft int) *vfs.Mem {
 	t.Helper()
 	mem := vfs.NewMem()

@@ -8,9 +8,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// Seed appends a value to the log, marks the value as chosen, and syncs the log. It is used to
-// write the initial content of a single-member group that Install has created. Seed fails if the
-// group has ever run.
+// Seed appends a value to the log, marks the value as chosen, and syncs the log. Use it to write
+// the initial content of a new single-member group, after calling Install. Seed fails if the group
+// has ever run.
 func Seed(log SyncedLog, group wal.Group, value []byte) error {
 	st, err := RecoverMetadata(log, group)
 	if err != nil {

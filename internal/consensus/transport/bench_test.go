@@ -7,8 +7,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// counter is a handler that takes a token from a channel for every message that it receives. The
-// sender adds a token for each message, so the channel's capacity limits the messages in flight.
+// counter is a message handler that removes one token from a channel for each message received. The
+// sender adds one token before each message, so the channel's capacity limits the number of
+// messages in flight.
 type counter struct{ tokens chan struct{} }
 
 func (c *counter) HandleMessages(_ paxos.NodeID, _ paxos.Group, msgs []paxos.Message) {

@@ -99,9 +99,9 @@ func TestExpiredClientCertificateIsRefusedWithReason(t *testing.T) {
 	}
 }
 
-// skipVerify wraps credentials so that they do not verify the peer's certificate. The handshake
-// therefore proceeds until the peer verifies this node's certificate, and the test can observe the
-// result of that verification.
+// skipVerify wraps a node's credentials so that the node does not verify the peer's certificate.
+// The handshake then gets far enough for the peer to verify this node's certificate, which is the
+// step under test.
 type skipVerify struct{ *identity.Credentials }
 
 func (b skipVerify) ClientConfig(peer paxos.NodeID) *tls.Config {

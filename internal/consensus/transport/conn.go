@@ -82,9 +82,9 @@ func (c *idleConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// handshake runs the TLS handshake. The parameter dial is the ID of the node that this node has
-// dialed, or 0 for an accepted connection. The handshake deadline also covers the hello frames that
-// follow, until endHandshake clears the deadline.
+// handshake runs the TLS handshake. For an outgoing connection, dial is the ID of the node that was
+// dialed; for an accepted connection, dial is 0. handshake sets a deadline on the connection. The
+// deadline also covers the hello frames that follow, and stays in effect until endHandshake.
 func (t *Transport) handshake(ctx context.Context, raw net.Conn, dial paxos.NodeID) (*conn, error) {
 	if err := raw.SetDeadline(time.Now().Add(t.opt.HandshakeTimeout)); err != nil {
 		return nil, fmt.Errorf("set handshake deadline: %w", err)
@@ -114,10 +114,11 @@ func (t *Transport) handshake(ctx context.Context, raw net.Conn, dial paxos.Node
 	return c, nil
 }
 
-// explainHandshake converts a TLS handshake error into one that states the cause. On the accepting
-// side, two causes produce the same TLS alert: the dialer has a different cluster secret, or it
-// expected a different node at this address. To tell them apart, explainHandshake compares this
-// node's TLS server name with the name that the dialer requested (the parameter asked).
+// explainHandshake converts a TLS handshake error into an error that states the cause. On the
+// accepting side, two causes produce the same TLS alert: the dialer has a different cluster secret,
+// or the dialer expected a different node at this address. The argument asked, which is the TLS
+// server name that the dialer requested, tells the causes apart. If it is not this node's name, the
+// dialer expected a different node.
 func (t *Transport) explainHandshake(err error, asked string, dial paxos.NodeID) error {
 	err = explain(err)
 	if dial == 0 && errors.Is(err, ErrWrongSecret) && asked != "" && asked != t.opt.Credentials.ClientConfig(t.opt.Node).ServerName {

@@ -30,8 +30,8 @@ func newDirect(c net.Conn) *direct {
 }
 
 // try is the callback for syscall.RawConn.Write. It makes one write system call, and always returns
-// true so that RawConn.Write does not wait and retry. It ignores errors, because the writer
-// goroutine will get the same errors and report them.
+// true so that RawConn.Write does not wait and retry. It ignores errors: the unwritten data is left
+// to the writer goroutine, which then gets the same error and reports it.
 func (d *direct) try(fd uintptr) bool {
 	if len(d.pieces) == 1 {
 		d.n, _ = socket.Write(fd, d.pieces[0])

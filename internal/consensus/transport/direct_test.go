@@ -124,9 +124,9 @@ func (c *busyConn) Write(f func(fd uintptr) bool) error {
 	return nil
 }
 
-// TestDirectWriteEventuallyYieldsToWriterGoroutine checks that a sender eventually stops writing
-// directly and leaves the rest to the writer goroutine, even if the connection is fast and other
-// senders keep queuing data.
+// TestDirectWriteEventuallyYieldsToWriterGoroutine checks that a caller of Send writes only a
+// limited amount of data to the socket itself, and leaves the rest to the writer goroutine. The
+// limit must apply even if writes never block and other callers keep queuing data.
 func TestDirectWriteEventuallyYieldsToWriterGoroutine(t *testing.T) {
 	sink, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	if err != nil {

@@ -120,8 +120,9 @@ func FuzzFrames(f *testing.F) {
 	f.Add(appendFrame(nil, frameRequest, []byte{0, 0, 0, 0, 0, 0, 0, 0, 255}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) >= headerSize && int(binary.LittleEndian.Uint32(b)) > len(b)+1<<20 {
-			// Skip inputs whose frame length far exceeds the input size. The reader would allocate the whole
-			// length, which is acceptable in production because peers are authenticated.
+			// Skip an input whose header claims a frame far longer than the input. The reader would
+			// allocate memory for the claimed length. That is acceptable in production, where peers
+			// are authenticated.
 			return
 		}
 		frames, err := readAll(newFrameReader(bytes.NewReader(b)))

@@ -23,8 +23,8 @@ type Hello struct {
 	Node paxos.NodeID `json:"node"`
 	// Log is the identity of the sender's log.
 	Log string `json:"log,omitempty"`
-	// Peer is the address that the sender advertises. Moves counts how often that address has
-	// changed.
+	// Peer is the address at which the sender asks other nodes to reach it. Moves counts how often
+	// that address has changed.
 	Peer  string `json:"peer,omitempty"`
 	Moves uint64 `json:"moves,omitempty"`
 	// Boot is a random ID generated when the transport is created, which distinguishes two

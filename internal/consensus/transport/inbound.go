@@ -162,8 +162,8 @@ func (t *Transport) admit(c *conn, h Hello) (*inbound, error) {
 // machines share a node ID, and displace returns ErrDuplicateNode instead.
 func (t *Transport) displace(old *inbound, h Hello) error {
 	if old.hello.Boot != h.Boot {
-		// Wait to see whether the old connection's process is alive. A live process pings several
-		// times during this wait.
+		// The old connection comes from a different process. Wait to see whether that process is
+		// still alive: if so, it sends several pings during this wait.
 		start, wait := t.clock(), 3*t.opt.PingEvery
 		select {
 		case <-old.done:
@@ -388,8 +388,9 @@ func (in *inbound) request(f frame, running *sync.WaitGroup) error {
 	return nil
 }
 
-// reply queues the response to a call. If the queue is full because the dialer is not reading,
-// reply closes the connection, so that callers do not wait forever.
+// reply queues the response to a call. If the queue is full because the calling node is not
+// reading, reply closes the connection. That node's pending calls then fail instead of waiting
+// forever.
 func (in *inbound) reply(id uint64, res []byte, err error) {
 	if err == nil && len(res) > MaxCall {
 		err = fmt.Errorf("result of %d bytes, limit %d: %w", len(res), MaxCall, ErrTooLarge)

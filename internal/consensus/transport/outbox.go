@@ -16,9 +16,9 @@ const (
 	// heartbeats, may exceed the limit of the queue for ordered messages. They can therefore be
 	// queued even when log entries have filled the queue.
 	smallReserve = 1 << 20
-	// chunkSize is roughly how many bytes of ordered messages, such as log entries, are written at
-	// a time. Urgent messages, such as votes, are written between two chunks. A larger message
-	// forms its own chunk.
+	// chunkSize is roughly how many bytes of ordered messages, such as log entries, go into one
+	// write (a chunk). Urgent messages, such as votes, are written between two chunks. A message
+	// larger than chunkSize forms a chunk of its own.
 	chunkSize = 256 << 10
 	// refData is a size threshold, in bytes. If the entries of a message are at least this large on
 	// average, their data is not copied into the queue, but written straight from the sender's
@@ -92,9 +92,10 @@ func urgentMessage(m *paxos.Message) bool {
 // accepted. The caller must then trigger the write, with tryLockDirect or signal. The messages of
 // one caller keep their order.
 //
-// When the queue for ordered messages is full, messages with entries are dropped; Paxos resends
-// them if necessary. A MsgPromise is still queued, because an election waits for it. A single
-// message larger than the limit is also queued if the queue is empty.
+// A message with entries is dropped if it would exceed the limit of the queue for ordered messages;
+// Paxos resends the entries if necessary. There are two exceptions. A MsgPromise is still queued,
+// because an election waits for it. And an empty queue accepts one message even if that message
+// alone exceeds the limit.
 func (o *outbox) putMessages(group paxos.Group, msgs []paxos.Message) (taken, bytes int) {
 	o.mu.Lock()
 	for i := range msgs {
@@ -205,10 +206,10 @@ const (
 	directWriteLimit = 32 << 10
 )
 
-// tryLockDirect tries to acquire the write lock for a goroutine that has just queued a message.
-// With the lock, that goroutine can do a non-blocking write itself, which avoids waking the writer
-// goroutine. If the result is false, the caller has nothing more to do: the writer goroutine or the
-// current lock holder will write the message.
+// tryLockDirect tries to acquire the write lock for a caller of Send that has just queued a
+// message. If the result is true, the caller does a non-blocking write itself, which saves waking
+// the writer goroutine. If the result is false, the caller has nothing more to do: the writer
+// goroutine or the current lock holder will write the message.
 func (o *outbox) tryLockDirect(now int64) bool {
 	o.mu.Lock()
 	busy := o.writing // the lock holder checks for more data on release
@@ -265,7 +266,8 @@ func (o *outbox) take() [][]byte {
 	return nil
 }
 
-// takePieces returns the next part of the large frame. Small buffers are coalesced by copying.
+// takePieces returns up to chunkSize more bytes of the large frame that is being written (o.large).
+// It copies consecutive small buffers into one buffer.
 func (o *outbox) takePieces() [][]byte {
 	if o.piece == nil {
 		o.piece = make([]byte, 0, chunkSize)

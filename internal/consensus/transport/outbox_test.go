@@ -178,8 +178,9 @@ func TestClosedOutboxRejectsFrames(t *testing.T) {
 	}
 }
 
-// TestOutboxNeverReturnsEmptyBuffers queues a large message that ends exactly at a chunk boundary.
-// The last buffers of the message are empty, and must not cause an empty write.
+// TestOutboxNeverReturnsEmptyBuffers queues a large message whose size is an exact multiple of
+// chunkSize, and whose last entry has no data. The empty buffer of that entry must not cause an
+// empty write.
 func TestOutboxNeverReturnsEmptyBuffers(t *testing.T) {
 	for _, contiguous := range []bool{false, true} {
 		for spare := -1; spare <= 1; spare++ {

@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// peer manages the outgoing connection to one node at one address. It redials the node until the
-// peer's context is canceled, and holds the current session, if any.
+// peer manages the outgoing connection to one node at one address. It holds the established
+// connection (the session), if there is one. It redials after each failure, until ctx is canceled.
 type peer struct {
 	t      *Transport
 	id     paxos.NodeID

@@ -8,10 +8,10 @@ import (
 // maxPending limits the accepted connections that have not completed the handshake.
 const maxPending = 64
 
-// pendingConns limits the number of connections that have not completed the handshake. A new
-// connection is always accepted. At the limit, the oldest connection from the remote host with the
-// most pending connections is closed. A client that holds many connections open therefore cannot
-// lock out members, whose handshakes are brief.
+// pendingConns limits the number of connections that have not completed the handshake. At the
+// limit, a new connection is still accepted, and an older one is closed instead: the oldest
+// connection of the remote host that has the most pending connections. A client that holds many
+// connections open therefore cannot lock out the members, which complete their handshakes quickly.
 type pendingConns struct {
 	mu    sync.Mutex
 	conns []*pendingConn // oldest first

@@ -157,7 +157,8 @@ var literalEscaper = strings.NewReplacer(`\`, `\\`, `'`, `''`)
 func literal(s string) string { return "'" + literalEscaper.Replace(s) + "'" }
 
 // send executes a statement in the given form, for example as a prepared statement or inside a
-// stored procedure. If send creates a procedure, the seed makes the procedure's name unique.
+// stored procedure. The seed becomes part of the procedure's name, so that concurrent test
+// sequences use different names.
 func (c *client) send(ctx context.Context, f form, text string, seed uint64) outcome {
 	switch f {
 	case asPrepared:

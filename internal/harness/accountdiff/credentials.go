@@ -1,7 +1,8 @@
 package accountdiff
 
 // credentials holds the passwords of a test sequence's accounts. The test uses it only to choose
-// the password for a login. The stock server's response decides whether the login must succeed.
+// which password to send, not to predict the result. A login to the cluster must succeed if and
+// only if the same login to the stock server succeeds.
 type credentials map[account]passwords
 
 type passwords struct{ current, previous string }

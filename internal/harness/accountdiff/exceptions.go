@@ -15,8 +15,9 @@ const (
 	// forbiddenGrant is a GRANT of one of forbiddenPrivileges. It must fail and change nothing.
 	forbiddenGrant exception = "GRANT of a privilege that clients cannot hold"
 	// untranslatedGrant is a GRANT or REVOKE of ALL, RELOAD or REPLICATION SLAVE in a routine's
-	// dynamic SQL. The proxy normally replaces these privileges (see equivalents), but cannot do so
-	// inside a routine. The statement may fail, and must then change nothing.
+	// dynamic SQL. The proxy normally rewrites such a statement to use other privileges (see the
+	// variable equivalents), but it cannot rewrite SQL inside a routine. The statement may fail. If
+	// it fails, it must change nothing.
 	untranslatedGrant exception = "ALL, RELOAD or REPLICATION SLAVE in the dynamic SQL of a routine"
 	// outdatedID is a KILL inside a stored routine that names a connection ID from before a change
 	// of master. The KILL may fail with error 1094, or with 1095 if one of the node's own threads
@@ -33,8 +34,8 @@ const (
 	// routine. The cluster may close such a session at a failover.
 	lostState exception = "session closed by a failover"
 	// lostValue is a call of a routine with dynamic SQL, in a session that has survived a failover.
-	// The failover has lost the session's LAST_INSERT_ID(), which the routine could read. The proxy
-	// may therefore close the session instead of running the routine.
+	// The session's LAST_INSERT_ID() was lost in the failover, and the dynamic SQL might read that
+	// value. The proxy may therefore close the session instead of running the routine.
 	lostValue exception = "dynamic SQL in a routine after a failover"
 	// possibleTransaction is a session in which a CALL or EXECUTE has failed, and no statement has
 	// succeeded since. An ERR packet has no status flags, so the proxy cannot tell whether the
@@ -42,9 +43,10 @@ const (
 	// error 1213 (transaction rolled back).
 	possibleTransaction exception = "error 1213 after a failed CALL and a failover"
 	// undefinedOrder is a user who has grants on two schema patterns that MySQL ranks equally, such
-	// as ad_a and ad__. MySQL uses the first pattern that matches, and the order changes when it
-	// reloads the grant tables. The cluster may therefore deny access where the stock server allows
-	// it, or vice versa. The test sequence then ends without reporting a difference.
+	// as ad_a and ad__. MySQL uses the first pattern that matches, and the order of such patterns
+	// can change whenever MySQL reloads the grant tables. The cluster may therefore deny access
+	// where the stock server allows it, or vice versa. The test sequence then ends without
+	// reporting a difference.
 	undefinedOrder exception = "overlapping patterns whose order MySQL does not define"
 )
 

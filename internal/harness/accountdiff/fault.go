@@ -37,10 +37,11 @@ func (r *runner) crossFault() error {
 	return r.compareGrants(admin)
 }
 
-// replayInterrupted repeats on the stock server the statement that was sent during a change of
-// master, but only if the cluster's response (got) shows that the statement ran. It then compares
-// the two outcomes. It returns uncertain = true if the cluster closed the connection without saying
-// whether the statement ran.
+// replayInterrupted brings the stock server up to date after a statement was sent to the cluster
+// during a change of master. The argument got is the cluster's response. If that response shows
+// that the statement ran, replayInterrupted runs the statement on the stock server too, and
+// compares the two outcomes. The result uncertain is true if the cluster closed the connection
+// without saying whether the statement ran.
 func (r *runner) replayInterrupted(admin *session, got outcome) (uncertain bool, err error) {
 	switch {
 	case got.says(errDeadlock, "phxsql") && !r.fault.Planned, got.says(errShutdown, "nothing was done"):

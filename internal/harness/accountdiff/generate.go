@@ -16,7 +16,8 @@ var (
 		"EXECUTE", "PROCESS", "CREATE USER", "CREATE ROLE", "SHOW DATABASES", "REPLICATION CLIENT", "USAGE",
 		"CONNECTION_ADMIN", "ROLE_ADMIN", "SHOW_ROUTINE", "FLUSH_TABLES", "APPLICATION_PASSWORD_ADMIN",
 	})
-	// probes show what an account can do in a schema. They change nothing.
+	// probes are statements that test an account's privileges on a schema, whose name replaces %s.
+	// They change no data.
 	probes = []string{
 		"SELECT a FROM %s.t", "SELECT * FROM %s.t", "UPDATE %s.t SET b = 1", "DELETE FROM %s.t",
 		"INSERT INTO %s.t (a) SELECT 1 FROM DUAL WHERE FALSE", "CALL %s.p()",
@@ -28,8 +29,8 @@ type generator struct {
 	Sequence
 	users, roles []account
 	granted      []grant
-	// The field passwords is true if this sequence's accounts have passwords. Only some sequences
-	// use them, because hashing passwords takes most of a sequence's run time.
+	// The field passwords is true if this test sequence's accounts have passwords. Only some
+	// sequences use passwords, because password hashing would take most of the run time.
 	passwords bool
 	// The field tracked is true if the accounts track failed logins (FAILED_LOGIN_ATTEMPTS 1). One
 	// failed login would lock an account, so the sequence then never uses a wrong password.

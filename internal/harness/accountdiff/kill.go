@@ -19,8 +19,9 @@ const (
 	fromLostSession     idSource = "the handshake of a closed session"
 )
 
-// kill is a step that sends KILL for a user's connection or running statement. If the KILL hits the
-// wrong session, the next step that uses that session reports a difference.
+// kill is a test step that sends KILL for a user's connection or running statement. The step does
+// not check other sessions. If the KILL ends the wrong session, the next step that uses that
+// session fails.
 type kill struct {
 	statement // the KILL statement, without the connection ID
 	victim    string
@@ -53,10 +54,11 @@ func (k kill) run(r *runner) error {
 		return err
 	}
 	killer := admin
-	// Send the KILL through a new connection in two cases. First, if an ordinary user sends it:
-	// this imitates drivers, which open a second connection to cancel a statement. Second, if it
-	// runs as dynamic SQL in a routine: the proxy may refuse to call that routine in a session that
-	// has survived a failover (see lostValue).
+	// Send the KILL through a new connection in two cases:
+	//   - An ordinary user sends it. This imitates drivers, which open a second connection to
+	//     cancel a statement.
+	//   - It runs as dynamic SQL in a routine. In a session that has survived a failover, the proxy
+	//     may refuse to call such a routine (see lostValue).
 	if k.user != "" || k.form == inDynamicRoutine {
 		if killer, err = r.openAs(k.user); killer == nil {
 			return err
@@ -99,9 +101,10 @@ func (k kill) compare(r *runner, admin, killer, victim *session) error {
 		r.compare("state of the victim", outcome{rows: []string{got.victim}}, outcome{rows: []string{want.victim}}))
 }
 
-// untranslated reports whether the KILL ran in a stored routine and failed with error 1094 or 1095.
-// These errors are expected there, because the proxy cannot translate a connection ID from an
-// earlier master inside a routine (see outdatedID).
+// untranslated reports whether the KILL ran in a stored routine and failed with error 1094 (unknown
+// thread) or 1095 (not the owner of the thread). These errors are expected if the connection ID
+// dates from an earlier master. The proxy normally replaces such an ID with the session's ID on the
+// current master, but cannot do so inside a routine (see outdatedID).
 func (k kill) untranslated(got outcome) bool {
 	return k.form >= inDynamicRoutine && (got.code() == errUnknownThread || got.code() == errKillDenied)
 }
@@ -135,8 +138,9 @@ func (k kill) execute(r *runner, admin, killer, victim *client) (o killOutcome, 
 	} else {
 		o.outcome = killer.send(r.ctx, k.form, k.withID(id), r.seed)
 	}
-	// Check whether the victim is still connected. Error 1317 counts as connected, because a KILL
-	// QUERY can interrupt the next statement of a session that has just become idle.
+	// Check whether the target session (the victim) is still connected. Error 1317 (query
+	// interrupted) also means that it is connected: a KILL QUERY that arrives just after a
+	// statement has ended can interrupt the next statement.
 	switch next := victim.query(r.ctx, "DO 0"); {
 	case next.disconnected():
 		o.victim = victimClosed

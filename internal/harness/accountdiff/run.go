@@ -14,7 +14,8 @@ import (
 
 // Tester runs batches of sequences, one batch at a time.
 type Tester struct {
-	// Target is the cluster. Its Endpoints function must wait until all members are up to date.
+	// Target is the cluster under test. Target.Endpoints must not return until all members are up
+	// to date.
 	Target sessiondiff.Target
 	// ReadOnly lists the addresses of the read-only ports of all members.
 	ReadOnly []string
@@ -52,7 +53,8 @@ func (t *Tester) execOnBoth(ctx context.Context, statements ...string) error {
 	return nil
 }
 
-// batch is the state shared by the sequences that run concurrently and experience the same fault.
+// batch is the state shared by the test sequences of one call of Tester.Run. These sequences run
+// concurrently, and go through the same change of master.
 type batch struct {
 	nodes           []string // addresses of the read-write ports, beginning with the master before the fault
 	stock           string

@@ -173,8 +173,8 @@ func TestOnlyMainImportsAgent(t *testing.T) {
 	}
 }
 
-// Any package may use the admin API's types and errors, which are in package api. Only packages
-// that open an HTTP port may import package apiserver.
+// TestFeaturePackagesDoNotImportAPIServer checks that only packages that open an HTTP port import
+// package apiserver. Other packages can get the admin API's types and errors from package api.
 func TestFeaturePackagesDoNotImportAPIServer(t *testing.T) {
 	servers := map[string]bool{"internal/agent": true, "internal/cluster/bootstrap": true, "internal/admin/console": true}
 	for name, p := range packages(t) {

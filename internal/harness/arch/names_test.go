@@ -18,8 +18,8 @@ var (
 	testsRow   = regexp.MustCompile(`(?m)^\| (\d+) \| (.*?) \|(.*)\|$`)
 )
 
-// testsByDefaultSuite returns a map with the names of all tests in the module. The value is true if 'make
-// test' runs that test.
+// testsByDefaultSuite maps the name of every test in the module to whether 'make test' runs that
+// test.
 func testsByDefaultSuite(t *testing.T) map[string]bool {
 	tests := map[string]bool{}
 	for _, file := range files(t, "_test.go") {

@@ -61,9 +61,9 @@ func receiver(f *ast.FuncDecl) string {
 	}
 }
 
-// compositeTypes lists large structs whose state is divided into nested structs, called parts. The
-// fields of a part may be assigned only by the part's own methods, so that each part can be
-// understood in isolation.
+// compositeTypes lists large structs whose state is divided into nested structs, called parts. Only
+// the methods of a part may assign that part's fields, so that each part can be understood in
+// isolation.
 var compositeTypes = []struct {
 	dir, name string
 	parts     int // minimum number of parts

@@ -16,7 +16,8 @@ type Answers map[readKey][]string
 
 type readKey struct{ table, through string }
 
-// These constants name the ways to read a table that do not use an index.
+// These constants name the kinds of results that are not read through an index. They take the place
+// of the index name in Difference.Through.
 const (
 	definition   = "definition"
 	tableScan    = "table scan"
@@ -115,8 +116,8 @@ func (r *reader) predicates(table, indexType, key string) []string {
 			list = append(list, fmt.Sprintf("%d MEMBER OF (%s)", tag, array))
 		}
 	default:
-		// Search in two ways: equality lookups detect an index entry under the wrong key, and a
-		// range scan detects a missing entry.
+		// Search the index in two ways. Equality lookups detect an index entry that is stored under
+		// the wrong key. A range scan detects a missing index entry.
 		values := r.query(fmt.Sprintf("SELECT DISTINCT %s AS x, HEX(%[1]s) AS bytes FROM %s USE INDEX () HAVING x IS NOT NULL ORDER BY x, bytes", key, table))
 		const lookups = 4
 		for i := 0; i < len(values.rows); i += 1 + len(values.rows)/(lookups+1) {

@@ -6,8 +6,8 @@ import (
 )
 
 // numbering generates a scene (a test scenario) that adds an AUTO_INCREMENT column to an existing
-// table. The numbers that the rows receive depend on the table's row order and AUTO_INCREMENT
-// counter, which in turn depend on the earlier writes.
+// table. The values that the existing rows receive depend on the order of the rows and on the
+// table's AUTO_INCREMENT counter. Both depend on the earlier writes to the table.
 func (g *generator) numbering(s *Scene) {
 	t := table{columns: []column{pick(g, jsonColumn, jsonColumn, nameColumn, largeColumn)}, keys: 6}
 	clause := "ADD id INT AUTO_INCREMENT " + pick(g, "PRIMARY KEY", "PRIMARY KEY FIRST", "UNIQUE")

@@ -59,10 +59,10 @@ func (r *Run) Check(got Answers) []Difference {
 	return found
 }
 
-// checkRows compares a scene's rows with the rows that the clients' transactions should have left.
-// A transaction with an unknown outcome may have committed or not, so checkRows tries every
-// combination and returns the differences from the closest match. There are few combinations,
-// because a session ends at its first unknown outcome.
+// checkRows compares the rows in a scene's tables with the rows expected from the clients'
+// transactions. A transaction with an unknown outcome may or may not have committed. checkRows
+// tries every combination of such outcomes, and returns the differences for the combination that
+// matches best. There are few combinations, because a session stops at its first unknown outcome.
 func checkRows(s *Scene, records []record, got Answers) []Difference {
 	open := 0
 	for _, r := range records {

@@ -67,13 +67,14 @@ type Plan struct {
 	Fault   Fault
 	Moment  Moment
 	Backlog Backlog
-	// Follower, 0 or 1, selects the follower that is delayed or damaged.
+	// Follower selects which of the two followers (0 or 1) the test makes lag, or gives damaged
+	// rows.
 	Follower int
 	Scenes   []*Scene
 
-	// faultAfter determines when the fault is injected. If Moment is DuringLoad, the fault comes
-	// after about this many transactions. If Moment is DuringDDL, it comes faultAfter * 2 ms after
-	// the DDL statement is sent.
+	// faultAfter determines when the fault is injected. Its unit depends on Moment. For DuringLoad,
+	// it is an approximate number of transactions. For DuringDDL, it is the delay after the DDL
+	// statement is sent, in units of 2 ms.
 	faultAfter int
 }
 
@@ -95,11 +96,12 @@ type Scene struct {
 	// sessions evaluate its expression differently.
 	app    []string
 	pinned bool
-	// If the field overlap is true, all transactions begin explicitly and stay open for a moment,
-	// so that they overlap in time.
+	// If the field overlap is true, every transaction is an explicit transaction that stays open
+	// briefly, so that the transactions of different clients overlap in time.
 	overlap bool
-	// If the field retags is true, each explicit transaction deletes all rows with one value of
-	// column k. Half of these transactions first insert many rows; see generator.retag.
+	// If the field retags is true, the scene's explicit transactions come from generator.retag.
+	// Each deletes all rows that have a certain value in column k, and half of them insert many
+	// rows first.
 	retags bool
 	// alters are the scene's DDL transactions, which are divided among the phases.
 	alters  []transaction
@@ -146,8 +148,8 @@ func (p *Plan) String() string {
 	return fmt.Sprintf("%s %s; %s; %s", p.Fault, p.Moment, p.Backlog, strings.Join(names, ", "))
 }
 
-// Only removes all scenes (groups of related tables with their workload) except the named ones. It
-// always keeps the scene whose rows the test damages to provoke a repair.
+// Only reduces the plan to the named scenes (groups of related tables with their workload). If the
+// plan has a scene whose rows the test damages to provoke a repair, that scene is kept too.
 func (p *Plan) Only(names []string) {
 	p.Scenes = slices.DeleteFunc(p.Scenes, func(s *Scene) bool { return s.Name != damaged && !slices.Contains(names, s.Name) })
 }
@@ -160,8 +162,8 @@ func (p *Plan) Keyless() bool {
 	})
 }
 
-// Quiescent returns the scenes (groups of tables) that no client writes while the failover takes
-// place, that is, in the phase Interrupted.
+// Quiescent returns the scenes (groups of tables) that have no clients during the failover, that
+// is, in the phase named Interrupted.
 func (p *Plan) Quiescent() []*Scene {
 	return slices.DeleteFunc(slices.Clone(p.Scenes), func(s *Scene) bool { return len(s.clients[Interrupted]) > 0 })
 }

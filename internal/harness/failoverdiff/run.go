@@ -69,7 +69,8 @@ type session struct {
 	conn  *sql.Conn
 	// ended receives a value each time a writer of the scene finishes or skips a transaction.
 	ended chan struct{}
-	// signals is set if this session's progress determines when the fault is injected.
+	// The field signals is true if this session triggers the fault when it reaches the plan's
+	// Moment.
 	signals bool
 	lost    bool // the session's state is unknown, so it sends no more statements
 }

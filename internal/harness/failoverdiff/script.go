@@ -8,7 +8,8 @@ import (
 
 const (
 	// writers is the number of concurrent writers of a scene. Writer w changes only the rows where
-	// k % writers = w, so the model does not depend on the order in which different writers commit.
+	// k % writers = w. The expected rows therefore do not depend on the order in which different
+	// writers commit.
 	writers               = 3
 	transactionsPerClient = 10
 )

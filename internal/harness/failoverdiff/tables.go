@@ -61,9 +61,9 @@ func oneOf(values ...string) func(*generator) string {
 // the ngram parser drops each token that contains the stopword "a" or "i".
 var words = []string{"about", "where", "from", "java", "cobol", "pascal", "lisp"}
 
-// tokens are the search terms for ngram indexes. Longer terms are avoided because they become
-// phrase searches. Even on a single server, a phrase search can miss rows, depending on which
-// documents have been deleted.
+// tokens are the search terms for ngram indexes. Each has two characters, because MySQL turns a
+// longer term into a phrase search. Phrase searches cannot be compared between servers: even on a
+// single server, they can miss rows, depending on which documents have been deleted.
 var tokens = []string{"ab", "ou", "wh", "ja", "co", "is", "sp"}
 
 // Each column has only a few possible values, so that rows and index entries repeat.
@@ -92,12 +92,12 @@ var (
 // expression is a function of a row that depends on a session variable.
 type expression struct{ sqlType, text string }
 
-// expressions lists the expressions for generated columns and functional indexes. They need a table
-// with dateColumn and timeColumn.
+// expressions lists the expressions for generated columns and functional indexes. A table that uses
+// them must have the columns dateColumn and timeColumn.
 //
-// MySQL evaluates v / 7 and MONTHNAME(d) with the settings of whichever session opened the table.
-// If sessions have different settings, the value of a virtual column that uses either expression is
-// therefore unpredictable.
+// MySQL evaluates v / 7 and MONTHNAME(d) with the settings of the session that happened to open the
+// table, not those of the current session. If sessions have different settings, a virtual column
+// with either expression therefore has an unpredictable value.
 var expressions = []expression{
 	{"DATE", "DATE(ts)"},
 	{"INT", "HOUR(ts)"},

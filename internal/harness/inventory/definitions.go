@@ -2,8 +2,8 @@ package inventory
 
 import "strings"
 
-// catalog describes one table of information_schema. Attributes that the server's MySQL release
-// lacks are omitted from the inventory.
+// catalog describes how to read one table of information_schema into the inventory. If the server's
+// MySQL release lacks one of the listed attributes (columns), the inventory omits that attribute.
 type catalog struct {
 	kind, table, schema string
 	key, attributes     string
@@ -47,8 +47,8 @@ func (c catalog) add(r *reader, row record) {
 // Definitions lists schemas, tables, columns, indexes, constraints, partitions, views, routines and
 // triggers. Storage engines are omitted: a cluster has only InnoDB.
 func Definitions(r *reader) {
-	// Compare views only by their definition. The metadata that a server derives from the
-	// definition depends on the release, and on whether the view's tables exist.
+	// Compare views only by their definition, and skip derived metadata such as their columns. That
+	// metadata depends on the MySQL release, and on whether the view's base tables exist.
 	views := map[string]bool{}
 	for _, view := range r.query("SELECT table_schema, table_name FROM information_schema.views") {
 		views[view.join("table_schema table_name", ".")] = true

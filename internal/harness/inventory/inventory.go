@@ -29,8 +29,8 @@ type Options struct {
 	SkipRows []string
 	// AccountPrefix selects accounts by the beginning of the user name.
 	AccountPrefix string
-	// ASCIILogins makes Logins skip user names with non-ASCII characters. A server that ignores the
-	// client's character set misreads such names.
+	// ASCIILogins makes the function Logins skip user names with non-ASCII characters. Set it for a
+	// server that ignores the client's character set, and therefore misreads such names.
 	ASCIILogins bool
 }
 

@@ -21,9 +21,9 @@ var fixture = []string{
 	"CREATE USER app IDENTIFIED BY 'one'", "GRANT SELECT ON d.* TO app",
 }
 
-// planted lists deliberate changes, each paired with the inventory entry that must reveal the
-// change. Some JSON changes take two steps, because the server ignores an UPDATE if the old and new
-// JSON values compare equal.
+// planted lists statements that deliberately change a database. Each is paired with the name of the
+// inventory entry that must differ afterward. Some JSON changes need an intermediate value, because
+// the server ignores an UPDATE if the old and new JSON values compare equal.
 var planted = [][2]string{
 	{"UPDATE t SET f = 2026027", "rows of d.t"},
 	{"UPDATE t SET x = 5e-324", "rows of d.t"},

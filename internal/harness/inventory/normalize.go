@@ -73,7 +73,8 @@ func (r *reader) normalizeRow(row record) record {
 		delete(row, "is_visible")
 	}
 	row["extra"] = strings.TrimSpace(strings.Replace(row["extra"], "DEFAULT_GENERATED", "", 1))
-	// From 8.0 on, a binary ENUM or SET has no collation, and its default is in hexadecimal.
+	// From MySQL 8.0 on, an ENUM or SET with the binary character set is shown without a collation,
+	// and with its default in hexadecimal. Convert both to the form that 5.7 shows.
 	if members := row["data_type"] == "enum" || row["data_type"] == "set"; members && row["collation_name"] == null {
 		row["collation_name"] = "binary"
 		if digits, ok := strings.CutPrefix(row["column_default"], "0x"); ok {
@@ -81,8 +82,8 @@ func (r *reader) normalizeRow(row record) record {
 			row["column_default"] = string(text)
 		}
 	}
-	// Ignore the member list of an ENUM or SET, because MySQL 5.7 truncates members that are not
-	// UTF-8. The function Rows compares the stored values.
+	// Ignore the list of permitted values of a binary ENUM or SET, because MySQL 5.7 truncates
+	// values that are not UTF-8 in that list. The function Rows still compares the stored values.
 	if row["collation_name"] == "binary" {
 		row["column_type"] = row["data_type"]
 	}

@@ -9,9 +9,15 @@ import (
 	"strings"
 )
 
-// Rows lists the stored values of all tables: strings as their bytes, floating-point numbers
-// exactly, ENUM and SET by number and by text, and JSON with the type of each scalar. It adds the
-// bytes of literal string defaults, which information_schema does not show exactly.
+// Rows lists the stored values of all tables, in a form that loses no detail:
+//
+//   - strings as their bytes;
+//   - floating-point numbers exactly;
+//   - ENUM and SET values both as a number and as text;
+//   - JSON documents with the type of each scalar.
+//
+// Rows also lists the literal default values of string columns as bytes, because information_schema
+// does not show them exactly.
 func Rows(r *reader) {
 	tables := map[string][]record{}
 	for _, c := range r.query(`SELECT c.* FROM information_schema.columns c WHERE c.table_schema` + userSchema +

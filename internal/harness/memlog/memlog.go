@@ -184,8 +184,8 @@ func Set(t testing.TB, text string) *gtid.Set {
 	return s
 }
 
-// Transactions returns a value for the Paxos log that holds one transaction from node 1 for each
-// given GTID number. Each transaction consists of the given number of zero bytes.
+// Transactions returns a log value from node 1 that holds one transaction for each GTID number in
+// gnos. Each transaction consists of zeros, and the argument bytes is its size.
 func Transactions(epoch uint64, bytes int, gnos ...int64) *entry.Value {
 	v := &entry.Value{Kind: entry.Transactions, Epoch: epoch, Node: 1, Events: make([]byte, bytes*len(gnos))}
 	for _, n := range gnos {

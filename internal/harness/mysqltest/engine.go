@@ -66,9 +66,9 @@ type process struct {
 }
 
 // spawn starts cmd as a child process that cannot outlive this process. It uses Linux's
-// parent-death signal. The kernel sends that signal when the thread that forked the child ends,
-// even if the process continues. A goroutine therefore stays locked to the thread until the child
-// has exited.
+// parent-death signal to kill the child. The kernel sends that signal as soon as the thread that
+// forked the child ends, even if this process continues. To keep that thread alive, a goroutine
+// stays locked to it until the child has exited.
 func spawn(cmd *exec.Cmd, wrap func(*exec.Cmd) func()) (*process, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if wrap != nil {

@@ -89,8 +89,9 @@ func (tp Template) engine() (install.Install, error) {
 	return ensureEngine()
 }
 
-// command prepares a run of mysqld that reads no option file. It avoids --no-defaults, which would
-// also ignore the variables saved by SET PERSIST.
+// command returns a mysqld command that reads no option file. It passes --defaults-file=/dev/null
+// rather than --no-defaults, which would also make mysqld ignore the variables saved by SET
+// PERSIST.
 func (tp Template) command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 	common := []string{"--defaults-file=/dev/null", "--loose-mysqlx=OFF", "--secure-file-priv=NULL"}
 	if os.Geteuid() == 0 {

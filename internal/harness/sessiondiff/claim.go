@@ -46,7 +46,8 @@ func (r response) claim() claim {
 
 var reasonLabel = regexp.MustCompile(`\[[a-z_]+\]`)
 
-// reason returns why a response ended its session.
+// reason returns a short label, such as "[lost_value]", that says why the session ended with this
+// response.
 func (r response) reason() string {
 	e := r.serverError()
 	switch label := reasonLabel.FindString(e.message); {
@@ -78,9 +79,9 @@ func (r *Result) delivered() []exchange {
 	return r.exchanges[:n]
 }
 
-// killed reports whether an unplanned change of master occurred between two phases of the test,
-// inclusive. Phase 0 is before the first fault, phase 1 is during it, phase 2 is after it, and so
-// on.
+// killed reports whether a failover (an unplanned change of master) occurred in the test phases
+// from through to, inclusive. Phase 0 is before the first fault, phase 1 is during that fault,
+// phase 2 is after it, and so on.
 func (r *Result) killed(from, to int) bool {
 	for i, f := range r.faults {
 		if !f.Planned && from <= 2*i+1 && 2*i+1 <= to {
@@ -90,8 +91,8 @@ func (r *Result) killed(from, to int) bool {
 	return false
 }
 
-// checkClaims finds the violations that can be detected without replaying the session on the stock
-// server.
+// checkClaims returns the first violation that is evident from the cluster's responses alone, such
+// as a malformed response, or a failure before any fault. It does not use the stock server.
 func (r *Result) checkClaims() *difference {
 	for i, e := range r.exchanges {
 		d := &difference{command: i, want: "the stock server's response"}
@@ -120,8 +121,8 @@ func (r *Result) mustBePinned() bool {
 	return e.claim().endsSession() && !r.killed(0, e.answered) && e.reason() != "[lost_value]" && !r.changedTrackers()
 }
 
-// changedTrackers reports whether the proxy closed the session because a multi-statement command
-// set a session_track_ variable together with other statements. This is a documented limitation.
+// changedTrackers reports whether the proxy closed the session because of a documented limitation:
+// the session has set a session_track_* variable in a multi-statement query.
 func (r *Result) changedTrackers() bool {
 	return strings.Contains(r.last().serverError().message, "its session trackers") &&
 		slices.ContainsFunc(r.session.commands, func(c command) bool {

@@ -22,8 +22,9 @@ var (
 )
 
 // idMap maps each AUTO_INCREMENT value generated on the stock server to the corresponding value on
-// the cluster. The values differ, because they depend on concurrent sessions. But the mapping must
-// be the same in all responses and in the final data.
+// the cluster. The two values may differ, because concurrent sessions also allocate values. But a
+// stock server's value must correspond to the same cluster value in all responses and in the final
+// data.
 type idMap map[string]string
 
 // translate replaces the stock server's AUTO_INCREMENT values in want with the cluster's. It maps a
@@ -63,10 +64,10 @@ type tolerance struct {
 	// The field assigned is true if the session may have enabled tracking inside a transaction. The
 	// proxy's report then includes the start of that transaction, but a stock server's does not.
 	unrequested, assigned bool
-	// leftover is set if a transaction was started with characteristics, such as READ ONLY, before
-	// the session enabled session_track_transaction_info. A stock server clears those
-	// characteristics only at the end of a later transaction, and then adds an extra, empty item to
-	// the session state information of the OK packet.
+	// The field leftover is true if the session started a transaction with characteristics, such as
+	// READ ONLY, before it enabled session_track_transaction_info. A stock server keeps those
+	// characteristics in its tracker until a later transaction ends. The OK packet that ends the
+	// later transaction then has an extra, empty item in its session state information.
 	leftover bool
 	// The field inherits is true if the command calls a procedure that does not set the
 	// affected-rows count. The response to the CALL then repeats the count of the previous
@@ -160,8 +161,9 @@ func (m idMap) compare(want, got response, t tolerance) *difference {
 }
 
 // isNullVariable reports whether packet i is the column definition of a user variable whose value
-// is NULL. The column type may then differ: a statement can set the type of a NULL variable merely
-// by mentioning the variable, and a session migration does not preserve that type.
+// is NULL. The type of such a column may differ between the cluster and the stock server. In MySQL,
+// a statement can give a NULL variable a type merely by mentioning the variable, and a session
+// migration does not preserve that type.
 func isNullVariable(r response, i int) bool {
 	row := slices.IndexFunc(r.packets, func(p packet) bool { return p.kind == "row" })
 	if row < i || !variableColumn.MatchString(r.packets[i].text) {

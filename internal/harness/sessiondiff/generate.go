@@ -215,13 +215,14 @@ var scansGaps = regexp.MustCompile(`FROM sd\.[ag] `)
 
 var appends = regexp.MustCompile(`sd\.[ag] | a SET|\.a\(|draw`)
 
-// withoutGapLock keeps a generated session from blocking all others with a gap lock at the end of a
-// shared table. It replaces the statements that would take such a lock:
+// withoutGapLock returns the given statement, or a substitute if the statement would take a gap
+// lock at the end of a shared table. Such a lock would block all other sessions. There are two
+// cases:
 //
-//   - A rollback to a savepoint becomes RELEASE SAVEPOINT, if the session has appended a row since
-//     it set a savepoint.
-//   - A session must not use both SERIALIZABLE and a query that scans gaps (see scansGaps).
-//     Whichever of the two comes later is replaced.
+//   - The statement rolls back to a savepoint, and the session has appended a row since it set a
+//     savepoint. The substitute is RELEASE SAVEPOINT.
+//   - The session would combine SERIALIZABLE with a query that matches scansGaps. Whichever of the
+//     two statements comes later is replaced.
 func (g *generator) withoutGapLock(text string) string {
 	if g.scansGaps {
 		text = strings.Replace(text, "SERIALIZABLE", "REPEATABLE READ", 1)
@@ -238,8 +239,8 @@ func (g *generator) withoutGapLock(text string) string {
 	return text
 }
 
-// expand resolves the macros and alternatives in a statement template. It leaves the macros $q (a
-// string literal) and $s (the session's key) in place.
+// expand resolves the macros and alternatives in a statement template; see statements.go for the
+// notation. It does not resolve $q (a string literal) and $s (the key of the session's rows).
 func (g *generator) expand(template string) string {
 	text := macroReplacer.Replace(template)
 	for end := strings.IndexByte(text, '}'); end >= 0; end = strings.IndexByte(text, '}') {

@@ -148,9 +148,10 @@ func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 			}
 			previous, deferred = e.answered, e.err != nil || len(e.packets) == 0 || e.packets[len(e.packets)-1].kind != "OK"
 			t.tracker = t.tracker && !slices.ContainsFunc(e.packets, func(p packet) bool { return p.kind == "OK" })
-			// If this command may have changed a session_track_ variable and did not end with an OK
-			// packet, stop comparing session state information until the next OK packet. A stock
-			// server reports the pending state changes in a later response, but the proxy does not.
+			// Stop comparing session state information until the next OK packet, if this command
+			// mentions a session_track_* variable and its response did not end with an OK packet.
+			// In that case, a stock server reports the command's state changes in a later response,
+			// but the proxy does not.
 			t.tracker = t.tracker || deferred && cmd.op == comQuery && strings.Contains(cmd.text, "session_track_")
 		case executed:
 			c.do(cmd)
@@ -187,8 +188,8 @@ func simulateDeadlock(c *conn, cmd command, message string) {
 }
 
 // inTransaction reports whether the session has an open transaction or a savepoint. A savepoint can
-// exist without the in-transaction status flag, so inTransaction also tries RELEASE SAVEPOINT. As a
-// side effect, the savepoint is released.
+// exist even if the in-transaction status flag is clear. In that case, inTransaction detects the
+// savepoint by releasing it, so the savepoint no longer exists afterward.
 func inTransaction(c *conn) bool {
 	r := c.do(command{op: comPing})
 	return r.err == nil && r.packets[0].status&statusInTransaction != 0 || c.do(query("RELEASE SAVEPOINT sp")).err == nil

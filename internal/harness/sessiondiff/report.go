@@ -80,8 +80,9 @@ func (p *Report) String() string {
 		p.switchovers, p.kills, p.errors, p.kinds)
 }
 
-// Failures returns up to the given number of failures, grouped by kind. It takes a failure from
-// each kind in turn, and prefers the sessions that fail after the fewest commands.
+// Failures returns up to limit failed sessions, sorted by the kind of difference. To cover many
+// kinds, it selects one session of each kind in turn. Within a kind, it prefers the sessions that
+// failed after the fewest commands.
 func (p *Report) Failures(limit int) (failures []*Result) {
 	for _, examples := range p.examples {
 		slices.SortStableFunc(examples, func(a, b *Result) int { return a.difference.command - b.difference.command })

@@ -58,7 +58,8 @@ func (t *Tester) execOnBoth(ctx context.Context, statement string) error {
 }
 
 // exchange holds the response to a command, and the phases of the test in which the command was
-// sent and answered. The phase is 0 before the first fault, 2i+1 during fault i, and 2i+2 after it.
+// sent and answered. Phase 0 is before the first fault, phase 1 is during that fault, phase 2 is
+// after it, and so on.
 type exchange struct {
 	response
 	sent, answered int

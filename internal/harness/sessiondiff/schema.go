@@ -9,11 +9,12 @@ import (
 
 const password = "Session-diff-1"
 
-// schema holds the statements that create the objects that all sessions share. Each session has its
-// own key range in the table sd.t. Each range begins with a row that is never modified, so that the
-// gap locks of different sessions do not conflict. In the tables sd.a and sd.g, sessions only
-// insert rows. AUTO_INCREMENT values begin with the digits 7707, so that the test can recognize
-// them in responses.
+// schema holds the statements that create the objects that all sessions share.
+//
+// In the table sd.t, each session has its own key range. Each range begins with a row that is never
+// modified. That row separates the ranges, so that the gap locks of different sessions do not
+// conflict. In the tables sd.a and sd.g, sessions only insert rows. AUTO_INCREMENT values begin
+// with the digits 7707, so that the test can recognize them in responses.
 var schema = []string{
 	"CREATE DATABASE sd", "CREATE DATABASE Sd_Other CHARACTER SET latin1", "CREATE DATABASE sd_role",
 	"CREATE TABLE sd.t (s INT, k INT, v VARCHAR(2000), PRIMARY KEY (s, k)) STATS_AUTO_RECALC = 0",

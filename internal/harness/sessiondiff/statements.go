@@ -12,8 +12,9 @@ import "regexp"
 //
 // Uppercase words may change their case, and spaces may become comments.
 
-// topic is a group of related statement templates. Each session favors one topic, so that its
-// statements interact. A session often begins with the first template of its topic.
+// topic is a group of related statement templates. Each session takes many of its statements from
+// one topic, so that the statements affect each other. A session often begins with the first
+// template of that topic.
 type topic struct {
 	weight    int
 	templates []string
@@ -116,8 +117,8 @@ var trackers = []string{
 	"SET session_track_system_variables = {''|'*'|'sql_mode,time_zone'}",
 }
 
-// parameterized lists the statements that take a parameter. Their results do not depend on the
-// parameter types used in earlier executions.
+// parameterized lists the templates for prepared statements with a parameter. They are written so
+// that the result of an execution does not depend on the parameter types of earlier executions.
 var parameterized = []string{
 	"INSERT INTO sd.a (s, v) VALUES ($s, ?)", "UPDATE $t SET v = ? WHERE s = $s AND k = 1",
 	"SELECT k, CAST(? AS CHAR(40)) AS p FROM {sd.|}ro", "{SET $v = CAST(? AS CHAR(40))|CALL sd.set_variable(LENGTH(?))}",
@@ -148,7 +149,8 @@ const stateProbe = "SELECT @a, @b, @c, @app.user, @`x-y`, CONCAT_WS('/', @n + 0,
 	"@@collation_connection, @@collation_database, @@group_concat_max_len, @@foreign_key_checks, @@sql_select_limit, @@lc_time_names, @@sql_notes, " +
 	"@@innodb_lock_wait_timeout, LEAST(@@timestamp, 1000000001), @@sql_safe_updates, @@long_query_time, CRC32(@@optimizer_switch)) AS state LIMIT 1"
 
-// These patterns classify a statement before literals and comments are inserted.
+// These patterns classify a generated statement. They are matched before string literals and
+// comments are inserted into its text.
 var (
 	readsValue = regexp.MustCompile(`(LAST_INSERT_ID|ROW_COUNT|FOUND_ROWS|newest)\(\)|@@(last_insert_id|session.identity|warning_count)|^SHOW|^GET|` +
 		`id IS NULL|identity_view`)

@@ -55,7 +55,8 @@ func (j *checker) value(size int) []byte {
 	return b
 }
 
-// declared checks an entry that a node reports as chosen.
+// declared checks an entry that a node reports as chosen. The node must report instances in order,
+// and must report the same value as all other nodes.
 func (j *checker) declared(n *node, e *paxos.Entry) {
 	if e.Instance != n.declared+1 {
 		j.w.fail("order", "node %d declares instance %d chosen after %d", n.id, e.Instance, n.declared)
@@ -117,8 +118,8 @@ func (j *checker) decide(n *node, e *paxos.Entry, sum uint64) {
 	j.w.stats.Chosen++
 }
 
-// acked checks the result that a proposer receives. A value must be acknowledged at most once, and
-// only with the instance at which it was chosen.
+// acked checks the result of a proposal. The node must report success at most once for each value,
+// and must name the instance at which the value was really chosen.
 func (j *checker) acked(n *node, id uint64, i paxos.Instance, err error) {
 	if err != nil {
 		return // the outcome is unknown, so the value may or may not be chosen

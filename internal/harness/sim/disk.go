@@ -52,8 +52,8 @@ func (n *node) doSync() wal.LSN {
 	case !errors.Is(err, errDisk):
 		n.w.fail("log-error", "node %d cannot sync: %v", n.id, err)
 	}
-	// After a failed sync, the process keeps running briefly, as the other goroutines of a real
-	// process would.
+	// Delay the end of the process briefly. In a real process, other goroutines also keep running
+	// for a moment after a sync has failed.
 	n.failed = true
 	n.w.queue.push(item{at: n.w.now + simTime(n.w.between(0, 5*time.Millisecond)), kind: itemEnd, node: n.index, incarnation: n.incarnation})
 	return 0
@@ -67,8 +67,8 @@ func (n *node) logFailed(err error) {
 	n.end()
 }
 
-// end terminates the node's process after a disk failure. The machine usually stays up, but it can
-// still lose power later.
+// end terminates the node's process after a disk failure. One time in four, the machine also loses
+// power. Otherwise, unsynced data survives, but a later power cut can still destroy it.
 func (n *node) end() {
 	n.crashFor(n.w.rng.IntN(4) == 0, n.w.between(0, 300*time.Millisecond))
 }
@@ -132,10 +132,10 @@ func (t *faultInjector) flipBits() {
 	}
 }
 
-// bootstrapped reports whether all initial members other than the given node have learned and
-// durably stored the first log entry, which holds the initial membership. Until then, the given
-// node may hold the only copy of that entry, so its disk must not be damaged. If the argument is
-// nil, all initial members are checked.
+// bootstrapped reports whether the initial members have durably stored the first log entry, which
+// holds the initial membership, and know that it is chosen. It skips the node without, which may be
+// nil. That node's disk must not be damaged until the result is true, because the disk may hold the
+// only copy of the entry.
 func (t *faultInjector) bootstrapped(without *node) bool {
 	w := t.w
 	for _, m := range w.checker.members[0].List {
@@ -146,8 +146,8 @@ func (t *faultInjector) bootstrapped(without *node) bool {
 	return true
 }
 
-// survivable reports whether a membership would still have a quorum without the victim node. The
-// victim is the node whose disk is corrupted or restored.
+// survivable reports whether a membership would still have a quorum after losing the victim, which
+// is the node whose disk the simulation corrupts or reverts to an old copy.
 func (t *faultInjector) survivable(ms paxos.Members) bool {
 	w := t.w
 	if !w.p.bitRot && w.p.restore == noRestore {

@@ -148,7 +148,8 @@ func (t *faultInjector) splitMembership() {
 }
 
 // startDuel begins a fault in which two nodes compete for leadership. It isolates the current
-// leader from all other nodes, until another candidate obtains a promise; see resumeDuel.
+// leader from all other nodes. The isolation lasts until a new candidate obtains a promise, at
+// which point resumeDuel continues the fault.
 func (t *faultInjector) startDuel() {
 	w := t.w
 	l := w.leader()
@@ -312,8 +313,8 @@ func (t *faultInjector) changeOne(ms *paxos.Members, was paxos.Members) {
 	}
 }
 
-// trim makes a node trim its log. Normally, the node removes only entries that all other nodes have
-// durably marked as chosen.
+// trim makes a node trim its log. The node removes only entries that all other nodes have durably
+// marked as chosen, unless the profile sets trimEagerly.
 func (t *faultInjector) trim(n *node) {
 	w := t.w
 	if !n.up || w.checker.suspended {
@@ -380,9 +381,9 @@ func (w *world) heal() {
 	w.later(checkEvery, itemCheckFinal)
 }
 
-// check tests whether the group has recovered, after all faults of a simulation have been healed.
-// It is called periodically. Once there is a leader, it proposes values. The simulation ends when
-// all members know that those values were chosen.
+// check is called periodically after all faults of a simulation have been healed, and tests whether
+// the group has recovered. Once there is a leader, check proposes a few values. The simulation ends
+// when all members know that those values were chosen.
 func (f *final) check(w *world) {
 	if w.now > f.deadline {
 		w.checker.compareBranches()

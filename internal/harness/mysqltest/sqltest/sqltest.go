@@ -44,8 +44,8 @@ type Config struct {
 	Options                          map[string]string
 }
 
-// Components holds the fields of a running mysqld.Server. This package cannot name their concrete
-// types without an import cycle.
+// Components holds the fields of a running mysqld.Server. Most fields have the type any, because
+// importing their real types would create an import cycle.
 type Components struct {
 	Process                         Process
 	Admin, Accounts, Agents, Copies any

@@ -91,8 +91,8 @@ func fingerprints(seed, step, count uint64) {
 	}
 }
 
-// runAll runs seeds concurrently for as long as the "more" callback returns true. It stops after
-// the first failure, unless the "keep" argument is true.
+// runAll simulates seeds concurrently, for as long as the function more returns true. It stops
+// after the first failure, unless keep is true.
 func runAll(workers int, seed, step uint64, keep bool, more func(done uint64) bool, failed func(*sim.Violation)) (sum sim.Stats, failures int) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
