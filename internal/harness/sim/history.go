@@ -12,8 +12,8 @@ import (
 // linearizability checker Porcupine verifies this at the end of each simulation run, without any
 // knowledge of logs, instances or leases.
 
-// lists is the number of lists in the simulated application. Spreading the values over several
-// lists keeps each list short, and the linearizability search small.
+// lists is the number of lists in the simulated application. With several lists, each list stays
+// short, so the linearizability check stays fast.
 const lists = 16
 
 // listState is the result of reading a list: its length and a checksum of its elements.
@@ -115,8 +115,9 @@ func (h *history) recordRead(w *world, n *node, began simTime, through paxos.Ins
 	})
 }
 
-// check verifies that the history of each list is linearizable. It omits appends whose value was
-// never chosen: the client does not know their outcome, and the value is in no list.
+// check verifies that the history of each list is linearizable. It omits each append whose value
+// was never chosen. Such an append had no effect on any list, and its client never received a
+// result.
 func (h *history) check(w *world) {
 	if !h.on {
 		return

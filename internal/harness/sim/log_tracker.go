@@ -18,15 +18,16 @@ const (
 	keySnapshot = 4
 )
 
-// entryCopy describes the entry that one node's log holds at an instance: the value's checksum, and
-// the LSN at which that value was first written.
+// entryCopy describes one node's copy of a log entry. The field sum is the checksum of the value.
+// The field lsn is the position in the node's write-ahead log at which that value was first
+// written.
 type entryCopy struct {
 	sum uint64
 	lsn wal.LSN // 0 if the value was already durable before the last restart
 	ok  bool
 
-	// The ballot and LSN of the newest record for this instance. That record may repeat the same
-	// value under a higher ballot.
+	// The ballot and LSN of the newest record for this instance. They can be later than those of
+	// the first write, because a node may accept the same value again under a higher ballot.
 	ballot paxos.Ballot
 	newest wal.LSN
 
@@ -68,8 +69,8 @@ type logTracker struct {
 	buf     []byte         // scratch buffer for the entry being recorded
 
 	// damaged lists the chosen instances whose entries were found damaged when the log was opened.
-	// The node may acknowledge these instances although its disk does not hold their values,
-	// because other members have them.
+	// The node's disk does not hold these values. The node is still allowed to acknowledge the
+	// instances, because other members have the values.
 	damaged []paxos.Instance
 }
 
@@ -166,9 +167,9 @@ func (l *logTracker) holds(i paxos.Instance, sum uint64) bool {
 	return ok && have == sum
 }
 
-// durable reports whether a node counts as having stored instance i on disk. Normally, the value
-// itself must be on disk. If the entry is damaged or has been trimmed from the log, a durable
-// record that the instance was chosen is enough.
+// durable reports whether the checker considers instance i stored on the node's disk. Normally,
+// this requires the value itself to be on disk. If the entry is damaged or has been trimmed, it is
+// enough that the disk records the instance as chosen.
 func (l *logTracker) durable(i paxos.Instance) bool {
 	if i <= l.chosen && (i <= l.base || slices.Contains(l.damaged, i)) {
 		return true
@@ -204,8 +205,8 @@ const inDoubt = ^wal.LSN(0)
 // must know that each of those entries was chosen.
 func (l *logTracker) reopened(log *wal.Log, damaged []paxos.Instance) {
 	l.log, l.written, l.damaged = log, paxos.Ballot{}, damaged
-	// Everything in a newly opened log is durable, including state records whose survival was in
-	// doubt after the crash.
+	// Treat all state records in the newly opened log as durable. This includes records that were
+	// unsynced at the crash, but have survived it.
 	if b, ok := log.State(0, keyPromise); ok {
 		l.take(mark{promise: ballotOf(b)})
 	}
@@ -254,8 +255,8 @@ func ballotOf(b []byte) paxos.Ballot {
 	return paxos.Ballot{Round: binary.LittleEndian.Uint64(b), Node: paxos.NodeID(binary.LittleEndian.Uint64(b[8:]))}
 }
 
-// sumOf returns the checksum by which the checker identifies a value. For a client's value, the
-// checksum is simply the unique serial number in its first eight bytes.
+// sumOf returns the checksum by which the checker identifies a value. A client's value begins with
+// a unique eight-byte serial number, which serves as its checksum.
 func sumOf(k paxos.EntryKind, data []byte) uint64 {
 	switch k {
 	case paxos.Noop:

@@ -42,8 +42,8 @@ func (l *network) partition() {
 	l.divide(func(from, to *node) bool { return side>>from.index&1 != side>>to.index&1 })
 }
 
-// isolate cuts a node's links at random: in one or both directions, and to all or only some other
-// nodes.
+// isolate cuts some of a node's links. It chooses at random which directions to cut (incoming,
+// outgoing or both), and whether to cut the links to all other nodes or only to some.
 func (l *network) isolate(n *node) {
 	w := l.w
 	if n == nil {

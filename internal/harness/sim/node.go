@@ -350,8 +350,9 @@ func (n *node) publish(out *replica.Output) {
 	n.completeReads()
 }
 
-// sync starts a simulated sync of the log. If a sync is already running, the new sync waits for it.
-// A random choice decides whether the data becomes durable at the start or at the end of the sync.
+// sync starts a simulated sync of the log. If a sync is already running, the new sync starts after
+// that one has ended. The data becomes durable either at the start or at the end of the sync,
+// chosen at random.
 func (n *node) sync() {
 	if n.syncing {
 		n.syncAgain = true

@@ -52,11 +52,13 @@ func between(rng *rand.Rand, a, b time.Duration) time.Duration {
 
 func oneOf[T any](rng *rand.Rand, list ...T) T { return list[rng.IntN(len(list))] }
 
-// The seed determines what a simulation tests. Each constant stands for a kind of fault, and a seed
-// that is a multiple of the constant concentrates on that kind. For example, seeds 4 and 8 inject
-// mainly disk faults. If several constants divide the seed, the first of Restore, SlowLinks,
-// LeaseDurations, Reshuffle, Snapshots and Disk applies. Reads can be combined with any of the
-// others.
+// These constants let a seed select the kind of fault that a simulation concentrates on. A seed
+// selects a kind if it is a multiple of that kind's constant. For example, Disk is 4, so seeds 4
+// and 8 inject mainly disk faults.
+//
+// If a seed is a multiple of several constants, the order of precedence is Restore, SlowLinks,
+// LeaseDurations, Reshuffle, Snapshots, Disk. The constant Reads is independent, and applies in
+// addition to any of these.
 const (
 	Disk           = 4  // bit flips, full disks and failing syncs
 	Snapshots      = 5  // members that are down until the others have trimmed the log, and need snapshots
@@ -85,8 +87,9 @@ func randomProfile(seed uint64, rng *rand.Rand) profile {
 		length: between(rng, time.Second, 5*time.Second), every: oneOf(rng, 80*time.Millisecond, 200*time.Millisecond, 500*time.Millisecond),
 	}
 	if p.ordered = rng.IntN(2) == 0; !p.ordered {
-		// Limit the message delay. Acceptors reject out-of-order entries, so delays that are much
-		// longer than the interval between messages would allow almost no progress.
+		// This network may reorder messages, so keep its delays short. With delays much longer than
+		// the interval between messages, most entries would arrive out of order. Members reject
+		// such entries, so the group would make almost no progress.
 		p.delayMax = min(p.delayMax, 5*time.Millisecond)
 	}
 	for k := range p.weights[:faultLeaseLength] {
@@ -128,8 +131,8 @@ func randomProfile(seed uint64, rng *rand.Rand) profile {
 	return p
 }
 
-// makeDisk configures a schedule of disk faults. The schedule also restarts nodes, which exposes
-// the effects of those faults.
+// makeDisk configures a simulation that concentrates on disk faults. The simulation also restarts
+// nodes, because a restart reveals what the faults have done to a disk.
 func (p *profile) makeDisk(rng *rand.Rand) {
 	p.bitRot = rng.IntN(2) == 0
 	p.loss, p.keep = oneOf(rng, 0, 0.01), oneOf[int64](rng, 0, 0, 500)
@@ -145,9 +148,9 @@ func (p *profile) makeDisk(rng *rand.Rand) {
 	p.length = between(rng, 2*time.Second, 6*time.Second)
 }
 
-// makeLengths configures a simulation in which nodes use different lease durations. The network is
-// partitioned while a leader holds its lease. Members also restart, which makes them forget the
-// leases that they have granted.
+// makeLengths configures a simulation in which nodes use different lease durations. The faults
+// include partitions while a leader holds its lease, and restarts, in which a member forgets the
+// leases that it has granted.
 func (p *profile) makeLengths(rng *rand.Rand) {
 	p.lengths, p.mixed = true, rng.IntN(3) == 0
 	p.loss, p.trimEagerly, p.bitRot = oneOf(rng, 0, 0.01, 0.05), false, false

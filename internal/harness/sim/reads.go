@@ -2,10 +2,12 @@ package sim
 
 import "github.com/phxsql/phxsql/paxos"
 
-// Simulated reads operate on the log itself: a read at an instance sees all entries up to and
-// including that instance. A history of such reads is linearizable if and only if two conditions
-// hold. Each read sees everything that was acknowledged to any proposer or reader before the read
-// began. No read sees an entry that is not chosen when the read ends.
+// Simulated reads operate on the log itself: a read at instance i sees all entries up to and
+// including i. A history of such reads is linearizable if and only if two conditions hold:
+//
+//   - Each read sees every entry that any proposer or reader had been told about before the read
+//     began.
+//   - Each read sees only entries that are chosen by the time the read ends.
 
 // maxReads limits a node's outstanding read index requests.
 const maxReads = 32

@@ -11,21 +11,25 @@ import (
 )
 
 // This file simulates faults that involve an old copy of a disk, such as a volume snapshot. The
-// disk of one node, called the victim, is copied at some point. Later, one of two faults follows.
-// Either the node is reverted to the old copy, or the node alternates between the copy and the
-// original disk, so that both run under one identity.
+// simulator first copies the disk of one node, called the victim. Later, it injects one of two
+// faults:
+//
+//   - It reverts the victim's disk to the old copy.
+//   - It switches the victim back and forth between the copy and the original disk, so that two
+//     different disks act as the same member.
 
 type restoreKind uint8
 
 const (
 	noRestore restoreKind = iota
-	// In a witnessed restore, every other member can detect that the restored disk is outdated, so
-	// all invariants must hold. To make the detection possible, the simulator restarts the victim
-	// after copying its disk, and then keeps all nodes connected until they have seen the victim's
-	// newer state.
+	// A restore is called witnessed if all other members have seen a state of the node that is
+	// newer than the restored copy. They can then detect that the disk is outdated, so all
+	// invariants must hold. To arrange this, the simulator restarts the node after copying its
+	// disk, and keeps all nodes connected until they have seen the newer state.
 	witnessed
-	// In an unwitnessed restore, the disk is restored at any time, so the other members may not
-	// know that it is outdated. Chosen values can then be lost, but the loss must be detected.
+	// A restore is called unwitnessed if the other members may not have seen any state newer than
+	// the restored copy. They may then not notice that the disk is outdated, and chosen values can
+	// be lost. The simulation requires only that such a loss is detected later.
 	unwitnessed
 )
 
@@ -73,8 +77,9 @@ func (p *profile) makeRestore(rng *rand.Rand) {
 	}
 }
 
-// restoreStep performs the next step of a disk restore fault. The steps are: copy the victim's
-// disk, let the other nodes see the victim's newer state, and restore the copy.
+// restoreStep performs the next step of the fault that reverts one node's disk to an old copy. The
+// steps are: copy the disk, let the other nodes see a newer state of that node, and restore the
+// copy.
 func (t *faultInjector) restoreStep() {
 	w, r, n := t.w, &t.restore, t.victim
 	switch {
@@ -117,9 +122,9 @@ func (t *faultInjector) separateBehind() {
 	t.quietUntil = w.now + simTime(w.between(200*time.Millisecond, 3*time.Second))
 }
 
-// witness enables all nodes to detect a later restore of the victim's disk. It restarts the victim,
-// so that the victim's state is newer than the copy of its disk. It then leaves all nodes running
-// and connected for witnessTime.
+// witness prepares a restore that all members can detect. It restarts the node whose disk was
+// copied (the victim), which makes the victim's state newer than the copy. It then leaves all nodes
+// running and connected for witnessTime, so that they all see the newer state.
 func (t *faultInjector) witness() {
 	w, r := t.w, &t.restore
 	w.net.healAll()
@@ -182,8 +187,8 @@ func (n *node) noteValue(i paxos.Instance, sum uint64) {
 	n.values[i] = sum
 }
 
-// held reports whether a value is on a node's current disk, or was on a disk that a restore fault
-// has since replaced.
+// held reports whether a node has stored the given value at instance i. The value may be on the
+// node's current disk, or on an earlier disk that the simulator has since replaced with a copy.
 func (j *checker) held(n *node, i paxos.Instance, sum uint64) bool {
 	return n.disk.holds(i, sum) || n == j.w.faults.victim && slices.ContainsFunc(j.replacedDisks, func(l logTracker) bool { return l.holds(i, sum) })
 }
@@ -201,8 +206,8 @@ func (j *checker) recovery(data []byte) bool {
 	})
 }
 
-// integrity checks a node's report of lost state or conflicting histories. A node whose disk is
-// intact must never report lost state.
+// integrity checks that a node's report of lost state or diverged logs is not a false alarm. For
+// example, a node must not report lost state unless its disk was restored from a copy.
 func (j *checker) integrity(n *node, in replica.Integrity) {
 	t := &j.w.faults
 	if in.LostBy != 0 {
@@ -222,8 +227,8 @@ func (j *checker) integrity(n *node, in replica.Integrity) {
 	n.integrity = in
 }
 
-// settled reports whether every member is voting again and every conflict between histories has
-// been detected.
+// settled reports whether the group has recovered from a disk restore: the node with the restored
+// disk votes again, and all nodes whose logs have diverged report a conflict.
 func (w *world) settled() bool {
 	if w.checker.suspended {
 		if a, _ := w.undetectedDivergence(); a != nil {

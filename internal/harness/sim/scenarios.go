@@ -33,9 +33,10 @@ func voters(n int) paxos.Members {
 
 type ids = []paxos.NodeID
 
-// implicitSuccess tests that a proposal for one instance is not taken as proof that the previous
-// instance's value was chosen. Nodes 1 and 2 accept a value while partitioned from nodes 3, 4 and
-// 5, which choose a different value. Then node 1's proposal for the next instance reaches node 2.
+// implicitSuccess tests that a member does not conclude from a proposal for instance i+1 that the
+// value it accepted for instance i was chosen. Nodes 1 and 2 accept a value for instance i while
+// they are partitioned from nodes 3, 4 and 5. Those three nodes choose a different value for i.
+// Node 1's delayed proposal for i+1 then reaches node 2.
 func implicitSuccess(s *script) {
 	i := s.elect() + 1
 	s.sides(ids{1, 2}, ids{3, 4, 5})
@@ -57,10 +58,12 @@ func implicitSuccess(s *script) {
 	s.runFor(20 * time.Millisecond)
 }
 
-// promiseShrinks checks that learning an older value does not lower a promise. Node 3 first
-// promises node 2's ballot. Node 3 then learns from node 2 a value that was chosen under node 1's
-// older ballot, and restarts. Finally, node 1, which still acts as leader, proposes a value for the
-// next instance.
+// promiseShrinks checks that a node's promised ballot does not decrease when the node learns a
+// value that was chosen under an older ballot. The steps are:
+//
+//   - Node 3 promises node 2's new ballot.
+//   - Node 3 learns a value that was chosen under node 1's older ballot, and restarts.
+//   - Node 1, which still acts as leader, proposes a value to node 3 under the older ballot.
 func promiseShrinks(s *script) {
 	s.elect()
 	s.sides(ids{1, 2})
@@ -118,9 +121,10 @@ func phase1OverMembership(s *script) {
 	s.awaitChosen(2, i+1)
 }
 
-// leaseFromReceipt tries to make two nodes hold a lease at once. Node 1 is the leader. The scenario
-// delays node 2's response to node 1 by almost a lease duration. Soon after the response arrives,
-// nodes 2 and 3 elect a new leader.
+// leaseFromReceipt tries to make two nodes hold a lease at once. That would happen if a leader
+// counted its lease from the arrival of a response instead of from its own request. The scenario
+// delays node 2's response to the leader, node 1, by almost a lease duration. Soon after the
+// response arrives, nodes 2 and 3 elect a new leader.
 func leaseFromReceipt(s *script) {
 	s.elect()
 	s.sides(ids{1, 2})
@@ -145,8 +149,9 @@ func leaseFromReceipt(s *script) {
 	s.until("3 holds a lease", func() bool { return s.node(3).holdsLease() })
 }
 
-// noRestartWait tries to make two nodes hold a lease at once. Node 2 grants a lease to node 1,
-// restarts, and then receives a vote request from node 3.
+// noRestartWait tries to make two nodes hold a lease at once. Node 2 grants a lease to node 1, and
+// forgets the lease in a restart. Node 3 then asks for node 2's vote. Node 2 must not vote until
+// the forgotten lease has expired.
 func noRestartWait(s *script) {
 	s.elect()
 	s.sides(ids{1, 2})

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// TestScriptedScenariosViolateNoInvariant runs every scripted scenario, with and without the checks
-// that detect bugs early. Package mutants verifies that each scenario fails when its bug is
-// injected.
+// TestScriptedScenariosViolateNoInvariant runs every scripted scenario twice: with and without the
+// checks listed in earlyChecks. Package mutants tests the converse, that each scenario fails when
+// the corresponding bug is injected.
 func TestScriptedScenariosViolateNoInvariant(t *testing.T) {
 	for _, sc := range Scenarios {
 		t.Run(sc.Name, func(t *testing.T) {

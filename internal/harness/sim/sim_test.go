@@ -16,12 +16,14 @@ var fixedSeeds = []uint64{
 	// With this seed, a node's vote for a value was reported to the leader late. By then, a chosen
 	// value had already overwritten the vote in the node's log.
 	445092,
-	// With these seeds, there was a gap between a node's application state and the start of its
-	// log.
+	// With these seeds, a node's log no longer had some entries that its application had yet to
+	// apply.
 	1755443358093652, 444692, 444968,
-	// With these seeds, a damaged vote was at an instance that a snapshot covered.
+	// With these seeds, a node had a damaged accepted entry (a vote) in the part of its log that a
+	// snapshot replaced.
 	1755443207706281, 1755443358139633, 1755443358160262, 1755443358167157, 1755443358195158,
-	// With this seed, a link reordered messages, and the leader resent everything after each gap.
+	// With this seed, the network reordered messages. Each time an entry arrived out of order, the
+	// leader resent all outstanding entries.
 	1755443358084020,
 	// With this seed, some entries remained only in the log of a removed member.
 	2677,
@@ -84,8 +86,9 @@ func TestConsecutiveSeedsViolateNoInvariant(t *testing.T) {
 }
 
 // TestDisksRestoredFromOldCopiesViolateNoInvariant runs simulations that restore a disk from an
-// older copy. To show that the checks work, it repeats them with the detection of lost state
-// (replica.Guard) turned off, and expects violations.
+// older copy. It then repeats each simulation without replica.Guard, which detects lost state. Some
+// of the repeated simulations must violate an invariant; this shows that the simulator can find
+// such violations.
 func TestDisksRestoredFromOldCopiesViolateNoInvariant(t *testing.T) {
 	testenv.NotShort(t)
 	var sum Stats

@@ -16,13 +16,13 @@ type snapshot struct {
 	members paxos.Members // the membership in effect at the snapshot's last instance
 }
 
-// A node's application is modeled by two values: its durable state (node.app), and a snapshot
-// fetched from another node (node.pendingSnapshot). The application may trim the entries that it
-// has applied. There must never be a gap between the application's state and the first entry in the
-// log.
+// The simulator models a node's application with two values: node.app is the application's durable
+// state, and node.pendingSnapshot is a snapshot fetched from another node. The application may trim
+// the log entries that it has applied. The log must always keep the entries that the application
+// has yet to apply.
 
-// trimOwn makes a node's application state durable, and trims the log entries that this state
-// covers, even if other nodes still need them.
+// trimOwn makes a node's application state durable, and trims log entries that the application has
+// applied. Unlike faultInjector.trim, it ignores whether other nodes still need those entries.
 func (t *faultInjector) trimOwn(n *node) {
 	w := t.w
 	low := n.declared
@@ -75,8 +75,9 @@ func (n *node) copySnapshot() {
 	w.queue.push(item{at: w.now + simTime(w.between(time.Millisecond, 500*time.Millisecond)), kind: itemCopied, node: n.index, incarnation: n.incarnation})
 }
 
-// deliverSnapshot passes a copied snapshot to the node. The application stores the snapshot durably
-// before the log records it, and the node may crash between these two steps.
+// deliverSnapshot passes a copied snapshot to the node. Installing it takes two steps: the
+// application stores the snapshot durably, and then the log records the snapshot. The simulator
+// sometimes crashes the node between these steps.
 func (n *node) deliverSnapshot() {
 	w := n.w
 	n.seeking = false

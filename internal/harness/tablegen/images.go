@@ -151,8 +151,8 @@ func readRow(body *cursor, fields []field, present cursor, virtual string) strin
 	return strings.Join(values, " ")
 }
 
-// field is the layout of a column in a row image. A value either has a fixed size, or begins with a
-// length prefix. In the second case, field.length is the size of the prefix in bytes.
+// field is the layout of a column value in a row image. A value either has a fixed size
+// (field.size), or begins with a length prefix. field.length is the size of that prefix in bytes.
 type field struct {
 	size, length int
 	json         bool

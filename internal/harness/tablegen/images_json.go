@@ -16,8 +16,9 @@ const (
 	opaqueDecimal     = 246
 )
 
-// jsonImage prints the type and bytes of each value of a binary JSON document. It omits only the
-// physical layout: offsets, unused space and the leading zeros of decimals.
+// jsonImage returns the type and bytes of each value in a binary JSON document, as text. It omits
+// only details that do not affect the content: offsets, unused space and the leading zeros of
+// decimals.
 func jsonImage(kind byte, data cursor) string {
 	if kind <= jsonLastContainer {
 		return containerImage(kind, data)

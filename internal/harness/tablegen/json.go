@@ -7,8 +7,8 @@ import (
 )
 
 // TypedValues are statements that create a helper table with columns of types such as YEAR, BIT and
-// BLOB. The table is needed because a JSON document can get a value of those types only from a
-// column, not from a literal.
+// BLOB. Generated statements copy values from this table into JSON documents, because no SQL
+// literal gives a JSON value one of those types.
 var TypedValues = []string{
 	"CREATE DATABASE IF NOT EXISTS tablegen",
 	`CREATE TABLE tablegen.typed (id INT UNSIGNED PRIMARY KEY, ts TIMESTAMP(3), zero_ts TIMESTAMP, zero DATETIME, invalid DATE, y YEAR, price DECIMAL(20,2),

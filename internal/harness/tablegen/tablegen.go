@@ -42,9 +42,9 @@ type Table struct {
 	sessions []string // session variable assignments that affect the generated columns
 }
 
-// Run calls f in a subtest for each generated table. The argument sample is the number of tables,
-// except in the long suite, which uses 2,000. The argument regressions lists the seeds of
-// additional tables that have revealed bugs before.
+// Run calls f in a subtest for each generated table. It generates sample tables, or 2,000 tables in
+// the long test suite. It also generates a table for each seed in regressions; use these for tables
+// that have revealed bugs.
 func Run(t *testing.T, sample int, f func(*testing.T, *Table), regressions ...uint64) {
 	t.Helper()
 	if testenv.Long() {
@@ -83,9 +83,9 @@ func qualified(schema, name string) string { return sqltext.Name(schema) + "." +
 // Quoted returns the name of the table in a schema, for use in a statement.
 func (g *Table) Quoted(schema string) string { return qualified(schema, g.Name) }
 
-// Create creates the table, without rows, in an existing schema. If the table has a parent table,
-// Create creates and fills the parent too. It also creates the schema tablegen, from which the
-// generated statements read typed values.
+// Create creates the table, without rows, in an existing schema. If the table has a foreign key,
+// Create also creates and fills the parent table. If necessary, it creates the helper table that
+// the generated statements read (see TypedValues).
 func (g *Table) Create(t testing.TB, conn *sql.Conn, schema string) {
 	t.Helper()
 	Exec(t, conn, Settings)
@@ -106,8 +106,8 @@ func (g *Table) Definitions(schema string) []string {
 	return []string{"CREATE TABLE " + parent + " (id INT PRIMARY KEY)", "INSERT INTO " + parent + " VALUES (1), (2), (3)", g.definition(schema)}
 }
 
-// Load creates the table and inserts its rows. Some rows are inserted with unusual values of
-// session variables.
+// Load creates the table and inserts its rows. If a generated column depends on a session variable,
+// Load changes that variable after the first half of the rows.
 func (g *Table) Load(t testing.TB, conn *sql.Conn, schema string) {
 	t.Helper()
 	g.Create(t, conn, schema)

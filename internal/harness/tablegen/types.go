@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// dataType is a column type with its values, which are SQL expressions. Values may be out of range:
-// the server then stores the nearest boundary or a legacy value such as a zero date.
+// dataType is a column type with its test values, which are SQL expressions. A test value may be
+// out of range for the type. The server then stores the nearest valid value, or a special value
+// such as the zero date.
 type dataType struct {
 	sqlType   string
 	value     func(*rand.Rand) string

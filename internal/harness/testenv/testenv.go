@@ -35,7 +35,7 @@ const (
 // Long reports whether the long suite is running.
 func Long() bool { return os.Getenv(EnvLong) == "1" }
 
-// RunBy skips a test that belongs to the given make target. The skip message names that target.
+// RunBy skips the test, with a message that names the make target that runs it.
 func RunBy(t testing.TB, target string) {
 	t.Helper()
 	t.Skip(OtherSuite + "make " + target)
@@ -80,8 +80,9 @@ func Seed(t testing.TB, fixed uint64) uint64 {
 	return seed
 }
 
-// freshSeed is the seed of the long suite. It is generated once per process, so that a single value
-// of EnvSeed can reproduce a test that calls Seed twice.
+// freshSeed is the random seed of the long suite. It is generated once per process, so all calls of
+// Seed return the same value. A test that calls Seed twice can therefore be reproduced by setting
+// EnvSeed.
 var freshSeed = 1 + uint64(rand.Int32())
 
 // packageDir is the directory of the package under test. It is recorded at startup, before any test

@@ -216,8 +216,8 @@ func (s *summary) endPackage(e event) {
 	switch e.Action {
 	case "pass":
 		if strings.Contains(strings.Join(s.output[e.Package+" "], ""), "no tests to run") {
-			// The -run pattern matched top-level tests but none of their subtests, so do not count
-			// those tests as passed.
+			// A -run pattern such as TestX/missing has started top-level tests, but matched none of
+			// their subtests. Do not count those top-level tests as passed.
 			s.passed -= s.passes[e.Package]
 		}
 		fmt.Fprintf(s.w, "ok    %s %.1fs\n", e.Package, e.Elapsed)

@@ -104,7 +104,7 @@ func TestSplittingPortsDoNotConflictWithOtherDemos(t *testing.T) {
 
 // Reopening a demo that an earlier release created must not add the splitting port to its
 // configuration files, because the earlier release would then refuse them.
-func TestDemoFromEarlierReleaseGainsNoNewPort(t *testing.T) {
+func TestSplittingPortIsNotAddedToDemoFromEarlierRelease(t *testing.T) {
 	l := newLayout(t, 1)
 	if err := l.write(); err != nil {
 		t.Fatal(err)

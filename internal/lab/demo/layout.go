@@ -163,8 +163,8 @@ func (l Layout) write() error {
 	return nil
 }
 
-// mustBeEmpty fails if the directory contains anything but the demo's lock file, which is empty
-// or holds a process ID. The directory need not exist.
+// mustBeEmpty fails if the directory contains anything but the demo's lock file. A file counts as
+// the lock file only if it is empty or holds a process ID. The directory need not exist.
 func (l Layout) mustBeEmpty() error {
 	es, err := os.ReadDir(l.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -254,7 +254,8 @@ func (l Layout) checkPorts() error {
 }
 
 // ListenAddresses returns the addresses in a node's configuration file, or the default addresses if
-// the node has no file yet. A demo that an earlier release created has no splitting ports.
+// the node has no file yet. The address of the splitting port is empty if an earlier release wrote
+// the file.
 func (l Layout) ListenAddresses(i int) config.Addresses {
 	if c, err := l.Config(i); err == nil {
 		return c.Listen

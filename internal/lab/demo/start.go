@@ -59,7 +59,8 @@ func Prepare(ctx context.Context, o Options) error {
 }
 
 // claim takes the lock of the demo's directory. For a new demo, it first checks that the directory
-// is empty and the ports are free, so that no file is created or changed if the demo cannot start.
+// is empty and the ports are free. A new demo that fails these checks therefore leaves no files
+// behind.
 func (o Options) claim() (*lock, error) {
 	if !Exists(o.Layout.Dir) {
 		if err := o.Layout.mustBeEmpty(); err != nil {
@@ -183,9 +184,9 @@ func Detach(ctx context.Context, o Options, args []string) error {
 	}
 }
 
-// waitReady waits until readyFile exists, and returns the console link from that file. If the
-// background process fails to start the demo, the file never appears. Detach cancels ctx when that
-// process exits.
+// waitReady waits until the background process has written readyFile, and returns the console link
+// from that file. If the process fails to start the demo, the file never appears. The wait still
+// ends, because the caller, Detach, cancels ctx when the process exits.
 func waitReady(ctx context.Context, l Layout) (link string, err error) {
 	for {
 		b, err := os.ReadFile(l.path(readyFile))

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// formerAlarms lists the log messages with which earlier releases reported a violated guarantee. A
-// drill can run those releases too.
+// formerAlarms lists the log messages with which earlier releases reported a violated guarantee.
+// They are still searched for, because a drill can test an earlier release.
 var formerAlarms = []string{"transactions taken back that may have been acknowledged", "rows taken from the master"}
 
 // alarms are the log messages with which an agent reports a violated guarantee. The drill searches
@@ -28,7 +28,8 @@ var alarms = []string{
 	alarmLostState,
 }
 
-// Alarms that are expected after certain faults.
+// These log messages normally indicate a violated guarantee, but are expected after certain faults;
+// see run.explained.
 const (
 	alarmRestored  = "node is restored" // the node's data was replaced with a copy from another node
 	alarmLostState = "this node has lost state and does not vote"
@@ -39,8 +40,9 @@ const (
 // ER_RECORD_FILE_FULL, ER_DISK_FULL_NOWAIT, and any error that quotes ENOSPC.
 var noSpace = regexp.MustCompile(`(error |errno=)(1021|1114|3675)\b|No space left on device`)
 
-// explained reports whether a node's log line with an alarm is an expected result of the faults that
-// this drill has injected.
+// explained reports whether the faults that this drill has injected account for an alarm, that is,
+// a log message that normally indicates a violated guarantee. The argument line is the complete
+// line from the node's log.
 func (r *run) explained(n *Node, alarm, line string) bool {
 	if alarm == alarmStopped {
 		return n.dataWasFull && noSpace.MatchString(line)
@@ -62,8 +64,9 @@ var crashPrefixes = []string{"panic: ", "fatal error: "}
 // maxAlarmLine is the maximum length of a log line in bytes.
 const maxAlarmLine = 1 << 20
 
-// findAlarms scans an agent's log file for Go crashes, and for alarm messages that the injected
-// faults do not explain. It returns only the first line for each kind of crash and each message.
+// findAlarms scans an agent's log file for Go crashes and for messages that indicate a violated
+// guarantee (see alarms). It skips the messages for which explained returns true. For each message
+// and each kind of crash, it returns only the first matching line.
 func findAlarms(path string, explained func(alarm, line string) bool) ([]string, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -58,8 +58,9 @@ func TestDrillToleratesStoppedReplicationOnlyIfFullDiskCausedIt(t *testing.T) {
 	}
 }
 
-// Each alarm message must still occur in the agent's source code. Otherwise, a drill could never
-// detect that alarm.
+// A drill detects violated guarantees by searching the agents' logs for the messages in the
+// variable alarms. Each message must occur in the agent's source code, or the search could never
+// find it.
 func TestCriticalLogMessagesExistInSource(t *testing.T) {
 	found := map[string]bool{}
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {

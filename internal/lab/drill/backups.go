@@ -114,8 +114,8 @@ func (b *backups) objects(folder string) []string {
 	return paths
 }
 
-// loseLogObject deletes one of the newest archived log objects from the backup target. The members
-// can upload that object again.
+// loseLogObject deletes one of the five newest pieces of the archived log from the backup target.
+// The loss is recoverable, because the members can upload that piece again.
 func (b *backups) loseLogObject() error {
 	paths := b.objects("log")
 	if len(paths) == 0 {
@@ -124,8 +124,8 @@ func (b *backups) loseLogObject() error {
 	return os.RemoveAll(paths[len(paths)-1-b.random.IntN(min(len(paths), 5))])
 }
 
-// damageFullBackup silently corrupts the newest full backup. If fewer than two full backups exist,
-// damageFullBackup corrupts nothing, and requests a new full backup.
+// damageFullBackup overwrites a few bytes of the newest full backup, without telling the cluster.
+// If fewer than two full backups exist, it requests a new full backup instead.
 func (b *backups) damageFullBackup() error {
 	manifests := b.objects("copies")
 	if len(manifests) < 2 {

@@ -49,7 +49,8 @@ type Options struct {
 	Clocks bool
 	// LogPipes routes each node's log output through a pipe whose reader can be stalled.
 	LogPipes bool
-	// Split gives each node a splitting port. Earlier releases do not start with this option.
+	// Split gives each node a splitting port. Nodes that run an earlier release fail to start if
+	// Split is set.
 	Split bool
 	// SkipTimeZones leaves the time zone tables empty, which saves CPU time.
 	SkipTimeZones bool
@@ -73,7 +74,8 @@ type Cluster struct {
 	// awaitCommit waits until a workload's next write is acknowledged. A running drill sets this
 	// field.
 	awaitCommit func(context.Context) error
-	// faultyFollower is the ID of the node that onFollower has selected for the latest fault, or 0.
+	// faultyFollower is the ID of the follower that the latest fault was injected into, if the
+	// function onFollower selected it. Otherwise it is 0.
 	faultyFollower int
 }
 

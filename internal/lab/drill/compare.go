@@ -11,9 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// convergeTimeout is how long members may have different GTID sets while no client writes. The sets
-// can differ briefly because the master sometimes writes transactions itself, for example when a
-// grant with a wildcard matches a new schema.
+// convergeTimeout is how long a comparison waits for the members' GTID sets to become equal. Even
+// if no client writes, the sets can differ briefly, because the master writes some transactions of
+// its own. For example, it writes one when a new schema matches a grant with a wildcard.
 const convergeTimeout = 10 * time.Second
 
 // Compare checks that all nodes have the same rows, table definitions, accounts, routines, views,

@@ -19,8 +19,9 @@ const (
 )
 
 // ddl is a workload that creates, alters and drops schema objects, accounts and grants, one
-// statement at a time. Its Check method checks only the last acknowledged statement for each table.
-// Cluster.Compare compares the complete final state of the members.
+// statement at a time. Its Check method verifies only which tables exist, according to the
+// acknowledged CREATE TABLE and DROP TABLE statements. The other objects are left to
+// Cluster.Compare, which compares the complete final state of the members.
 type ddl struct {
 	*clientGroup
 	env   Env
@@ -41,16 +42,16 @@ func startDDL(ctx context.Context, s Env) (Load, error) {
 	return d, d.client(s, s.Target.Ports()[0].RW, ddlSchema, ddlPause, d.runRound)
 }
 
-// createTableStep is the index of the step that creates the table of a round.
+// createTableStep is the index of the CREATE TABLE statement in the result of ddl.steps.
 const createTableStep = 1
 
 // steps returns the statements of round n. Each round creates and changes its own set of objects.
 func (d *ddl) steps(n int) []string {
 	t, u, other := fmt.Sprintf("t%d", n), fmt.Sprintf("'storm%d'@'%%'", n), fmt.Sprintf("%s%d", ddlSchema, n)
 	return []string{
-		// The table does not exist yet, so this DROP normally does nothing. It exposes a member
-		// that applies statements out of order: there, the DROP would remove the table that the
-		// next statement creates.
+		// The table does not exist yet, so this DROP normally does nothing. But if a member applied
+		// it after the following CREATE TABLE, the table would be missing there. The DROP thus
+		// reveals statements that are applied out of order.
 		"DROP TABLE IF EXISTS " + t,
 		"CREATE TABLE " + t + " (id INT AUTO_INCREMENT PRIMARY KEY, a INT, b VARCHAR(40) DEFAULT 'x')",
 		"INSERT INTO " + t + " (a) VALUES (1), (2), (3)",
@@ -76,7 +77,8 @@ func (d *ddl) steps(n int) []string {
 		"TRUNCATE TABLE c" + fmt.Sprint(n),
 		"RENAME TABLE c" + fmt.Sprint(n) + " TO e" + fmt.Sprint(n),
 		"ALTER USER " + u + " ACCOUNT LOCK",
-		// Dropping a database does not revoke the grants on its routines.
+		// The next four statements leave a grant on a routine that no longer exists, because DROP
+		// DATABASE does not revoke the grants on the database's routines.
 		"CREATE DATABASE " + other,
 		"CREATE PROCEDURE " + other + ".p() SELECT 1",
 		"GRANT EXECUTE ON PROCEDURE " + other + ".p TO " + u,
@@ -85,8 +87,8 @@ func (d *ddl) steps(n int) []string {
 	}
 }
 
-// undo returns the statements that drop the objects of round n. They run at the end of every second
-// round.
+// undo returns the statements that drop the objects created in round n. Only even-numbered rounds
+// run these statements, so the objects of the other rounds remain.
 func (d *ddl) undo(n int) []string {
 	return []string{
 		fmt.Sprintf("DROP VIEW v%d", n), fmt.Sprintf("DROP PROCEDURE p%d", n), fmt.Sprintf("DROP TRIGGER g%d", n),
@@ -94,8 +96,8 @@ func (d *ddl) undo(n int) []string {
 	}
 }
 
-// runRound runs one round of DDL statements. A statement may be rejected because it depends on an
-// earlier statement whose outcome was unknown; that is not a failure.
+// runRound runs one round of DDL statements (see steps). A rejected statement is not a failure of
+// the drill: it may need an object from an earlier statement whose outcome was unknown.
 func (d *ddl) runRound(conn *sql.Conn) error {
 	d.round++
 	steps := d.steps(d.round)

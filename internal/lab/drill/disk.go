@@ -23,8 +23,8 @@ func (c *Cluster) mountDisks() error {
 		return nil
 	}
 	for _, n := range c.Nodes {
-		// Simulate a journaling file system only for MySQL's files: MySQL relies on journaling, but
-		// the agent does not.
+		// Simulate a journaling file system only for MySQL's files, because MySQL relies on one.
+		// The agent's files must survive a power cut without journaling.
 		d, err := powerloss.Mount(powerloss.Options{Dir: n.DataDir, Store: n.DataDir + ".store", Journal: []string{DataPart}})
 		if err != nil {
 			return err
@@ -59,9 +59,9 @@ func (c *Cluster) closeDisks() error {
 // Disk returns the simulated disk of the node's data, or nil without Options.Disks.
 func (n *Node) Disk() *powerloss.Disk { return n.disk }
 
-// LosePower cuts the power of the nodes simultaneously: their processes are killed, and unsynced
-// data is lost. If a random generator is given, a random part of the unsynced data survives.
-// LosePower requires Options.Disks.
+// LosePower cuts the power of the nodes simultaneously, which kills their processes. If chance is
+// nil, all unsynced data is lost. Otherwise, chance selects a random part of the unsynced data to
+// survive. LosePower requires Options.Disks.
 func (c *Cluster) LosePower(nodes []*Node, chance *rand.Rand) error {
 	var errs []error
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n *Node) bool {

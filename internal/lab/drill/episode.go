@@ -126,7 +126,8 @@ func (r *run) hold(ctx context.Context, until time.Time, master *Node, holdsAfte
 	}
 }
 
-// takenOver reports whether another node is the master and promptly acknowledges a new write.
+// takenOver reports whether a node other than old is the master, and a new write is acknowledged
+// within watchInterval.
 func (r *run) takenOver(ctx context.Context, old *Node) bool {
 	return r.c.MasterBesides(ctx, old) == nil && r.waitAck(ctx, watchInterval) == nil
 }
@@ -138,8 +139,8 @@ func overlapNote(o Overlap) string {
 	return ", overlap with the next fault: " + string(o)
 }
 
-// masterNow returns the current master. While faults overlap, the cluster may have no master;
-// masterNow then returns any running node.
+// masterNow returns the current master. If overlaps is true, several faults can be active at once,
+// so the cluster may have no master. If there is none, masterNow returns any running node.
 func (r *run) masterNow(ctx context.Context, overlaps bool) (*Node, error) {
 	limit := serveTimeout
 	if overlaps {
@@ -215,8 +216,9 @@ func (r *run) check(ctx context.Context) error {
 	})
 }
 
-// auditFindsNothing runs the cluster's own consistency check if the drill included the generated
-// SQL workload. The check must find no difference.
+// auditFindsNothing runs the cluster's own consistency check ('phxsql audit'), and returns an error
+// if the check finds a difference. It does nothing unless the drill included the workload named
+// "sql".
 func (r *run) auditFindsNothing(ctx context.Context) error {
 	if !slices.ContainsFunc(r.loads, func(l Load) bool { _, ok := l.(*sqlLoad); return ok }) {
 		return nil

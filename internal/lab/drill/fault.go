@@ -48,8 +48,8 @@ var (
 		Repair: func(_ context.Context, _ *Cluster, m *Node) error { return m.Resume() },
 		Hold:   10 * time.Second,
 	}
-	// PauseMasterBriefly repeatedly pauses the master's agent for about the duration of the
-	// master's lease, so that responses to clients are in flight when the lease expires.
+	// PauseMasterBriefly pauses the master's agent five times, each time for about one lease
+	// duration. The aim is that the lease expires while responses to clients are in flight.
 	PauseMasterBriefly = Fault{
 		Name: "pause the master's agent for about a lease, five times",
 		Inject: func(ctx context.Context, _ *Cluster, m *Node) error {

@@ -33,7 +33,8 @@ func (r *Registers) startIdleClient(env Env, port string, client int) error {
 	})
 }
 
-// idle waits until an idle client's next operation is due, and returns that operation.
+// idle waits until an idle client (see startIdleClient) should send its next operation to the given
+// port, and returns that operation.
 func (r *Registers) idle(port string) registerOp {
 	due := r.now() + int64(rand.N(idlePause))
 	for r.ctx.Err() == nil {

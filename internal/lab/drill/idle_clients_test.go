@@ -17,8 +17,8 @@ func startIdle(t *testing.T, lastResponse time.Duration) (*Registers, <-chan reg
 	return r, got
 }
 
-// longSilent is a last-response time far enough in the past that the port counts as silent when the
-// test starts.
+// longSilent is a time for a port's last response, relative to the start of the test. It is so long
+// ago that the port already counts as unresponsive.
 const longSilent = -2 * silentFor
 
 func TestIdleClientWaitsBeforeUsingUnresponsivePort(t *testing.T) {

@@ -28,9 +28,10 @@ type Kind struct {
 	Unsupported func(o Options) string
 	// Prepare, if not nil, adjusts the cluster options for this kind.
 	Prepare func(o *Options)
-	// ViolatedAssumption is set if this kind of fault is outside the cluster's failure model. It
-	// names the broken assumption, such as the limit on clock drift. The kind then runs only when
-	// requested by name, and the drill reports stale reads as notes instead of violations.
+	// ViolatedAssumption is set if this kind of fault breaks an assumption on which the cluster's
+	// guarantees rest, such as the limit on clock drift. The field names that assumption. Such a
+	// kind runs only when requested by name. The drill then reports stale reads as notes instead of
+	// violations.
 	ViolatedAssumption string
 	// OnRequest excludes the kind from the defaults: it runs only when requested by name or family.
 	OnRequest bool

@@ -13,9 +13,9 @@ import (
 // just under 1%, the default of consensus.clock_error.
 const driftPPM = 4_950
 
-// driftApart skews the rate of every clock, so that the fastest and the slowest clock differ by the
-// allowed maximum. The fault has no repair step, because every guarantee must hold despite the
-// skew. The skew lasts until a later fault sets new rates.
+// driftApart changes the rate of every node's clock, so that the fastest and the slowest clock
+// differ by the maximum that the cluster tolerates. Every guarantee must hold at these rates, so
+// the fault is never repaired. The rates stay in effect until a later fault changes them.
 func driftApart(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "clock rates differ by the maximum that is allowed",

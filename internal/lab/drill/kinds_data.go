@@ -32,9 +32,10 @@ func removeAll(path string) error {
 	return Eventually(ctx, func() error { return os.RemoveAll(path) })
 }
 
-// loseData creates a fault that deletes the data of a node. The node must then recover
-// automatically, from its log or from another node. The fault is not injected while another node is
-// still recovering, because data cannot be recovered once all nodes have lost it.
+// loseData creates a fault that deletes the MySQL data of the selected nodes. Each node must then
+// recover automatically, from its log or from another node. The fault is skipped while any node is
+// still recovering from an earlier loss; otherwise, repeated faults could delete the last copy of
+// the data.
 func loseData(name string, at victimSelector) func(*rand.Rand) Fault {
 	return func(rng *rand.Rand) Fault {
 		var victims []*Node
@@ -55,9 +56,9 @@ func loseData(name string, at victimSelector) func(*rand.Rand) Fault {
 // maxFloodConnections limits the connections that a connection flood opens.
 const maxFloodConnections = 400
 
-// connectionsPerNode determines max_connections in drills that exhaust the master's connections:
-// the limit is this value times the number of nodes. The value exceeds the number of workload
-// clients per node.
+// connectionsPerNode determines max_connections in drills that use up the master's connections:
+// max_connections is connectionsPerNode times the number of nodes. The workloads have fewer clients
+// per node than this, so they do not reach the limit on their own.
 const connectionsPerNode = 50
 
 // connectionFlood opens connections to the master until max_connections is reached, and keeps them

@@ -17,8 +17,8 @@ const (
 	lockTries = 5
 )
 
-// holdLocks connects to every follower's read-only port, takes locks that block replication, and
-// then kills the master. Readers must not be able to prevent a failover.
+// holdLocks creates a fault in which clients of each follower's read-only port take locks that
+// block replication, and the master is then killed. The failover must succeed despite these locks.
 func holdLocks(rng *rand.Rand) Fault {
 	var held []*sql.DB
 	return Fault{
@@ -69,9 +69,9 @@ func (c *Cluster) holdLock(ctx context.Context, n *Node, everything bool) (*sql.
 	return nil, errors.Join(err, db.Close())
 }
 
-// lockSchemas are the schemas whose tables are locked by the holdLocks fault. The workloads write
-// to these schemas continuously, but hold no long-lived locks in them, such as the locks of
-// prepared XA transactions.
+// lockSchemas are the schemas whose tables the holdLocks fault locks. The workloads write to these
+// schemas continuously, so a lock there blocks replication. The lock can also be acquired, because
+// the workloads hold no long-lived locks there, such as those of prepared XA transactions.
 var lockSchemas = []string{schema, bankSchema, listsSchema, registersSchema}
 
 // takeLock takes a read lock in the only session of a connection pool. If the last argument is

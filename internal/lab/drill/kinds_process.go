@@ -33,7 +33,8 @@ func onFollower(c *Cluster, m *Node, rng *rand.Rand) []*Node {
 	return victims
 }
 
-// onMinority selects the largest minority that includes the master.
+// onMinority selects the master and as many random followers as possible without reaching a
+// majority.
 func onMinority(c *Cluster, m *Node, rng *rand.Rand) []*Node {
 	return append(shuffled(c, m, rng)[:(len(c.Nodes)-1)/2-1], m)
 }
@@ -134,9 +135,10 @@ func stutter(rng *rand.Rand) Fault {
 	}
 }
 
-// crawl pauses the master's agent until another node has taken over, and then lets the agent run
-// only in very short bursts. This provokes a race: the agent may process the client commands that
-// queued up during the pause before it learns that it is deposed.
+// crawl pauses the master's agent until another node has become the master, and then lets the
+// paused agent run only in very short bursts. This provokes a race. Client commands have queued up
+// during the pause, and the agent may process them before it learns that it is no longer the
+// master.
 func crawl(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "pause the master's agent until another takes over, then resume it slowly",
@@ -162,8 +164,8 @@ func crawl(rng *rand.Rand) Fault {
 	}
 }
 
-// pulse pauses the agent for the first duration, and then lets it run for the second duration. An
-// agent that is not running, or that exits meanwhile, causes no error.
+// pulse pauses the node's agent for the duration stopped, resumes it, and then waits for the
+// duration running. It is not an error if the agent is not running, or exits meanwhile.
 func (n *Node) pulse(ctx context.Context, stopped, running time.Duration) error {
 	if !n.Running() {
 		return nil

@@ -19,8 +19,8 @@ const familySnapshot = "snapshot"
 // other members record the node's start, which lets them recognize an older copy of its disk later.
 const settleTime = 2 * time.Second
 
-// exposureTime is how long clients keep writing while only the smallest possible majority of the
-// nodes is up. It is measured from the first acknowledged write.
+// exposureTime is how long revertToMinority lets clients write while a minority of the nodes is
+// down, so that those nodes miss writes. It is measured from the first acknowledged write.
 const exposureTime = 1500 * time.Millisecond
 
 // copyDir replaces the contents of the destination directory with a copy of the source directory's
@@ -73,7 +73,8 @@ func killAndWait(ctx context.Context, n *Node) error {
 }
 
 // healAndSettle starts all nodes and waits until they are healthy. It then waits for settleTime, so
-// that every node records the latest start of every other node.
+// that the nodes record each other's latest start. They need these records to recognize an older
+// copy of a node's disk.
 func (c *Cluster) healAndSettle(ctx context.Context) error {
 	if err := c.Heal(); err != nil {
 		return err
@@ -101,10 +102,12 @@ func (f *diskFault) save(ctx context.Context) error {
 	return SaveDisk(ctx, f.victim, dir)
 }
 
-// revertToMinority builds a quorum in which no node has the latest committed writes. It stops a
-// minority of the nodes, waits for more writes to commit, and then kills all nodes. It reverts the
-// disk of f.victim to an older snapshot. Finally, it starts only f.victim and the minority that
-// missed the writes.
+// revertToMinority builds a quorum in which no node has the latest committed writes. The steps are:
+//
+//   - Kill a minority of the nodes, not including f.victim.
+//   - Let the remaining nodes commit more writes, and then kill them too.
+//   - Revert the disk of f.victim to an older snapshot.
+//   - Start only f.victim and the minority that missed the writes.
 func (f *diskFault) revertToMinority(ctx context.Context, rng *rand.Rand, snapshot string) error {
 	others := slices.DeleteFunc(slices.Clone(f.c.Nodes), func(n *Node) bool { return n == f.victim })
 	rng.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
@@ -158,8 +161,8 @@ func awaitRestart(ctx context.Context, f func() error) error {
 	})
 }
 
-// withSnapshot creates a fault that takes a snapshot of a node's disk, restarts the node, and then
-// calls the given function.
+// withSnapshot creates a fault that copies the disk of a random node, restarts that node, and then
+// calls inject. The copy is therefore already outdated when inject runs.
 func withSnapshot(name string, inject func(context.Context, *diskFault, *rand.Rand) error) func(*rand.Rand) Fault {
 	return func(rng *rand.Rand) Fault {
 		f := &diskFault{}
@@ -193,8 +196,9 @@ func revertDisk(ctx context.Context, f *diskFault, rng *rand.Rand) error {
 	return f.revertToMinority(ctx, rng, f.saved[0])
 }
 
-// duplicateDisk simulates two copies of one member's disk. It starts the member from a snapshot of
-// its disk, waits until the member votes, and then switches back to the original disk.
+// duplicateDisk simulates a member that runs from two copies of its disk in turn. It starts the
+// member from an older snapshot, and waits until the cluster is healthy. It then switches back to
+// the original disk, which lacks what the member has stored in the meantime.
 func duplicateDisk(ctx context.Context, f *diskFault, rng *rand.Rand) error {
 	if err := f.save(ctx); err != nil {
 		return err

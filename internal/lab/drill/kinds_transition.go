@@ -91,8 +91,8 @@ func stopWhileStarting(rng *rand.Rand) Fault {
 	}
 }
 
-// killWhileRejoining kills a follower, lets it fall behind, and kills it again each time it has
-// restarted and is catching up.
+// killWhileRejoining kills a follower, lets it fall behind, restarts it, and kills it again while
+// it catches up. It does this up to three times.
 func killWhileRejoining(rng *rand.Rand) Fault {
 	var victim *Node
 	return Fault{

@@ -193,8 +193,8 @@ func (l *large) Check(ctx context.Context) (Finding, error) {
 	return f, nil
 }
 
-// check compares the recorded outcome of each transaction with the number of its intact rows on a
-// node.
+// check compares the recorded outcome of each transaction with a node's data, and returns the
+// violations. The argument good maps each transaction to the number of its intact rows on the node.
 func (l *large) check(node int, good map[int64]int64) []string {
 	found := map[string][]int64{}
 	for id, o := range l.written {

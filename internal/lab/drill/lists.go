@@ -188,7 +188,8 @@ func (l *lists) Check(ctx context.Context) (Finding, error) {
 // staleNote is the note that a report shows for stale reads that do not count as violations.
 const staleNote = "stale reads, caused by a clock error above the allowed maximum"
 
-// withoutStale separates the anomalies that are only stale reads from the rest.
+// withoutStale splits anomalies into two lists. The list stale holds the anomalies that a stale
+// read alone explains, and rest holds all others.
 func withoutStale(all []history.Anomaly) (rest, stale []history.Anomaly) {
 	for _, a := range all {
 		if a.Name == history.StaleRead || strings.HasSuffix(a.Name, history.RealTimeTag) {

@@ -48,8 +48,8 @@ type Env struct {
 	Rec    *Recorder
 	Dir    string // output directory for reports
 	Pace   *pacer // rate limit shared by all clients; nil for none
-	// StaleReads is set if stale reads are tolerated, because the drill includes a fault that is
-	// outside the cluster's failure model.
+	// StaleReads is true if stale reads do not count as violations. This is the case if the drill
+	// injects a fault that the cluster is not designed to tolerate; see Kind.ViolatedAssumption.
 	StaleReads bool
 	Large      int64 // size of the largest transactions in bytes; 0 means DefaultLarge
 	Seed       uint64
@@ -155,8 +155,9 @@ type clientGroup struct {
 	cancel context.CancelFunc
 	ctx    context.Context
 	wg     sync.WaitGroup
-	// keepSessions makes a client continue in the same session after a failed step, unless the
-	// connection is broken. Set it only if the steps leave no state in the session.
+	// keepSessions makes a client keep its connection after its step function has failed, unless
+	// the connection is broken. By default, the client reconnects. Set keepSessions only if the
+	// step function leaves no state in the session.
 	keepSessions bool
 }
 
@@ -214,8 +215,9 @@ func connect(ctx context.Context, db *sql.DB) (*sql.Conn, error) {
 	return db.Conn(ctx)
 }
 
-// discard ends the session of a connection. Conn.Close alone returns the connection to its pool,
-// with the session's variables, locks and open transaction.
+// discard closes a connection to the server, and so ends its session. Conn.Close would only return
+// the connection to its pool, where the session would keep its variables, locks and open
+// transaction.
 func discard(conn *sql.Conn) {
 	_ = conn.Raw(func(any) error { return driver.ErrBadConn })
 }

@@ -13,9 +13,9 @@ import (
 	"time"
 )
 
-// logPipe is a pipe between an agent and its log file. The pipe's reader can be stalled to simulate
-// a hung log disk. In the agent, the first goroutine that logs a line then blocks, and all other
-// logging goroutines wait for it.
+// logPipe is a pipe between an agent and its log file. To simulate a hung log disk, the drill stops
+// reading from the pipe. The next goroutine of the agent that logs a line then blocks, and so does
+// every other goroutine that logs after it.
 type logPipe struct {
 	in, out *os.File
 	copyMu  sync.Mutex // held for each write to the file, and while the reader is stalled
@@ -42,7 +42,7 @@ func newLogPipe(to io.Writer) (*logPipe, error) {
 }
 
 // copyTo copies the pipe's contents to the writer. It returns when all write ends of the pipe are
-// closed, or at the deadline that the close method sets.
+// closed, or when the read deadline set by logPipe.close expires.
 func (p *logPipe) copyTo(to io.Writer) {
 	defer close(p.done)
 	buf := make([]byte, logChunkSize)
@@ -75,7 +75,8 @@ func (p *logPipe) stall(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("fill log pipe: %w", err)
 	}
-	// Keep filling until the pipe stays full, because the reader may consume one more chunk before it blocks.
+	// Fill the pipe repeatedly until it stays full. The stalled reader may still read once more
+	// before it blocks, which frees space in the pipe.
 	for filled := true; filled && err == nil; wait(ctx, logFull) {
 		filled, err = fill(raw)
 	}
@@ -126,8 +127,9 @@ func (n *Node) StallLog(ctx context.Context) error {
 	return n.pipe.stall(ctx)
 }
 
-// hangLog stalls the master's log output and partitions the master. The master learns that it is
-// deposed, but blocks on writing a log message before it can close its client sessions.
+// hangLog blocks the master's log output and partitions the master. When the master's agent finds
+// that it is deposed, it logs a message. That write blocks, so the agent does not get as far as
+// closing its client sessions.
 func hangLog(*rand.Rand) Fault {
 	var lost netPaths
 	return Fault{

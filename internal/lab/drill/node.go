@@ -70,8 +70,8 @@ func (n *Node) Join(token string, args ...string) error {
 	return n.run(args...)
 }
 
-// TakeAddress gives a new node the peer address of an old node. The new node, which is the first
-// argument, must not have been started yet.
+// TakeAddress configures the node n to use the peer address of the node old. It must be called
+// before n is first started.
 func TakeAddress(n, old *Node) error {
 	text, err := os.ReadFile(n.ConfigFile)
 	if err != nil {

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// DefaultRate is the total number of operations per second that the clients of a drill start. At
-// this rate, three healthy nodes, their servers and the clients use about half a CPU core, so a
-// drill measures the effect of the faults rather than the machine's capacity.
+// DefaultRate is the default number of operations per second, summed over all clients of a drill.
+// At this rate, three healthy nodes, their servers and the clients use about half a CPU core. The
+// machine is thus not overloaded, and a drill measures only the effect of its faults.
 const DefaultRate = 120
 
 // pacer is a rate limiter shared by all clients. A nil pacer imposes no limit. It is safe for
@@ -28,7 +28,8 @@ func newPacer(rate int) *pacer {
 	return &pacer{every: time.Second / time.Duration(rate)}
 }
 
-// wait blocks until the caller's time slot, in FIFO order. Unused slots do not accumulate.
+// wait blocks until the caller may start its next operation. Callers proceed in FIFO order. An idle
+// period does not allow a burst of operations later.
 func (p *pacer) wait(ctx context.Context) {
 	if p == nil {
 		return

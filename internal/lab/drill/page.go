@@ -150,8 +150,9 @@ func (p *page) promotions(fs []Failover) {
 	}
 }
 
-// throughput plots the number of acknowledged writes in each time bucket. The burst of writes after
-// a pause would dwarf all other values, so the graph is clipped at three times the 90th percentile.
+// throughput plots the number of acknowledged writes over time. The y-axis ends at no more than
+// three times the 90th percentile, because the burst of writes after a pause would otherwise dwarf
+// all other values.
 func (p *page) throughput(acks []int64, end int64) {
 	counts := make([]int, columns)
 	for _, a := range acks {

@@ -28,10 +28,12 @@ type Phase struct {
 // admits clients, and ends with the first acknowledged write.
 const firstCommit = "first_commit"
 
-// addFirstCommits adds a last phase to each failover: the time from when the new master admitted
-// clients until the first acknowledged write. It omits the phase if the next failover occurred
-// before any write was acknowledged. The failovers must be in chronological order. The
-// acknowledgment times are in nanoseconds since the given start time.
+// addFirstCommits appends the phase firstCommit to each failover. This phase lasts from the moment
+// the new master admitted clients until the first acknowledged write. It is omitted if no write was
+// acknowledged before the next failover.
+//
+// The failovers must be in chronological order. The argument acks holds the times of the
+// acknowledgments, in nanoseconds since begun.
 func addFirstCommits(fs []Failover, begun time.Time, acks []int64) {
 	acks = slices.Sorted(slices.Values(acks))
 	for i := range fs {
@@ -45,8 +47,9 @@ func addFirstCommits(fs []Failover, begun time.Time, acks []int64) {
 	}
 }
 
-// phaseTimes collects the durations of all failovers, by phase name. The extra key "all" holds each
-// failover's total time until the new master admitted clients.
+// phaseTimes maps the name of each failover phase to that phase's durations in the given failovers.
+// The extra key "all" holds the total duration of each failover, up to the moment when the new
+// master admitted clients.
 func phaseTimes(fs []Failover) map[string][]time.Duration {
 	out := map[string][]time.Duration{}
 	add := func(name, took string) {

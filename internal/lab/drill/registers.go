@@ -53,7 +53,8 @@ type Registers struct {
 	pending      int              // number of writes whose outcome is unknown
 	acked        ackedWrite       // the newest acknowledged write
 	lastResponse map[string]int64 // time of each port's last response
-	// staleReadProbes counts the reads sent on connections that were opened before a failover.
+	// staleReadProbes counts the reads that idle clients have sent to a deposed master to detect
+	// stale reads.
 	staleReadProbes int
 	splitReads      int           // number of reads that a splitting port has answered
 	lastOperation   map[int]int64 // the Recorder's time at the end of each client's last operation

@@ -8,10 +8,11 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Every value is written only once, so the value that a read returns identifies the write.
-// Linearizability can therefore be decided without a search (Gibbons and Korach, "Testing Shared
-// Memories", 1997). A search would take exponential time in the number of writes whose outcome is
-// unknown.
+// This file checks the linearizability of a register's history. The workload writes each value only
+// once, so the value that a read returns identifies the write that it saw. In this case,
+// linearizability can be decided without searching through the possible orders of the operations
+// (Gibbons and Korach, "Testing Shared Memories", 1997). Such a search would take time exponential
+// in the number of writes whose outcome is unknown.
 
 // zone is the time interval in which a register must hold a certain value. It is computed from the
 // write of that value and all reads that returned the value. One bound is the earliest end of these

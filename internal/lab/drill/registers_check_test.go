@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// The test compares the results of the function linearizable with porcupine's exhaustive search. It
-// uses short histories in which many timestamps are equal.
+// The function linearizable must give the same result as porcupine's exhaustive search. The test
+// uses short random histories in which many timestamps are equal.
 func TestLinearizabilityCheckAgreesWithExhaustiveSearch(t *testing.T) {
 	random := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	verdicts := map[bool]int{}

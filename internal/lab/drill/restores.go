@@ -102,9 +102,9 @@ func covered(ranges []api.BackupRange, from, to time.Time) bool {
 	return slices.ContainsFunc(ranges, func(r api.BackupRange) bool { return !from.Before(r.From) && !to.After(r.To) })
 }
 
-// choose returns the points in time to restore. The first point is the end of the drill. The other
-// points are random times at which the workloads were running. All random points lie in ranges that
-// the backups cover.
+// choose returns up to n points in time to restore. The first point is the end of the drill. The
+// others are random times while the workloads were running, within the ranges that the backups
+// cover.
 func (r *restores) choose(n int, ranges []api.BackupRange, until time.Time) []time.Time {
 	points := []time.Time{r.end}
 	for attempts := 1000 * n; len(points) < n && attempts > 0; attempts-- {

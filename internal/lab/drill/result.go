@@ -43,8 +43,8 @@ func evidence(loads []Load, v *Verdict) []string {
 // downtime cannot be attributed to a single fault.
 const overlapping = "several at once"
 
-// results returns the timings of each episode (one fault, or several overlapping faults) from which
-// the cluster recovered.
+// results returns one Result for each fault from which the cluster recovered. Faults that
+// overlapped share one Result.
 func results(faults []FaultRecord) []Result {
 	var rs []Result
 	first := 0
@@ -128,7 +128,8 @@ func markdown(head string, rs []Result, name func(Result) string) string {
 	return b.String()
 }
 
-// familyName returns the family of a result, with a suffix if the fault may cause an outage.
+// familyName returns the fault family under which a result is reported. It appends ", service may
+// stop" if the fault is allowed to cause an outage.
 func familyName(r Result) string {
 	if r.Outage && r.Family != overlapping {
 		return r.Family + ", service may stop"

@@ -295,8 +295,9 @@ func (r *run) report() error {
 		if err := copyFile(n.LogFile, filepath.Join(r.plan.Out, filepath.Base(n.LogFile))); err != nil {
 			return err
 		}
-		// The error log is in the data directory. If that was on a simulated disk, closeDisks has
-		// saved the log under the second path.
+		// Look for mysqld's error log in two places. It is normally in the data directory. If the
+		// data directory was on a simulated disk, closeDisks has saved a copy next to that
+		// directory.
 		for _, path := range []string{filepath.Join(n.DataDir, DataPart, "error.log"), n.DataDir + ".mysqld.log"} {
 			if err := copyFile(path, filepath.Join(r.plan.Out, fmt.Sprintf("node%d.mysqld.log", n.ID))); err != nil && !errors.Is(err, os.ErrNotExist) {
 				return err
@@ -332,8 +333,8 @@ func copyFile(from, to string) error {
 	return nil
 }
 
-// Violated reports whether any guarantee was violated. If neither Violated nor OK is true, some checks
-// could not be completed.
+// Violated reports whether any guarantee was violated. A verdict can be neither violated nor OK,
+// which means that some checks could not be completed.
 func (v *Verdict) Violated() bool {
 	for _, f := range v.Findings {
 		if len(f.Violations) > 0 {

@@ -36,8 +36,9 @@ func (p Planned) Fault() Fault {
 // over.
 func (p Planned) HoldsAfterFailover() bool { return p.Seed&1 == 0 }
 
-// Schedule generates an endless sequence of faults. The same seed and kinds give the same faults;
-// their victims also depend on which node is the master at the time.
+// Schedule generates an endless sequence of faults. The same seed and kinds always give the same
+// faults. Which nodes a fault affects can still vary, because it depends on which node is the
+// master at the time.
 type Schedule struct {
 	rng   *rand.Rand
 	kinds []Kind
@@ -48,7 +49,8 @@ type Schedule struct {
 // faultSource yields the next fault to inject.
 type faultSource interface{ Next() Planned }
 
-// eachKind selects every kind equally often, in random order and without overlap.
+// eachKind is a faultSource that yields every kind of fault equally often, in random order. Its
+// faults never overlap.
 type eachKind struct {
 	*Schedule
 	bag []Kind

@@ -21,8 +21,8 @@ type Soak struct {
 	Faults int           // total number of faults, over all calls of Run
 	Chunk  int           // number of faults per chunk; each chunk runs on a fresh cluster
 	For    time.Duration // no new chunk starts after this much time; 0 means no limit
-	// Plan returns the plan for one chunk. The soak then sets the plan's fields Seed, Faults and
-	// Out.
+	// Plan returns the plan for one of the soak's short drills. The soak overwrites the fields
+	// Seed, Faults, For and Out of that plan.
 	Plan func(seed uint64, faults int) (Plan, error)
 	Logf func(format string, args ...any)
 }
@@ -130,8 +130,8 @@ func (s Soak) save(st SoakState) error {
 	return nil
 }
 
-// chunk runs one of the soak's short drills. If the drill passes, chunk keeps the report and
-// deletes the history file.
+// chunk runs one of the soak's short drills. If the drill passes, chunk keeps the report, but
+// deletes the cluster's directory and the file that records the clients' operations.
 func (s Soak) chunk(ctx context.Context, st *SoakState, seed uint64, faults int) (*Verdict, error) {
 	p, err := s.Plan(seed, faults)
 	if err != nil {

@@ -13,8 +13,8 @@ type SplitResult struct {
 	// since the last poll are not counted.
 	Reads         uint64 `json:"reads"`
 	FollowerReads uint64 `json:"follower_reads"`
-	// FollowerFaults counts the faults that affected only one follower and were checked for client
-	// errors. Such a fault must cause no error on the splitting ports of the other nodes.
+	// FollowerFaults counts the faults for which the drill has checked this guarantee: a fault that
+	// affects only one follower causes no error on the splitting ports of the other nodes.
 	FollowerFaults int `json:"follower_faults"`
 }
 
@@ -29,8 +29,8 @@ func (s SplitResult) String() string {
 type clientError struct {
 	node  int
 	split bool // the port is a splitting port, and not a read-write port
-	// The field at is the time of the error. The field previous is the time at which the same
-	// client's previous operation ended. Whatever broke the connection happened between the two.
+	// The connection broke between these two times: previous is when the client's previous
+	// operation ended, and at is when the error occurred.
 	previous, at int64
 	err          error
 }

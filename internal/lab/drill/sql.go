@@ -22,8 +22,9 @@ const (
 )
 
 // sqlLoad is a workload that sends generated SQL statements to every port. It ignores server
-// errors, because the statements are allowed to fail. What matters is that all members end up with
-// the same data, which the drill checks once for all workloads.
+// errors, because the statements are allowed to fail. The requirement is that all members end up
+// with the same data. sqlLoad does not check that itself; the drill compares the members after all
+// workloads have stopped.
 type sqlLoad struct {
 	*clientGroup
 	env Env

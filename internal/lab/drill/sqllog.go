@@ -94,10 +94,10 @@ func interpolate(s statements.Step) string {
 // session at a time.
 var generatedName = regexp.MustCompile(`[a-z]+\d+_\d+_\d+`)
 
-// relatedTo returns the statements that may have caused the given violations, oldest first. It
-// looks for generated object names, such as t2_1_4, in the violations' texts, and selects the
-// statements that use those names. If the texts contain no generated name, it returns the most
-// recent statements.
+// relatedTo returns the statements that may have caused some violations, oldest first. The argument
+// holds the descriptions of the violations. relatedTo searches them for the names of generated
+// objects, such as t2_1_4, and selects the statements that use those names. If it finds no such
+// name, it returns the most recent statements.
 func (l *statementLog) relatedTo(texts []string) []string {
 	names := generatedName.FindAllString(strings.Join(texts, "\n"), -1)
 	l.mu.Lock()

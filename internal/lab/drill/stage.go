@@ -209,7 +209,8 @@ func execAll(ctx context.Context, t Target, addr string, statements []string) er
 
 // serverAt returns the UUID of the server that a port leads to.
 func (s *Stage) serverAt(ctx context.Context, addr string) (string, error) {
-	// Do not use @@server_uuid, which returns the cluster's UUID on every node.
+	// Read the UUID from the Performance Schema. @@server_uuid would not identify the server,
+	// because it returns the cluster's UUID on every node.
 	const who = "SELECT VARIABLE_VALUE FROM performance_schema.global_variables WHERE VARIABLE_NAME = 'server_uuid'"
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
@@ -244,8 +245,8 @@ func (s *Stage) ownServers(ctx context.Context) (map[string]int, error) {
 	return own, errors.Join(errs...)
 }
 
-// master returns the index of the master, which is the node that serves connections to the
-// read-write ports.
+// master returns the index of the master in s.Nodes. It finds the master by asking which server a
+// read-write port leads to.
 func (s *Stage) master(ctx context.Context) (int, error) {
 	own, err := s.ownServers(ctx)
 	if own == nil {

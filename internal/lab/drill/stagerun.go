@@ -17,8 +17,9 @@ import (
 // stageSchemas are the schemas that the workloads create on a staging cluster.
 var stageSchemas = []string{schema, bankSchema, listsSchema, registersSchema, xaSchema, largeSchema, ddlSchema}
 
-// LoadsForStages returns the workloads that may run on a staging cluster. They create only schemas,
-// which can be dropped afterward. Workloads that create accounts are excluded.
+// LoadsForStages returns the workloads that may run on a staging cluster. These workloads keep all
+// of their objects in their own schemas, so the drill can clean up by dropping the schemas.
+// Workloads that create accounts are excluded.
 func LoadsForStages() []LoadKind {
 	return slices.DeleteFunc(slices.Clone(Loads), func(k LoadKind) bool { return k.Name == "ddl" || k.Name == "sql" })
 }

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// This file defines the accounts, object definitions and rows that must be equal on all members.
-// Tests also use this definition to verify PhxSQL's own consistency checks, so the file shares no
-// code with those checks.
+// This file defines which accounts, object definitions and rows must be equal on all members. Tests
+// also use this file to verify PhxSQL's own consistency checks. To be an independent reference, it
+// shares no code with those checks.
 
 // stateQuery selects a part of a server's state. The order of the rows is irrelevant.
 type stateQuery struct {
@@ -43,8 +43,8 @@ var accountQueries = []stateQuery{
 	// which is random.
 	{`*, NULLIF(CAST(JSON_REMOVE(user_attributes, '$.metadata', '$.multi_factor_authentication', '$.Restrictions') AS CHAR), '{}') attributes`,
 		"mysql.user", clientAccount, []string{"password_last_changed", "user_attributes"}},
-	// The server stores partial revokes in no particular order, so this query returns each revoked
-	// privilege as a separate row.
+	// Return each partially revoked privilege as a separate row. The JSON list that holds them
+	// cannot be compared directly, because the server stores it in no particular order.
 	{"user, host, revoked_in, revoked", `mysql.user, JSON_TABLE(user_attributes, '$.Restrictions[*]' COLUMNS (
 		revoked_in VARCHAR(255) CHARACTER SET utf8mb4 PATH '$.Database',
 		NESTED PATH '$.Privileges[*]' COLUMNS (revoked VARCHAR(64) PATH '$'))) r`, clientAccount, nil},
@@ -67,9 +67,9 @@ const sqlMode = "TRIM(BOTH ',' FROM REPLACE(CONCAT(',', sql_mode, ','), ',NO_DIR
 // unquoted selects an expression's text without backticks, which depend on sql_quote_show_create.
 func unquoted(column string) string { return "REPLACE(" + column + ", '`', '') " + column }
 
-// definitions returns a query for an information_schema view. The query selects the rows that
-// describe user-defined objects and meet the given condition. The first column must be the schema
-// name.
+// definitions returns a query that reads the given columns of an information_schema view. The query
+// selects the rows that meet the condition and are outside the system schemas. The first of the
+// given columns must be the one that holds the schema name.
 func definitions(view, condition string, columns ...string) stateQuery {
 	schema, _, _ := strings.Cut(columns[0], ",")
 	return stateQuery{columns: strings.Join(columns, ", "), from: "information_schema." + view + " v", where: schema + userSchema + " AND " + condition}
@@ -85,8 +85,9 @@ var definitionQueries = []stateQuery{
 	definitions("columns", "TRUE", "table_schema, table_name, column_name, ordinal_position, column_type, is_nullable, column_default"),
 	definitions("columns", "(table_schema, table_name) IN (SELECT table_schema, table_name FROM information_schema.tables WHERE table_type = 'BASE TABLE')",
 		"table_schema, table_name, column_name, collation_name, extra, srs_id, column_comment"),
-	// A member may make a spatial index invisible so that its replication applier does not use it.
-	// Such an index is compared as if it were visible.
+	// A member may make a spatial index invisible on its own server, to keep its replication
+	// applier from using the index. This is not a difference, so the query reports such an index as
+	// visible.
 	definitions("statistics", "TRUE",
 		"table_schema, table_name, index_name, index_type, non_unique, seq_in_index, column_name, collation, sub_part, index_comment", unquoted("expression"),
 		`is_visible = 'YES' OR index_type = 'SPATIAL' AND EXISTS (SELECT 1 FROM information_schema.tables_extensions x
@@ -118,8 +119,9 @@ var definitionQueries = []stateQuery{
 // that support them.
 var libraryQuery = definitions("libraries", "TRUE", "library_schema, library_name, language, library_definition")
 
-// DumpState returns a text description of all accounts, definitions and rows on a node. It omits the
-// GTID set, because masters write transactions of their own, for example after a promotion.
+// DumpState returns a text description of all accounts, definitions and rows on a node. It omits
+// the GTID set, which can grow even if no client changes anything: a master writes transactions of
+// its own, for example after its promotion.
 func (c *Cluster) DumpState(ctx context.Context, n *Node) (string, error) {
 	db, err := c.Open(n.RO, "")
 	if err != nil {

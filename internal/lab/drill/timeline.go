@@ -12,10 +12,10 @@ import (
 	"time"
 )
 
-// timeline determines what a restored database must contain at a point in time, using only what the
-// clients of the set, bank, xa and ddl workloads observed. A write that was acknowledged before
-// that time must be present. A write that was refused, or began after that time, must be absent.
-// Any other write may be present or absent.
+// timeline determines what a database must contain after it is restored to a point in time. It uses
+// only the responses that clients received in the workloads named set, bank, xa and ddl. A write
+// that was acknowledged before the point in time must be present. A write that was refused, or that
+// began after the point in time, must be absent. Any other write may be present or absent.
 type timeline struct {
 	begun  time.Time
 	writes map[string][]record // by workload
@@ -49,8 +49,9 @@ type pastWrite struct {
 	outcome Outcome
 }
 
-// number returns a numeric field, such as "id", of the JSON value that the workload recorded for
-// the write. If that value is itself a number, the field name is ignored.
+// number returns a number from the JSON value with which the workload described the write. If the
+// value is an object, number returns the named field, such as "id". If the value is itself a
+// number, number returns that value.
 func (w pastWrite) number(field string) (int64, bool) {
 	value := w.what
 	if fields, ok := value.(map[string]any); ok {
@@ -143,7 +144,7 @@ func checkPastXA(ctx context.Context, c Target, p Ports, writes []pastWrite) ([]
 }
 
 // ddlObject matches the ddl workload's statements that create or drop a table, view, procedure or
-// role. The query ddlObjects lists the same objects.
+// role. These are the kinds of objects that the query ddlObjects finds on a server.
 var ddlObject = regexp.MustCompile(`^(CREATE|DROP) (?:TABLE|VIEW|PROCEDURE|ROLE) ([tvpr]\d+)\b`)
 
 const ddlObjects = `SELECT CAST(table_name AS BINARY) FROM information_schema.tables ` +

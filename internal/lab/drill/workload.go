@@ -56,8 +56,9 @@ var refusals = map[uint16]bool{
 	1213: true, // the transaction was rolled back: a deadlock, or its master was lost
 }
 
-// Substrings of the error messages that a client receives when the master fails before it responds
-// to a write; see docs/reference/client-sessions.md.
+// If the master fails before it responds to a write, the proxy's error message can say whether the
+// write was executed. These substrings identify the two cases; see
+// docs/reference/client-sessions.md.
 const (
 	msgExecuted    = "was carried out"
 	msgNotExecuted = "nothing was done"
@@ -207,9 +208,9 @@ func (w *Workload) Pause(since time.Time) time.Duration {
 	return max(longest, time.Since(last))
 }
 
-// WaitAck waits for the acknowledgment of a write that was sent after the given time. The
-// acknowledgment of an earlier write would not prove that the cluster is available, because it can
-// still be in transit after the master has died.
+// WaitAck waits until a write that was sent after the given time is acknowledged. It ignores writes
+// that were sent earlier, because they do not prove that the cluster is available: their
+// acknowledgments can still be in transit after the master has died.
 func (w *Workload) WaitAck(ctx context.Context, after time.Time) error {
 	return Eventually(ctx, func() error {
 		w.mu.Lock()

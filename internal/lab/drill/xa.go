@@ -163,8 +163,9 @@ func (t *xaTxn) recordDecision(err error) string {
 			return fmt.Sprintf("transaction %d was prepared, but the server does not know it", t.id)
 		}
 		// The server does not know the XID. Either the transaction was never prepared, or an
-		// earlier XA COMMIT or XA ROLLBACK has ended it. That earlier statement may not be durable
-		// yet, and could be lost if the master fails. The outcome therefore remains unknown.
+		// earlier XA COMMIT or XA ROLLBACK has ended it. Even in the second case, the outcome
+		// remains unknown: the earlier statement may not be in the replicated log yet, and would
+		// then be lost if the master failed.
 		t.decided = Unknown
 	case o == Acknowledged:
 		t.decided = Acknowledged

@@ -32,10 +32,10 @@ func (r Report) Names(of []Anomaly) string {
 	return strings.Join(names, ", ")
 }
 
-// Check checks a history against an isolation level. The parameter final holds the lists as they
-// were read after all writes had stopped and the cluster was healthy. If final is nil, values lost
-// from the end of a list cannot be detected. Check panics if a value is written twice to one list,
-// which is a bug in the caller.
+// Check checks a history against an isolation level. The argument final holds the contents of each
+// list, as read after all writes had stopped and the cluster was healthy. If final is nil, Check
+// cannot detect that values were lost from the end of a list. Check panics if the history appends
+// the same value twice to one list, which is a bug in the caller.
 func Check(txns []Txn, final map[Key][]Value, level Level) Report {
 	b := newAnalysis(txns, final)
 	b.lostUpdates()
@@ -107,9 +107,10 @@ func (b *analysis) lostUpdates() {
 	}
 }
 
-// maxTries limits the attempts to find one kind of cycle in one strongly connected component, so
-// that a history with many cycles is still checked quickly. Every component that has a cycle is
-// still reported, but possibly as a less severe anomaly.
+// maxTries limits the attempts to find one kind of cycle in one strongly connected component of the
+// dependency graph, so that a history with many cycles is still checked quickly. The limit never
+// hides a component that has a cycle. At worst, the component is reported with a less severe kind
+// of cycle than it contains.
 const maxTries = 200
 
 // class describes a kind of cycle in the dependency graph of the transactions. It gives the type of
@@ -121,8 +122,8 @@ type class struct {
 	rest  kind
 }
 
-// classes lists the kinds of cycles, most severe first. A cycle is reported only for the first
-// class that it matches. Classes with real-time (rt) edges come last.
+// classes lists the kinds of cycles, most severe first. A cycle is reported only as the first kind
+// that it matches. The kinds that involve real-time (rt) edges come last.
 var classes = []class{
 	{G0, ww, ww},
 	{G1c, wr, ww | wr},
@@ -134,9 +135,9 @@ var classes = []class{
 	{G2 + RealTimeTag, rw, ww | wr | rw | rt},
 }
 
-// cycles reports dependency cycles as anomalies. For each class, it reports at most one cycle per
-// strongly connected component. It skips components that already have a cycle of a more severe
-// class.
+// cycles reports the cycles in the dependency graph as anomalies. For each kind of cycle (see
+// classes), it reports at most one cycle per strongly connected component. It skips a component in
+// which it has already reported a more severe kind.
 func (b *analysis) cycles(g *graph) {
 	reported := make([]bool, len(b.txns)) // true for transactions on a cycle that was already reported
 	for _, c := range classes {

@@ -32,9 +32,9 @@ type Mutant struct {
 	// the original code (Old) or the buggy code (New) at run time. Old and New must therefore be
 	// whole statements.
 	Classic bool
-	// If the field Every is not 0, the search uses only seeds that are multiples of its value. This
-	// selects the kind of fault that triggers the bug. For example, seeds that are multiples of
-	// sim.Disk concentrate on disk faults.
+	// If the field Every is not 0, the search for this bug uses only simulator seeds that are
+	// multiples of Every. A seed's divisors determine which kind of fault the simulation
+	// concentrates on. For example, set Every to sim.Disk for a bug that needs disk faults.
 	Every uint64
 	// Seed is set for a bug that few simulator seeds trigger. It is a seed that is known to trigger
 	// the bug, and the search starts with it.

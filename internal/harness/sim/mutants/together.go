@@ -23,9 +23,9 @@ var activeMutant = os.Getenv(%q)
 func isActive(name string) bool { return name == activeMutant }
 `
 
-// Together builds one simulator binary that contains several mutants, all inactive. Mutant.Search
-// later activates one mutant per run. The fields Old and New of each mutant must be whole
-// statements.
+// Together builds one simulator binary that contains several mutants. Each mutant is inactive
+// unless Mutant.Search selects it for a run. The fields Old and New of each mutant must be whole
+// statements, because they become the two branches of an if-else.
 func Together(ctx context.Context, root, dir string, list []Mutant) (program string, err error) {
 	sources := map[string][]byte{}
 	for _, m := range list {

@@ -3,8 +3,9 @@ package statements
 import "fmt"
 
 // evaluated generates ALTER TABLE statements that add generated columns or columns with expression
-// defaults, so that each server computes the values itself. The values depend on session variables
-// that the binary log does not record, such as default_week_format.
+// defaults. The binary log holds only the statement, so each server computes the values for the
+// existing rows itself. The values depend on session variables that the binary log does not record,
+// such as default_week_format.
 func evaluated(d *Generator) {
 	t := d.table(Evaluated)
 	for range 1 + d.intN(3) {

@@ -101,8 +101,8 @@ func logins(d *Generator) {
 	}
 }
 
-// defaults defines columns whose default values are printed inexactly by SHOW CREATE TABLE, or
-// change between MySQL releases.
+// defaults generates tables with problematic column defaults: values that SHOW CREATE TABLE prints
+// inexactly, and defaults that differ between MySQL releases.
 func defaults(d *Generator) {
 	t := d.name("t")
 	columns := []string{

@@ -82,8 +82,9 @@ func nonASCIINames(d *Generator) {
 	d.add("SET NAMES utf8mb4")
 }
 
-// objectDDL returns a statement that creates or drops a view, routine, trigger or event. The last
-// argument becomes part of the object's name.
+// objectDDL returns a statement that creates or drops a view, procedure, function, event or
+// trigger. The argument which, from 0 to 4, selects the kind of object in that order. The object's
+// name ends with n.
 func objectDDL(verb string, which int, n string) string {
 	names := []string{"VIEW letters.`v" + n + "`", "PROCEDURE letters.`p" + n + "`", "FUNCTION letters.`f" + n + "`",
 		"EVENT letters.`e" + n + "`", "TRIGGER letters.`g" + n + "`"}

@@ -123,7 +123,8 @@ func prepared(d *Generator) {
 		"BEGIN; INSERT INTO "+t+" (a) VALUES (9); "+d.pick("COMMIT", "ROLLBACK"))
 }
 
-// writes generates write statements for a follower, which rejects most of them.
+// writes generates write statements for a session on a read-only port. Most of them are expected to
+// be rejected.
 func writes(d *Generator) {
 	d.addSome(2+d.intN(4), "CREATE TABLE plain.nowhere (a INT)", "INSERT INTO plain.shared (a) VALUES (1)",
 		"DROP TABLE IF EXISTS plain.nowhere", "CREATE DATABASE IF NOT EXISTS plain",

@@ -18,9 +18,9 @@ const (
 	// Schema is the schema for all objects that must be identical on all members.
 	Schema = "plain"
 	// NonASCIISchema is the schema for views, routines, triggers and scheduled events with
-	// non-ASCII names. If a client creates these objects in a character set other than UTF-8, MySQL
-	// gives them different names on different members. A drill therefore does not compare the
-	// individual objects; it only checks that the whole schema can be dropped.
+	// non-ASCII names. If a client uses a character set other than UTF-8 to create such an object,
+	// MySQL can give the object a different name on each member. A drill therefore does not compare
+	// these objects. It only checks that the whole schema can be dropped.
 	NonASCIISchema = "letters"
 )
 
@@ -57,8 +57,8 @@ type Step struct {
 	// Args, if not nil, are the values of the placeholders. The statement is then prepared and
 	// executed in the binary protocol.
 	Args []any
-	// Commits is true if a successful response to the statement means that its changes are in the
-	// replicated log.
+	// Commits is true if the statement is certain to commit when it succeeds. A successful response
+	// then means that its changes are in the replicated log.
 	Commits bool
 }
 
@@ -133,10 +133,12 @@ func (d *Generator) commented(text string) string {
 	}
 }
 
-// resetAndWrite ends a scenario on a read-write port. It resets the session's transaction state and
-// commits a write. That write must succeed after any scenario.
+// resetAndWrite ends a scenario (a group of related statements) on a read-write port. It resets the
+// session's transaction state, and then inserts a row with autocommit. The insert must succeed
+// regardless of what the scenario did.
 func (d *Generator) resetAndWrite(after string) {
-	// With completion_type = CHAIN, a plain ROLLBACK starts a new transaction, and the write would not commit.
+	// Use AND NO CHAIN, because the session may have set completion_type = CHAIN. A plain ROLLBACK
+	// would then start a new transaction, and the INSERT below would not commit.
 	d.add("ROLLBACK AND NO CHAIN", "UNLOCK TABLES", "SET autocommit = 1", "SET SESSION TRANSACTION READ WRITE")
 	d.steps = append(d.steps, Step{Text: fmt.Sprintf("INSERT INTO %s.beats (client, said) VALUES (%d, '%s')", Schema, d.client, after), Commits: true})
 }
