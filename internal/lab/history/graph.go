@@ -217,7 +217,7 @@ func (s *tarjan) close(root int32) {
 	}
 }
 
-// step is an edge with its source vertex.
+// step is one edge of a path, together with the transaction at which the edge starts.
 type step struct {
 	from int32
 	edge

@@ -92,8 +92,9 @@ func (b *analysis) index() {
 }
 
 // orders determines the order in which the values of each list were written. It uses the list's
-// final contents if they were read, and otherwise the longest read of the list. If a list contains
-// a value from a transaction with an unknown outcome, orders marks that transaction as committed.
+// final contents if they are known, and otherwise the longest read of the list by a committed
+// transaction. A transaction with an unknown outcome is marked as committed if one of its values
+// appears in such an order.
 func (b *analysis) orders() {
 	longer := func(k Key, l []Value) {
 		if len(l) > len(b.order[k]) {

@@ -75,8 +75,9 @@ func Init(ctx context.Context, program string, nodes []Node, user, password stri
 	return nil
 }
 
-// Serving returns the master if exactly one of the members is the master and all others are
-// followers or witnesses. Otherwise the error says what is missing. Replication lag is allowed.
+// Serving checks that the cluster is ready for clients, and returns its master. The cluster is
+// ready if exactly one member is the master and all others are followers or witnesses, whatever
+// their replication lag. Otherwise, the error says why the cluster is not ready.
 func Serving(members []api.MemberStatus) (master api.MemberStatus, err error) {
 	for _, m := range members {
 		switch {

@@ -1,9 +1,9 @@
 // Package launch configures, starts and initializes PhxSQL nodes on this machine. The demo, the
 // drill and the end-to-end tests use it.
 //
-// It treats a node as an operator does: through its configuration file, the phxsql program and the
-// admin API. Restart policies and fault injection belong to the callers. No process that the package
-// starts outlives the process that started it.
+// The package controls a node as an operator does: through its configuration file, the phxsql
+// program and the admin API. Restart policies and fault injection belong to the callers. The child
+// processes that the package starts never outlive the calling process.
 package launch
 
 import (

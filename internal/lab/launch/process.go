@@ -43,8 +43,9 @@ func Start(c Command) (*Process, error) {
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: cmp.Or(c.ParentDeath, syscall.SIGKILL)}
 	started := make(chan error)
 	go func() {
-		// Stay on this thread until the child exits. The kernel sends the parent-death signal as
-		// soon as the thread that started the child exits.
+		// Stay on this thread until the child exits. The kernel sends Command.ParentDeath to the
+		// child as soon as the thread that started the child exits, even if this process keeps
+		// running.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		defer close(p.exited)

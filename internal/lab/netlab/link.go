@@ -62,7 +62,8 @@ func (lab *Lab) ShapeLink(i int, out, in Shape) error {
 
 // addRelay detaches the node's veth from the bridge and attaches a TAP device instead.
 func (lab *Lab) addRelay(i int) (*relay, error) {
-	// Frames must be segmented and checksummed before they reach user space.
+	// The relay forwards each frame unchanged from user space. Turn off the offloads, so that the
+	// kernel splits large packets and computes their checksums before the relay reads them.
 	if err := lab.Within(i, func() error { return disableOffloads("ethp") }); err != nil {
 		return nil, err
 	}

@@ -8,9 +8,9 @@ import (
 )
 
 // Loopback returns a loopback address that is unique to this process, so that a restarted server
-// can always listen on its former port again. On 127.0.0.1, the kernel could meanwhile give that
-// port to an outgoing connection, because loopback connections use 127.0.0.1 as their source
-// address.
+// can always listen on its former port again. 127.0.0.1 cannot guarantee that, because it is the
+// source address of outgoing loopback connections. While the server is down, the kernel could
+// assign the server's port to such a connection.
 func Loopback() string {
 	pid := os.Getpid()
 	return fmt.Sprintf("127.%d.%d.%d", 1+pid>>16&0x3f, pid>>8&0xff, pid&0xff)

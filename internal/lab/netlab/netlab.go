@@ -1,8 +1,8 @@
 // Package netlab builds test networks on this machine. Each node gets a kernel namespace, with
 // links that can be partitioned or given latency, a bandwidth limit and packet loss. The package
 // needs root, and no traffic leaves the machine. Each test network (Lab) has a unique slot number,
-// and is isolated from the others. If a process is killed, its namespaces and links are removed
-// when its slot number is reused.
+// and is isolated from the others. If a process is killed before it closes its Lab, the next Lab
+// with the same slot number removes the leftover namespaces and links.
 package netlab
 
 import (
@@ -131,7 +131,8 @@ func addAddr(l netlink.Link, cidr string) error {
 	return nil
 }
 
-// addNode creates a namespace with two veths. The calling thread returns to the original namespace.
+// addNode creates a node's network namespace and its two veth interfaces. The calling thread enters
+// the new namespace temporarily, and is back in the original one afterward.
 func (lab *Lab) addNode(i int) error {
 	ns, err := netns.NewNamed(lab.name(i)) // also moves this thread into the new namespace
 	if err != nil {

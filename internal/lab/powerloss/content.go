@@ -13,8 +13,8 @@ import (
 const (
 	blockSize  = 4096 // granularity, in bytes, at which the old content of overwritten data is saved
 	sectorSize = 512  // size of a sector; after a power cut, each sector is either entirely old or entirely new
-	// maxOld limits how many overwritten blocks are saved per file (64 MiB). At the limit, the file
-	// is synced, as a kernel would do under memory pressure.
+	// maxOld limits how many blocks per file have their synced content saved in content.old (64
+	// MiB). At the limit, the file is synced, as a kernel would do under memory pressure.
 	maxOld  = 16384
 	maxZero = 1 << 20 // maximum number of zero bytes per write
 )

@@ -18,7 +18,7 @@ type device struct {
 
 func (*device) String() string { return fsName }
 
-// with locks the disk and calls f with the inode of a request.
+// with locks the disk, and calls f with the inode that has the given FUSE node ID.
 func (v *device) with(id uint64, f func(*inode) syscall.Errno) fuse.Status {
 	if errno := v.d.enter(); errno != 0 {
 		return fuse.Status(errno)

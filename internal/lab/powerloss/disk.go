@@ -21,8 +21,8 @@ import (
 // fuseDevice is the kernel's FUSE interface.
 const fuseDevice = "/dev/fuse"
 
-// fsName is the file system subtype that identifies simulated disks in /proc/self/mounts. In the
-// same line, the device field holds the ID of the process that serves the disk.
+// fsName is the file system subtype that identifies simulated disks in /proc/self/mounts. The
+// device field of such a mount entry holds the ID of the process that serves the disk.
 const fsName = "powerloss"
 
 // Options configure a Disk.
@@ -120,7 +120,8 @@ func (d *Disk) unmount() error {
 	d.cutting = true
 	d.wake()
 	d.mu.Unlock()
-	// MNT_FORCE aborts the requests in flight in the kernel. It returns an error if files are open.
+	// MNT_FORCE makes the kernel abort the requests in flight. The call fails if files are open, so
+	// ignore its error; the MNT_DETACH call below unmounts the disk in that case.
 	_ = unix.Unmount(d.opt.Dir, unix.MNT_FORCE)
 	if err := unix.Unmount(d.opt.Dir, unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) {
 		return fmt.Errorf("unmount disk at %s: %w", d.opt.Dir, err)
@@ -179,8 +180,9 @@ func Possible() error {
 	return nil
 }
 
-// removeDead unmounts disks whose process exited without calling Close. It does not access any
-// disk, because a live process's disk may be frozen or stuck.
+// removeDead unmounts the disks whose serving process has exited without calling Close. It finds
+// them by the process IDs in /proc/self/mounts. It does not probe the disks themselves, because
+// accessing a frozen or stuck disk of a running process would block.
 func removeDead() {
 	table, err := os.ReadFile("/proc/self/mounts")
 	if err != nil {

@@ -9,12 +9,13 @@
 //     sync of any file or directory makes all earlier directory changes durable, as ext4 and XFS
 //     do.
 //
-// With a source of randomness, Cut preserves some unsynced data: individual sectors of 512 bytes,
-// and a prefix of the directory changes.
+// If Cut is given a random generator, some unsynced data survives: individual sectors of 512 bytes,
+// and the directory changes up to a random point.
 //
-// Set makes a part of the disk full, slow or hung, or fails its syncs. As with a real disk, a
-// process that waits for a hung disk cannot be killed until the disk responds or is cut.
+// Disk.Set injects a fault into a part of the disk: the part becomes full, slow or hung, or its
+// syncs fail. As with a real disk, a process that waits for a hung disk cannot be killed until the
+// disk responds or Cut is called.
 //
-// Limits: timestamps, owners and permissions always survive. Writes through a shared mapping count
-// from when the kernel writes them back. The package needs root and /dev/fuse.
+// Limits: timestamps, owners and permissions always survive. The disk sees a write through a shared
+// memory mapping only when the kernel writes the page back. The package needs root and /dev/fuse.
 package powerloss

@@ -80,8 +80,8 @@ func (d *Disk) waitForChange() {
 	d.waiting--
 }
 
-// awaitDevice blocks while the part of the disk that holds inode n is frozen or stuck, and then
-// returns the fault of that part. The lock must be held.
+// awaitDevice blocks while the disk is frozen, or while the part of the disk that holds inode n is
+// stuck. It then returns the current Fault of that part. The lock must be held.
 func (d *Disk) awaitDevice(n *inode) (Fault, syscall.Errno) {
 	for (d.frozen || d.fault(n.area).Stuck) && !d.cutting {
 		d.waitForChange()

@@ -306,7 +306,8 @@ func TestFrozenDiskBlocksAllRequests(t *testing.T) {
 	checkContent(t, filepath.Join(dir, "f"), "text")
 }
 
-// The file system supports the features that servers need besides plain reads and writes.
+// Besides plain reads and writes, the file system supports reading an open file that was removed,
+// memory mappings, Unix sockets, links, large directories and O_DIRECT.
 func TestFileSystemSupportsFeaturesThatServersNeed(t *testing.T) {
 	_, dir := mountDisk(t, false)
 	at := func(name string) string { return filepath.Join(dir, name) }
@@ -320,9 +321,9 @@ func TestFileSystemSupportsFeaturesThatServersNeed(t *testing.T) {
 	}
 	m, err := unix.Mmap(int(f.Fd()), 0, 4096, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	must(t, err)
-	// Write to the memory mapping through a system call rather than from Go code. A page fault in
-	// Go code would occupy one of the Go runtime's processors, and the disk needs a processor to
-	// serve the fault.
+	// Write to the memory mapping through a system call rather than from Go code, to avoid a
+	// deadlock. A page fault in Go code blocks one of the Go scheduler's processors. The disk is
+	// served by this same process, and needs a processor to handle the page fault.
 	text := filepath.Join(t.TempDir(), "text")
 	put(t, text, "STILL", false)
 	from, err := os.Open(text)

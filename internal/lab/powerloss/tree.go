@@ -34,7 +34,8 @@ type inode struct {
 
 func (i *inode) dir() bool { return i.mode&syscall.S_IFMT == syscall.S_IFDIR }
 
-// entry is an update of one directory entry. A nil node removes the name.
+// entry is an update of one directory entry. If the field node is nil, the update removes the name
+// from the directory.
 type entry struct {
 	dir  *inode
 	name string
@@ -123,9 +124,10 @@ func (t *tree) apply(c change) {
 	}
 }
 
-// undoes reports whether a directory change removes a file whose creation is not durable yet and is
-// the only pending change of that name. This is typical of a short-lived temporary file. The
-// creation and the removal cancel out, so undoes also discards the pending creation.
+// undoes reports whether the change c only cancels out the creation of a file, as is typical of a
+// short-lived temporary file. That is the case if c removes the file, the creation is not durable
+// yet, and no other pending change involves the name. If so, undoes also discards the pending
+// creation.
 func (t *tree) undoes(c change) bool {
 	if len(c) != 1 || c[0].node != nil || c[0].dir.durable[c[0].name] != nil {
 		return false
@@ -216,7 +218,7 @@ func (t *tree) commit(cs []change) {
 
 // sweep deletes unreachable inodes. An inode is reachable if it has a name now, would have a name
 // after a power cut, or is open. Unless force is set, sweep does nothing until enough names have
-// been removed.
+// been removed since the last sweep.
 func (t *tree) sweep(force bool) {
 	if t.removed < 64 && !force {
 		return

@@ -36,7 +36,8 @@ func (n Name) reserved() bool {
 }
 
 // root reports whether the user name is root. The source server's root account is imported only on
-// request, because a cluster has its own root account, which is locked and serves as a definer.
+// request, because a cluster has its own root account. The cluster's root is locked, and serves as
+// the DEFINER of views and stored programs.
 func (n Name) root() bool { return n.User == "root" }
 
 // Credentials are the authentication data that a server verifies a login against.

@@ -2,8 +2,8 @@
 //
 // It compares the grant tables of both servers and executes the statements that remove the
 // differences. It never replays the source's account statements: their syntax and effect depend on
-// the MySQL version, and MySQL 5.7 users also write to the grant tables directly. The initial copy and
-// the replication that follows it use the same Reconciler.
+// the MySQL version, and some administrators of MySQL 5.7 change the grant tables directly. The
+// initial copy and the replication that follows it use the same Reconciler.
 //
 // Invariants:
 //

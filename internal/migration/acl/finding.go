@@ -8,7 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/credential"
 )
 
-// Finding names accounts that do not work in the cluster as they do on the source.
+// Finding describes one reason why accounts do not work in the cluster as they do on the source,
+// and lists the affected accounts.
 type Finding struct {
 	Name     string // a stable identifier
 	What, Do string // the problem and its remedy
@@ -113,9 +114,9 @@ func (r *Reconciler) findings(j *Job, t *target, failed []step) []Finding {
 	return all
 }
 
-// classify returns the names of the findings that apply to a source account. The last argument is
-// true if any account with the same user name, whatever its host, lets clients log in to the
-// cluster.
+// classify returns the names of the findings that apply to the source account a. The parameter
+// reachable is true if clients can log in to the cluster with a's user name, through an account
+// with any host.
 func (r *Reconciler) classify(j *Job, t *target, a *Account, reachable bool) (names []string) {
 	have := t.accounts[a.Name]
 	managed := j.manages(a, have)

@@ -14,8 +14,9 @@ import (
 // 10.11, SUPER includes it.
 const BypassReadOnly = "READ_ONLY ADMIN"
 
-// accessBits names the bits of the field "access" of mysql.global_priv, from the lowest on. A
-// privilege that MySQL also has is listed under its name in MySQL.
+// accessBits lists the privilege that each bit of the field "access" in mysql.global_priv stands
+// for, starting with the lowest bit. A privilege that MySQL also has is listed under its name in
+// MySQL.
 var accessBits = []string{
 	"SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "RELOAD", "SHUTDOWN", "PROCESS", "FILE", grantOption, "REFERENCES", "INDEX", "ALTER",
 	"SHOW DATABASES", "SUPER", "CREATE TEMPORARY TABLES", "LOCK TABLES", "EXECUTE", "REPLICATION SLAVE", "REPLICATION CLIENT", "CREATE VIEW",
@@ -76,7 +77,7 @@ var nativeHash = regexp.MustCompile(`^(\*[0-9A-Fa-f]{40})?$`)
 
 // credentials chooses among the authentication methods of a MariaDB account. It returns the
 // credentials of the method that a cluster is most likely to support, and the plugin names of the
-// other methods. The chosen plugin is empty if no login to the account can succeed.
+// other methods. If no login to the account can succeed, c.Plugin is empty.
 func (p *globalPriv) credentials() (c Credentials, others []string) {
 	methods := p.Alternatives
 	if len(methods) == 0 {

@@ -28,8 +28,8 @@ type step struct {
 }
 
 // restricted is the account root@localhost, which every cluster has for use as a definer. While
-// partial_revokes is on, some of its privileges are revoked on the mysql schema. GRANT ... AS
-// root@localhost passes the same restrictions on to the grantee.
+// partial_revokes is on, this account has partial revokes on the mysql schema. An account that gets
+// a global privilege through GRANT ... AS root@localhost inherits those partial revokes.
 var restricted = Name{"root", "localhost"}
 
 var routineTypes = map[Level]string{Function: "FUNCTION", Procedure: "PROCEDURE"}
@@ -55,9 +55,9 @@ func (t *target) plan(have, want *Account) []step {
 		add(creating, text)
 	}
 	// If the account gains or loses the global GRANT OPTION, revoke its dynamic privileges first.
-	// Otherwise, the change would also affect the grant option of the dynamic privileges. It would
-	// also leave duplicate entries in the server's privilege cache, which a later REVOKE does not
-	// remove.
+	// Otherwise, granting or revoking GRANT OPTION would also change the grant option of the
+	// dynamic privileges. The statement would also leave duplicate entries in the server's
+	// privilege cache, which a later REVOKE does not remove.
 	if have.HasGlobal(grantOption) != want.HasGlobal(grantOption) {
 		dynamic, static := &Account{Grants: have.grantsAt(Dynamic)}, *have
 		for _, group := range byScope(dynamic.Grants) {
@@ -144,8 +144,9 @@ func (t *target) addition(group []Grant, have *Account) []string {
 	case g.Level == DefaultRole:
 		return nil
 	case g.Level == PartialRevoke:
-		// Skip the partial revokes on the mysql schema that the account is about to inherit, when
-		// it gets the global privilege through GRANT ... AS root@localhost.
+		// Skip a partial revoke on the mysql schema if the account does not have the global
+		// privilege yet. That privilege will be granted with GRANT ... AS root@localhost, which
+		// adds the partial revoke automatically.
 		group = slices.DeleteFunc(group, func(g Grant) bool { return g.Schema == "mysql" && inherits(g) && !have.HasGlobal(g.Privilege) })
 		if len(group) == 0 {
 			return nil
@@ -173,10 +174,10 @@ func defaultRoles(account Name, roles []Grant) string {
 
 // identified returns the IDENTIFIED clause that sets the given credentials.
 //
-// For an empty password, identified omits the AS part. Otherwise the members would diverge: MySQL
-// drops an empty AS from the binary log, and IDENTIFIED WITH without AS expires the password, so it
-// would expire only on the followers. Without AS, it expires on all members, and the function alter
-// then clears the expiry if necessary.
+// For an empty password, identified omits the AS part. IDENTIFIED WITH without AS expires the
+// password, and MySQL removes an empty AS part when it writes the binary log. With an empty AS
+// part, the password would therefore expire on the followers but not on the master. Without AS, the
+// password expires on all members, and the function alter then clears the expiry if necessary.
 func identified(c Credentials) string {
 	clause := " IDENTIFIED WITH " + sqltext.Text(c.Plugin)
 	if c.Hash != "" {

@@ -28,8 +28,8 @@ func (r row) name(prefix string) Name {
 	return Name{r[prefix+"user"], strings.ToLower(r[prefix+"host"])}
 }
 
-// grantTables lists the grant tables other than mysql.user. The prefix field is the common prefix
-// of the table's columns that identify the grantee.
+// grantTables lists the grant tables other than mysql.user. In each table, two columns hold the
+// grantee's user name and host. The field prefix is the common prefix of these two column names.
 var grantTables = []struct {
 	name, prefix string
 	grants       func(row) []Grant

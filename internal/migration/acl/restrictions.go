@@ -22,9 +22,9 @@ func (g Grant) writesSystemSchema() bool {
 	return g.Schema == "mysql" && slices.Contains(rewrite.SystemWrites, g.Privilege)
 }
 
-// withoutRestricted removes the global privileges that have a partial revoke on the source which
-// the cluster cannot represent. For example, an account with SELECT on everything except shop loses
-// the global SELECT, so that it does not gain access to shop.
+// withoutRestricted removes each global privilege that the source limits with a partial revoke, if
+// the cluster cannot represent that partial revoke. For example, an account with SELECT on
+// everything except shop loses the global SELECT, so that it does not gain access to shop.
 func (t *target) withoutRestricted(global []Grant, a *Account) []Grant {
 	restrictions := t.restrictions(a)
 	return slices.DeleteFunc(global, func(g Grant) bool {

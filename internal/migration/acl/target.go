@@ -25,8 +25,8 @@ type target struct {
 
 var systemSchemas = append([]string{"phxsql_import"}, catalog.SystemSchemas...)
 
-// readTarget reads the state of the cluster's server. If q is nil, it assumes a new cluster with
-// the default engine.
+// readTarget reads the state of the cluster's server. If q is nil, it returns the state of a new
+// cluster that runs the default MySQL version.
 func readTarget(ctx context.Context, q Queryer) (*target, error) {
 	t := &target{absent: map[Grant]bool{}, accounts: map[Name]*Account{}, plugins: map[string]bool{sha2Password: true, sha256Password: true}}
 	if q == nil {

@@ -42,8 +42,8 @@ func (f Filter) Table(schema, name string) bool {
 	return (len(f.Include) == 0 || f.any(f.Include, matches)) && !f.any(f.Exclude, matches)
 }
 
-// Schema reports whether a database may contain a selected table. In that case, the database
-// itself, its stored routines and its events are selected too.
+// Schema reports whether the filter can select any table of a database. If so, the database itself,
+// its stored routines and its events are selected too.
 func (f Filter) Schema(name string) bool {
 	name = f.fold(name)
 	partly := func(p pattern) bool { return p.schema.matches(name) }
@@ -57,10 +57,10 @@ func (f Filter) WholeSchema(name string) bool {
 	return (len(f.Include) == 0 || f.any(f.Include, matchesWholeSchema(name))) && !f.any(f.Exclude, partly)
 }
 
-// Narrow replaces the patterns of f with a list of the existing objects that f excludes. For
-// example, the exclusion shop.tmp* becomes shop.tmp1 and shop.tmp2, so that it cannot match a table
-// that is created later. The argument lists the existing objects. Each object is a pair of a
-// database name and a table name. An empty table name means the database itself.
+// Narrow returns a filter without wildcards, which excludes by exact name the existing objects that
+// f does not select. For example, the exclusion shop.tmp* becomes shop.tmp1 and shop.tmp2, so that
+// it cannot match a table that is created later. The argument lists the existing objects, each as a
+// pair of a database name and a table name. An empty table name means the database itself.
 func (f Filter) Narrow(objects [][]string) Filter {
 	quote := func(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
 	exact := Filter{IgnoreCase: f.IgnoreCase}

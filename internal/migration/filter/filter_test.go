@@ -28,7 +28,7 @@ func TestFilterSelectsTablesAndSchemas(t *testing.T) {
 	}
 }
 
-func TestReplacingPatternsWithExistingExcludedObjects(t *testing.T) {
+func TestNarrowedFilterExcludesOnlyExistingObjects(t *testing.T) {
 	f := Filter{Include: []string{"shop", "crm.user*", "blog"}, Exclude: []string{"shop.tmp_*"}}
 	if f.WholeSchema("shop") || f.WholeSchema("crm") || f.WholeSchema("new") || !f.WholeSchema("blog") {
 		t.Error("wrong databases are selected in full")

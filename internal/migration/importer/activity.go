@@ -40,14 +40,15 @@ type TableActivity struct {
 }
 
 // maxPolledTables is the number of tables whose status can be read in a fraction of a second. If
-// the source has more tables, Source.Activity avoids reading their status a second time.
+// the source has more tables, a second call of Source.Activity skips their status, provided that
+// the Performance Schema has counted every SET sql_log_bin statement; see Activity.Observes.
 const maxPolledTables = 1000
 
 const (
-	// observedQuery tells whether the Performance Schema collects statement digests, by which the
-	// import detects sessions that turn off binary logging. However, init_connect or a stored
-	// program can set sql_log_bin without leaving a digest. Therefore observedQuery also checks
-	// init_connect, and programsQuery checks the stored programs.
+	// observedQuery tells whether the Performance Schema collects statement digests. The import
+	// uses the digests to detect sessions that turn off binary logging. However, init_connect or a
+	// stored program can set sql_log_bin without leaving a digest. Therefore observedQuery also
+	// checks init_connect, and programsQuery checks the stored programs.
 	observedQuery = `SELECT @@performance_schema AND LOWER(@@init_connect) NOT LIKE '%sql_log_bin%'
 		AND (SELECT COUNT(*) FROM performance_schema.setup_consumers WHERE name IN ('global_instrumentation', 'statements_digest') AND enabled = 'YES') = 2
 		AND (SELECT COUNT(*) FROM performance_schema.setup_instruments WHERE name = 'statement/sql/set_option' AND enabled = 'YES') = 1`
@@ -62,9 +63,9 @@ const (
 		COALESCE(table_rows, 0), COALESCE(data_length, 0) FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND table_schema NOT IN (`
 )
 
-// Activity reads the source server's write statistics. To make a second reading faster, the caller
-// passes the first one as earlier; Activity then skips the queries that are not needed to compare
-// the two.
+// Activity reads the source server's write statistics. The parameter earlier is nil for the first
+// reading. For a second reading, the caller passes the first one, and Activity saves time by
+// skipping the queries that are not needed to compare the two.
 func (o *Source) Activity(ctx context.Context, earlier *Activity) (a Activity, err error) {
 	conn, err := o.session(ctx)
 	if err != nil {
@@ -106,9 +107,10 @@ func (a *Activity) readClock(ctx context.Context, conn *sql.Conn) error {
 }
 
 // readSessions looks for signs that a session has turned off binary logging. It reads the counters
-// of statements that set sql_log_bin, and then counts the sessions that have sql_log_bin off. In
-// this order, no session is missed. One that turned off sql_log_bin before the counters were read
-// is counted now, and one that does so later increments a counter that the next call reads.
+// of statements that set sql_log_bin. For a first reading, it then counts the sessions that have
+// sql_log_bin off. This order ensures that no session is missed. A session that turned off
+// sql_log_bin before the counters were read is counted now. A session that does so later increments
+// a counter, which the next call reads.
 func (a *Activity) readSessions(ctx context.Context, conn *sql.Conn, first bool) error {
 	err := conn.QueryRowContext(ctx, observedQuery).Scan(&a.Observed)
 	if err == nil && a.Observed && first {

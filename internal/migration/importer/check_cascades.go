@@ -11,7 +11,7 @@ import (
 // cascades warns about tables that are on a cycle of ON DELETE CASCADE foreign keys. Since MySQL
 // 9.6, the SQL layer handles foreign keys by default (innodb_native_foreign_keys = OFF), and limits
 // the number of tables in a cascade. On a cycle, a DELETE can exceed the limit and fail with error
-// 6575, although InnoDB's own implementation accepts it.
+// 6575, although the same DELETE succeeds if InnoDB handles the foreign keys.
 func (c *checker) cascades(ctx context.Context) error {
 	if c.variables["innodb_native_foreign_keys"] != "OFF" || c.source.variables["innodb_native_foreign_keys"] == "OFF" {
 		return nil

@@ -87,8 +87,8 @@ func (c *checker) unknownLogFormats() (options []string) {
 }
 
 // MayFailBack reports whether the session's account has the privileges to configure replication and
-// enable events. It reads SHOW GRANTS instead of waiting for an error, because an account without
-// the EVENT privilege gets no error: it just sees no scheduled events.
+// enable events. It reads SHOW GRANTS, because a missing EVENT privilege would cause no error
+// later: the account would just see no scheduled events.
 func MayFailBack(ctx context.Context, server table.Queryer) (bool, error) {
 	has, err := globalPrivileges(ctx, server)
 	return has["ALL PRIVILEGES"] || has["RELOAD"] && has["EVENT"] && (has["SUPER"] || has["REPLICATION_SLAVE_ADMIN"]), err

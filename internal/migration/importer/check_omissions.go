@@ -8,8 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// omissions lists the features that an import does not copy. Each query returns the affected
-// objects. A query fails on a MySQL release that lacks the feature.
+// omissions lists the features that an import does not copy, each with a query that returns the
+// affected objects. If the source's MySQL release lacks a feature, the query fails, and the error
+// is ignored.
 var omissions = []struct {
 	Finding
 	query    string

@@ -22,7 +22,7 @@ var ignoredOptions = []string{
 }
 
 // renamedOptions maps the names of variables in MySQL 5.7 to their current names. Some releases
-// have both.
+// have a variable under both names.
 var renamedOptions = map[string]string{"tx_isolation": "transaction_isolation", "tx_read_only": "transaction_read_only"}
 
 // isCompared reports whether checker.options compares the server option with the given name.
@@ -108,7 +108,7 @@ func (c *checker) maxAllowedPacket() {
 }
 
 // generatedKeys checks sql_generate_invisible_primary_key. If this option is on in the cluster, the
-// tables that the copy creates without a primary key get an extra column. The import cannot avoid
+// cluster adds a key column to each copied table that has no primary key. The import cannot avoid
 // that, because no client may turn the option off for its session.
 func (c *checker) generatedKeys() {
 	const option = "sql_generate_invisible_primary_key"

@@ -13,8 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
-// sessionOptions are the options that affect the sessions of applications, in addition to those
-// that must be equal on all members (see mysqld.CommonOption).
+// sessionOptions are server options that affect the sessions of applications. The import compares
+// them between the source and the cluster, in addition to the options that must be equal on all
+// members (see mysqld.CommonOption).
 var sessionOptions = strings.Fields(`
 	information_schema_stats_expiry innodb_lock_wait_timeout interactive_timeout lc_messages lock_wait_timeout max_execution_time max_join_size
 	max_prepared_stmt_count max_user_connections net_read_timeout net_write_timeout wait_timeout`)
@@ -25,8 +26,8 @@ var sessionOptions = strings.Fields(`
 var sessionDefaults = strings.Fields("foreign_key_checks sql_auto_is_null sql_safe_updates sql_select_limit unique_checks")
 
 // sessions compares the defaults that a new session gets on the source and in the cluster. It
-// covers the variables in sessionDefaults, and a character set that the source forces on its
-// clients.
+// compares the variables in sessionDefaults. It also warns if the source overrides the character
+// set that its clients request.
 func (c *checker) sessions(ctx context.Context) error {
 	var differ []string
 	for _, name := range sessionDefaults {
@@ -46,10 +47,10 @@ func (c *checker) sessions(ctx context.Context) error {
 	return err
 }
 
-// zoneOffsets returns values by which the time zones of two servers can be compared, one for
-// time_zone and one for the system time zone. Each value holds the local times of two fixed
-// instants, in January and in July. Zone names cannot be compared: CST is the abbreviation of
-// several zones, and +00:00 equals UTC.
+// zoneOffsets describes a server's time_zone and its system time zone in a form that can be
+// compared between servers. Each result holds the local times of two fixed instants, one in January
+// and one in July. Zone names cannot be compared: CST is the abbreviation of several zones, and
+// +00:00 equals UTC.
 func zoneOffsets(ctx context.Context, server table.Queryer) (sessions, system string, err error) {
 	const times = "CONCAT(CONVERT_TZ('2025-01-15 12:00', '+00:00', %[1]s), CONVERT_TZ('2025-07-15 12:00', '+00:00', %[1]s))"
 	rows, err := table.Strings(ctx, server, "SELECT "+fmt.Sprintf(times, "@@GLOBAL.time_zone")+", "+fmt.Sprintf(times, "'SYSTEM'"))

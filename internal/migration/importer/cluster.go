@@ -49,9 +49,9 @@ func (c *Cluster) DropAccount(ctx context.Context, name string) error {
 const clusterSession = table.Settings +
 	", autocommit = 1, foreign_key_checks = 0, unique_checks = 0, collation_connection = utf8mb4_bin, explicit_defaults_for_timestamp = ON"
 
-// session returns a session of the cluster that reconnects when it is lost. The session holds a
-// user-level lock (GET_LOCK) that is derived from the name, so that two imports cannot run at the
-// same time.
+// session returns a session of the cluster that reconnects if its connection is lost. The session
+// holds a user-level lock (GET_LOCK) whose name includes the argument. A second import needs the
+// same lock, so two imports cannot run at the same time.
 func (c *Cluster) session(name string) *reconnect.Session {
 	return reconnect.New(reconnect.Options{
 		DB: c.db, Lock: "phxsql import " + name, Prepare: clusterSession,

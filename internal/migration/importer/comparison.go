@@ -25,8 +25,8 @@ type View struct {
 	Here  *sql.Conn
 	// Source supplies the filter that selects the tables to compare.
 	Source *Source
-	// Stopped means that writes have stopped on both servers, so that tables whose storage engine has
-	// no snapshots can be compared too.
+	// Stopped means that writes have stopped on both servers. Non-InnoDB tables, which a snapshot
+	// does not cover, can then be compared too.
 	Stopped bool
 }
 
@@ -325,9 +325,10 @@ func (t task) diffRows(ctx context.Context, v View) (Difference, error) {
 	return d, nil
 }
 
-// count sets d.Rows and d.Keys. The arguments describe the rows that exist on only one of the two
-// servers, by row digest: left holds the number of such rows on the source minus that on the
-// replica, and keys holds their primary keys. An updated row has two digests, but is counted once.
+// count sets d.Rows and d.Keys from the rows that exist on only one of the two servers. Both maps
+// are keyed by row digest. The map left holds how many rows with that digest the source has, minus
+// how many the replica has. The map keys holds the primary keys. A row whose values differ between
+// the servers appears under two digests, but is counted once.
 func (d *Difference) count(left map[table.Digest]int, keys map[table.Digest]string) {
 	there, here := 0, 0
 	for _, n := range left {

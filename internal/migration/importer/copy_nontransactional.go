@@ -33,9 +33,9 @@ func (c *copier) readNontransactional(ctx context.Context) ([]nontransactional, 
 	if tables = slices.DeleteFunc(tables, catalog.TableStatus.IsInnoDB); err != nil || len(tables) == 0 {
 		return nil, err
 	}
-	// A SELECT on a non-InnoDB table locks the table, and could block the source's writers. Read
-	// through a snapshot only to get its watchdog, which disconnects a reader that blocks other
-	// sessions.
+	// A SELECT on a non-InnoDB table locks the table, and could block the source's writers. A
+	// snapshot has a watchdog, which disconnects a reader that blocks other sessions. That watchdog
+	// is the only reason for starting a snapshot here.
 	s, err := c.source.awaitSnapshot(ctx, 1, c.o.OnMessage)
 	if err != nil {
 		return nil, err

@@ -185,8 +185,9 @@ func (m *objectCreator) handleRejection(ctx context.Context, conn *sql.Conn, p c
 }
 
 // createSchema creates a schema. A schema that existed before the import is not entered in the
-// import's Record, so that removing the import never drops it. A schema that an earlier attempt
-// created gets the source's current default character set and collation.
+// import's Record, so that removing the import never drops it. If an earlier attempt at the copy
+// has created the schema, createSchema updates its default character set and collation to match the
+// source.
 func (m *objectCreator) createSchema(ctx context.Context, conn *sql.Conn, o Object, sum string) error {
 	statements := []string{o.Text}
 	if _, known := m.record.created[o.ID]; known {
@@ -240,8 +241,8 @@ func (m *objectCreator) tryTriggers(ctx context.Context, triggers []Object) erro
 }
 
 // advanceCounters copies each table's AUTO_INCREMENT value from the source server. The cluster's
-// value can be too low in two cases: an earlier round of the copy created the table, or the rows
-// with the highest IDs were deleted on the source.
+// value can be too low in two cases: the table was created from an earlier snapshot of the source,
+// or the rows with the highest IDs were deleted on the source.
 func (m *objectCreator) advanceCounters(ctx context.Context, tables []Object) error {
 	for _, t := range tables {
 		next := autoIncrement(t).At(2).Text

@@ -128,9 +128,9 @@ func (o *Source) listSelected(ctx context.Context, db table.Queryer, query strin
 	return slices.DeleteFunc(rows, func(r []string) bool { return !o.selects(r[0], r[1]) }), err
 }
 
-// listObjects lists the tables, views and stored programs of a server for which selects returns
-// true. That function gets the schema and the name of the object's table or view. The name is empty
-// for a routine or a scheduled event.
+// listObjects lists a server's tables, views and stored programs, filtered by the function selects.
+// That function gets a schema and the name of a table or view. For a trigger, the name is that of
+// the trigger's table. For a routine or a scheduled event, the name is empty.
 func listObjects(ctx context.Context, db table.Queryer, selects func(schema, name string) bool) (all []catalog.ID, err error) {
 	entries, err := catalog.List(ctx, db, migrated, catalog.Contents...)
 	for _, e := range entries {

@@ -173,7 +173,7 @@ func checkAdopt(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	run(t, to.db, "DROP TABLE app.own")
 }
 
-// checkValues tests the checks for values that cannot be migrated unchanged. It inserts such
+// checkValues verifies that Check reports values that cannot be migrated unchanged. It inserts such
 // values, and also similar values that migrate correctly.
 func checkValues(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	run(t, old.db, "CREATE DATABASE v", "USE v", "CREATE TABLE zoned (id INT PRIMARY KEY, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED)",

@@ -5,9 +5,9 @@
 // The package reaches the source and the cluster only through SQL connections, so it need not run
 // on a member of the cluster.
 //
-// A copy proceeds in rounds, each with one snapshot. Chunks that the cluster already has are compared
-// by checksum and written only if they differ, so the next round resumes a copy that was interrupted
-// by a crash or an ALTER TABLE.
+// A copy proceeds in rounds, each with one snapshot. If a crash or an ALTER TABLE interrupts a
+// round, the next round resumes the copy. Chunks of rows that the cluster already has are compared
+// by checksum, and are written again only if they differ.
 //
 // Invariants:
 //

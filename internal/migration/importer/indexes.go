@@ -18,8 +18,8 @@ const (
 	// deferIndexesRows is the minimum number of rows for which a table's secondary indexes are
 	// created after its rows are copied.
 	deferIndexesRows = 50_000
-	// withoutIndexes is put before a table's checksum in Record.created while the table still lacks
-	// its secondary indexes.
+	// withoutIndexes is a prefix that marks a table whose secondary indexes have not been created
+	// yet. It precedes the table's checksum in Record.created.
 	withoutIndexes = "rows:"
 	// errDuplicateKeyName is the MySQL error for creating an index that already exists.
 	errDuplicateKeyName = 1061

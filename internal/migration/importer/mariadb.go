@@ -40,7 +40,8 @@ func (o *Source) dialect() dialect {
 	return dialect{sourceSettings, "@@GLOBAL.server_uuid"}
 }
 
-// id identifies the source server in the record of an import. MariaDB has no server_uuid.
+// id identifies the source server in the Record of an import. It is the server_uuid. MariaDB has no
+// server_uuid, so the ID of a MariaDB server is a hash of its host name, port and data directory.
 func (o *Source) id() string {
 	if v := o.variables; o.Version.MariaDB {
 		return fmt.Sprintf("mariadb-%.12x", sha256.Sum256([]byte(v["hostname"]+":"+v["port"]+":"+v["datadir"])))

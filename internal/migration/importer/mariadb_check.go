@@ -42,10 +42,10 @@ var mariaDBChecks = []check{
 // adviceOnly lists the warnings that describe no difference in data or behavior.
 var adviceOnly = []string{"no_primary_key", "engine_series", "filter_unmatched"}
 
-// requireAcceptance makes each warning block an import from MariaDB until the operator accepts it,
-// except for the warnings in adviceOnly. In other imports, the operator can still act on a warning
-// between the copy and the cut-over. An import from MariaDB ends with the copy, so there is no such
-// opportunity.
+// requireAcceptance turns the warnings about an import from MariaDB into blockers, which the
+// operator must accept. The warnings in adviceOnly are exempt. In other imports, the operator can
+// still act on a warning between the copy and the cut-over. An import from MariaDB ends with the
+// copy, so there is no such opportunity.
 func (c *checker) requireAcceptance(context.Context) error {
 	for i, f := range c.report.Findings {
 		if f.Severity == Warning && !slices.Contains(adviceOnly, f.Name) {

@@ -95,7 +95,8 @@ func describeID(id catalog.ID) string {
 	return id.String()
 }
 
-// changedRows compares the rows of all tables with a snapshot. Each reader takes whole tables.
+// changedRows returns the tables whose rows in the cluster differ from those in the source's
+// snapshot s. The snapshot's readers work in parallel, each on a different table.
 func (c *copier) changedRows(ctx context.Context, s *snapshot) (changed []string, err error) {
 	queue, differing := make(chan catalog.TableStatus, len(c.tables)), make(chan string, len(c.tables))
 	for _, t := range c.tables {
@@ -137,7 +138,8 @@ func (c *copier) changedRows(ctx context.Context, s *snapshot) (changed []string
 	return changed, err
 }
 
-// structureQueries describe the columns, indexes and foreign keys of a table, one part in each row.
+// structureQueries describe the structure of a table. Each result row describes one part of the
+// table, such as a column, an index or a foreign key.
 var structureQueries = []string{
 	`SELECT 'column', column_name, data_type, column_type, COALESCE(collation_name, ''), IF(is_nullable = 'YES', 'NULL', 'NOT NULL'),
 		CONCAT_WS(' ', IF(extra LIKE '%auto_increment%', 'AUTO_INCREMENT', NULL), IF(extra LIKE '%INVISIBLE%', 'INVISIBLE', NULL),
@@ -196,8 +198,9 @@ func comparableType(dataType, columnType, collation string) (string, string) {
 	return mariaDBOnlyTypeParts.ReplaceAllString(columnType, "$1"), collation
 }
 
-// compareStructures checks that the cluster has created the tables of a MariaDB server as they are
-// defined. MySQL adjusts some definitions with only a warning.
+// compareStructures checks that the tables in the cluster have the same structure as on the MariaDB
+// server. A successful CREATE TABLE does not prove that, because MySQL adjusts some definitions and
+// only issues a warning.
 func (c *copier) compareStructures(ctx context.Context) error {
 	var differ []string
 	for _, t := range c.tables {

@@ -40,7 +40,7 @@ type Recopier struct {
 	Replica *sql.Conn
 	// ServerID is the server ID in the row events.
 	ServerID uint32
-	// Apply returns when the replica has applied a change.
+	// Apply makes the replica apply a Change, and waits until the replica has done so.
 	Apply func(context.Context, Change) error
 }
 
@@ -76,8 +76,9 @@ func otherWeekModes(source, replica table.Definition) []table.Column {
 	})
 }
 
-// Copy replaces the rows of a table that differ from the source's. If a table without a primary key
-// differs, it is truncated and filled again. After an error, the table can lack rows.
+// Copy makes a table on the replica equal to the source's, by replacing the rows that differ. If a
+// table without a primary key differs, it is truncated and filled again. After an error, the table
+// can lack rows.
 func (r Recopier) Copy(ctx context.Context, name table.Name) (res Recopied, err error) {
 	copied, err := table.Describe(ctx, r.Replica, name)
 	if errors.Is(err, table.ErrNotFound) {

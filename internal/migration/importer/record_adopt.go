@@ -10,10 +10,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Adopt updates the Record's list of imported objects after replication has been aborted. It adds
-// the objects that replicated DDL has created since the copy, and removes those that it has
-// dropped. A later import can then reuse the added objects, and Remove can drop them. Adopt must be
-// called before clients create objects of their own.
+// Adopt updates the Record's list of imported objects after replication has been aborted. Objects
+// that replicated DDL has created since the copy are added to the list, and objects that it has
+// dropped are removed from the list. A later import can then reuse the added objects, and Remove
+// can drop them. Adopt must be called before clients create objects of their own, because it would
+// add those objects too.
 func Adopt(ctx context.Context, c *Cluster) error {
 	r, err := c.ReadRecord(ctx)
 	if err != nil || r == nil || r.Kept == nil {

@@ -22,8 +22,8 @@ import (
 // written in a transaction by itself.
 const batchBytes = 4 << 20
 
-// batchRows limits the number of rows in a transaction. It is low enough that the cluster accepts
-// the transaction regardless of the setting flow.max_transaction_rows.
+// batchRows limits the number of rows in a transaction. It does not exceed the lowest limit that
+// flow.max_transaction_rows can be set to, so that setting never rejects the transaction.
 const batchRows = 50_000
 
 // errNoLocalData means that LOAD DATA LOCAL is disabled.

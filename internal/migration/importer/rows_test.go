@@ -21,8 +21,8 @@ func connect(t *testing.T, db *sql.DB) *sql.Conn {
 	return conn
 }
 
-// Imported rows have the same binary log row images as the rows on the source. The tables are
-// generated randomly.
+// The test imports randomly generated tables. Each imported row must have the same row image in the
+// cluster's binary log as in the source's.
 func TestImportPreservesRowsOfRandomTables(t *testing.T) {
 	t.Parallel()
 	source, target := mysqltest.Start(t, mysqltest.Options{}), mysqltest.Start(t, mysqltest.Options{Args: []string{"--local-infile"}})

@@ -80,9 +80,9 @@ func (s *session) identify(ctx context.Context) error {
 }
 
 // kill runs KILL QUERY or KILL CONNECTION on another session. This needs no privilege, because both
-// sessions use the same account. The statement has an effect only if both sessions are on the same
-// server. After a failover, the source's address may lead to another server, where the connection
-// ID belongs to an unrelated session.
+// sessions use the same account. The statement first checks that both sessions are on the same
+// server, and does nothing otherwise. After a failover, the source's address may lead to another
+// server, where the same connection ID belongs to an unrelated session.
 func (s *session) kill(ctx context.Context, what string, other *session) error {
 	const errUnknownThread = 1094
 	_, err := s.ExecContext(ctx, "KILL "+what+" IF("+s.identity+" = ?, "+strconv.FormatUint(other.id, 10)+", 0)", other.server)

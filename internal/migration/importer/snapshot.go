@@ -20,8 +20,8 @@ import (
 // snapshot is a set of sessions that all see the source server at one binary log position. It is
 // started without a lock. The sessions begin their transactions, and the import reads the binary
 // log position and gtid_owned before and after, to prove that nothing was committed in between. If
-// the proof fails, the import tries again. Pausing the writers only makes an attempt more likely to
-// succeed.
+// the proof fails, the import tries again. The import may also pause the source's writers. The
+// proof does not depend on that pause, which only makes an attempt more likely to succeed.
 type snapshot struct {
 	readers    []*Reader
 	at         Position
@@ -130,9 +130,10 @@ func (o *Source) begin(ctx context.Context, s *snapshot) error {
 }
 
 // attempt starts the readers' transactions. It returns errBusy unless it can prove that the readers
-// see exactly the transactions before the position s.at. The proof relies on two facts. A
-// transaction is written to the binary log before InnoDB commits it. Its session owns its GTID (see
-// gtid_owned), even an anonymous one, from before that write until after the commit. Therefore:
+// see exactly the transactions before the position s.at. The proof relies on two facts. First, a
+// transaction is written to the binary log before InnoDB commits it. Second, gtid_owned lists the
+// transaction's GTID, even an anonymous one, from before that write until after the commit.
+// Therefore:
 //
 //   - If no GTID is owned after the position was read, all transactions before the position are
 //     visible.
@@ -199,8 +200,9 @@ func (s *snapshot) noCommits(ctx context.Context) error {
 	if err == nil && owners > 0 {
 		// Do not count replication appliers that are waiting, because they own a GTID but are not
 		// committing. List them, count the GTID owners again, and subtract the listed appliers. If
-		// a listed applier commits before the second count, the result is too low. That is safe:
-		// the commit moves the binary log position, which makes the attempt fail.
+		// a listed applier commits before the second count, it is subtracted although it was not
+		// counted, which could hide another commit. That is safe: the applier's commit moves the
+		// binary log position, so the attempt at a snapshot fails anyway.
 		var waiting [][]string
 		if waiting, err = table.Strings(ctx, s.control, waitingAppliersQuery); len(waiting) > 0 {
 			owners, err = s.owners(ctx)

@@ -16,9 +16,9 @@ import (
 )
 
 // A consistent snapshot does not cover object definitions, so the import reads them twice: before
-// and after the snapshot starts. Equal results are not enough, because a table can be created
-// before the snapshot and dropped right after it. Status variables such as Com_create_table must
-// therefore also show that no other session has run DDL in between.
+// and after the snapshot starts. Equal results are not enough: if a table is created just before
+// the snapshot starts and dropped right afterward, both readings miss it. Status variables such as
+// Com_create_table must therefore also show that no other session has run DDL in between.
 
 const (
 	// The import reads the definitions again if the source's statement counters show concurrent
@@ -43,8 +43,8 @@ type definitionsReading struct {
 	first, last, own int64
 }
 
-// overlapsDDL reports whether another session has run DDL between the start of the reading r and
-// the end of the reading later.
+// overlapsDDL reports whether another session has run DDL during or between two readings of the
+// definitions. The receiver is the earlier reading.
 func (r definitionsReading) overlapsDDL(later definitionsReading) bool {
 	return later.last-r.first != r.own+later.own
 }

@@ -27,9 +27,9 @@ const (
 //
 // One session runs FLUSH TABLES WITH READ LOCK, and new write statements queue behind its pending
 // lock request. The lock is never granted, because a second session runs blockerStatement, which
-// the server treats as a running write. A granted lock would be harmful: it marks all open tables
-// for reopening, so that their users wait for the longest running SELECT, even if the FLUSH is
-// killed.
+// the server treats as a running write. A granted lock would be harmful: the FLUSH would then mark
+// all open tables for reopening. Sessions that use those tables would wait for the longest running
+// SELECT, even if the FLUSH is killed.
 //
 // If the account lacks the privilege for FLUSH, the pause instead locks the most recently written
 // tables for reading, each in a separate session. None of these sessions waits for a lock while it
@@ -102,8 +102,8 @@ func (o *Source) pauseWriters(ctx context.Context, control *session) (*pause, er
 }
 
 // blockerStatement prevents the server from granting FLUSH TABLES WITH READ LOCK. Like a write, the
-// statement holds the global intention lock, but it takes no row locks. The statement keeps running
-// until after the FLUSH has timed out, even if the client disconnects.
+// statement holds the global intention lock, but it takes no row locks. The statement sleeps for
+// longer than the FLUSH can wait for its lock, and keeps running even if the client disconnects.
 const blockerStatement = "SELECT SLEEP(4), (SELECT 1 FROM %s WHERE FALSE FOR UPDATE)"
 
 // requestGlobalLock makes new writes on the source queue behind a request for the global read lock.

@@ -49,10 +49,10 @@ const (
 	watchInterval = 100 * time.Millisecond
 )
 
-// verify checks that the reader is connected to the given server. It first sets the savepoint to
-// which the reader later rolls back to release its metadata locks. The check is needed if the
-// source is a PhxSQL cluster, whose proxy can migrate a session to another server. One check is
-// enough, because a session never migrates during a transaction.
+// verify checks that the reader is connected to the given server. The check is needed if the source
+// is a PhxSQL cluster, whose proxy can migrate a session to another server. One check is enough,
+// because a session never migrates during a transaction. Before the check, verify also sets the
+// savepoint to which the reader later rolls back to release its metadata locks.
 func (r *Reader) verify(ctx context.Context, server string) error {
 	if _, err := r.ExecContext(ctx, setSavepoint); err != nil {
 		return fmt.Errorf("start a snapshot of the source server: %w", err)

@@ -228,7 +228,7 @@ func checkAbandonedPause(t *testing.T, old *sourceServer, from *Source) {
 	}
 }
 
-func TestStatementsBlockedByTableCopyAreRecognized(t *testing.T) {
+func TestWatchdogRecognizesStatementsThatReaderMayBlock(t *testing.T) {
 	r := tableRead{table: table.Name{Schema: "app", Name: "t"}}
 	for text, want := range map[string]bool{
 		"ALTER TABLE app.T ADD c INT": true, "LOCK TABLES `t` WRITE": true, "DROP DATABASE app": true, "DROP TRIGGER app.audit": true,
@@ -240,8 +240,8 @@ func TestStatementsBlockedByTableCopyAreRecognized(t *testing.T) {
 	}
 }
 
-// While a statement that contains a 4-byte character runs, MySQL 9.7 fails every query of
-// information_schema.processlist. A snapshot must still succeed.
+// In MySQL 9.7, every query of information_schema.processlist fails while another session runs a
+// statement that contains a 4-byte character. A snapshot must still succeed.
 func TestSnapshotToleratesEmojiInConcurrentStatement(t *testing.T) {
 	t.Parallel()
 	old := startSource(t)

@@ -21,8 +21,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// migrated is the scope of a migration: all schemas except the system schemas and the import's
-// record. systemSchemas lists the excluded schemas for use in a query.
+// migrated is the scope of a migration: all schemas except the system schemas and RecordSchema.
+// systemSchemas lists these exceptions for use in a query.
 var (
 	migrated      = catalog.Scope{Except: append([]string{"ndbinfo", RecordSchema}, catalog.SystemSchemas...)}
 	systemSchemas = sqltext.TextList(migrated.Except)
@@ -139,7 +139,8 @@ func (o *Source) hasExecuted(set string) bool {
 	return err == nil && there.ContainsSet(want)
 }
 
-// Position is a point in the binary log of the source server. The copy has all transactions before it.
+// Position is a point in the binary log of the source server. A copy that was made at a Position
+// contains all transactions before that point.
 type Position struct {
 	// GTIDs is the set of transactions before the position. It is empty if the server does not use
 	// GTIDs.

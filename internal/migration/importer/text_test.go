@@ -41,7 +41,7 @@ func TestDefinitionChecksumIgnoresAutoIncrement(t *testing.T) {
 
 // An index is not deferred if the server requires it when the table is created. Such an index stays
 // in the table's definition.
-func TestIndexesToAddAfterLoadAreRemovedFromCreateTable(t *testing.T) {
+func TestDeferredIndexesAreRemovedFromCreateTable(t *testing.T) {
 	const head, tail = "CREATE TABLE `t` (\n  `a` int NOT NULL AUTO_INCREMENT,\n  `b` int DEFAULT NULL COMMENT 'KEY',\n", "\n) ENGINE=InnoDB"
 	for keys, want := range map[string]string{
 		"  PRIMARY KEY (`a`),\n  UNIQUE KEY `u` (`b`),\n  KEY `x` (`b`,`a`),\n  KEY `y` (`b`) COMMENT 'b, c'": "" +

@@ -140,9 +140,9 @@ func dropScratch(ctx context.Context, to *reconnect.Session) error {
 }
 
 // tryDefinitions creates the source's definitions in scratch schemas of the cluster, and reports
-// the definitions that the cluster rejects. This trial run is needed only if no copy follows the
-// check. A real import finds the same errors early, because it creates all definitions before it
-// copies any row.
+// the definitions that the cluster rejects. This trial run is needed only for a check that is not
+// part of an import. An import finds the same errors early by itself, because it creates all
+// definitions before it copies any row.
 func (c *checker) tryDefinitions(ctx context.Context) error {
 	if !c.facts.Try || c.target == nil || c.variables["server_uuid"] == c.source.variables["server_uuid"] {
 		// Equal server UUIDs mean that the cluster is already replicating from the source. Its

@@ -21,16 +21,16 @@ const (
 	observeFor = time.Second
 )
 
-// Clients describes the use of a read-write port.
+// Clients describes how much clients are using a node's read-write port.
 type Clients struct {
 	Sessions int64  // the sessions that are open or waiting
 	Bytes    uint64 // the total received from clients
 }
 
 // onClients reports whether clients are using this node's read-write port. It samples the port
-// twice, observeFor apart. The port is in use if both samples show sessions. It is also in use if
-// clients send data, which detects applications that connect for each request. A health check that
-// only connects does not count.
+// twice, observeFor apart. The port is in use if both samples show sessions. The port is also in
+// use if clients sent data between the samples. This second test detects applications that open a
+// short connection for each request. A health check that only connects does not count.
 func (f *Replicator) onClients(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (bool, error) {
 	before := f.o.Clients()
 	err := retry.Sleep(ctx, observeFor)

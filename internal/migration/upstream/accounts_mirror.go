@@ -207,7 +207,9 @@ func (m *mirror) checkAccounts(ctx context.Context, st State, accept []string) e
 	return nil
 }
 
-// lockedOut describes the findings that prevent a cut-over, if any.
+// lockedOut returns the reason and the remedy for the findings about accounts that prevent a
+// cut-over. The reason is empty if there are no such findings, or if the operator has accepted
+// them.
 func lockedOut(findings []acl.Finding, accept []string) (reason, do string) {
 	var reasons, remedies []string
 	for _, f := range findings {
@@ -239,8 +241,8 @@ func (m *mirror) synchronize(ctx context.Context, st State, stopped bool) (hando
 	return m.handOver(ctx, stopped, err), nil
 }
 
-// withoutSource hands over accounts and scheduled events in a forced cut-over whose source is
-// unreachable. They stay as they were last copied, and the operator is warned that later changes on
+// withoutSource replaces synchronize in a forced cut-over whose source is unreachable. The accounts
+// and scheduled events stay as they were last copied. The operator is warned that later changes on
 // the source may be missing.
 func (m *mirror) withoutSource(ctx context.Context) handover {
 	return m.handOver(ctx, true, errors.New("it cannot be reached"))

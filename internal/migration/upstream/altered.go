@@ -31,9 +31,9 @@ type alterations struct {
 	epoch   atomic.Uint64
 }
 
-// beginEpoch marks all tables as altered if the leader's epoch (term) has changed since the last
-// call. In that case, another leader may have replicated DDL that this node has not seen. It is
-// called whenever this node starts to read the source's binary log.
+// beginEpoch is called whenever this node starts to read the source's binary log. If the leader's
+// epoch (term) has changed since the last call, beginEpoch marks all tables as altered, because
+// another leader may have replicated DDL that this node has not seen.
 func (a *alterations) beginEpoch(epoch uint64) {
 	if a.epoch.Swap(epoch) != epoch {
 		a.record(nil)

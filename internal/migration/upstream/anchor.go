@@ -70,9 +70,9 @@ func (n *newestAnchor) set(st State, a anchor) {
 	n.own, n.at = st.Own, a
 }
 
-// advance moves the anchor forward to a. It ignores a if a is an earlier position, or if the
-// anchor's file has been recreated under the same name. Both can result from RESET MASTER on the
-// source, and moving the anchor would hide the reset.
+// advance moves the anchor forward to the given position. It ignores a position that is before the
+// current anchor, or that is in a recreated file with the same name as the anchor's file. Both can
+// result from RESET MASTER on the source, and moving the anchor would hide the reset.
 func (n *newestAnchor) advance(st State, a anchor) {
 	switch old := n.get(st); {
 	case a == anchor{}, a.File == old.File && a.Created != old.Created:
@@ -106,10 +106,10 @@ func (f *Replicator) verifyAnchor(ctx context.Context, st State, src *source) er
 }
 
 // verifyIfStalled detects a reset of the source's binary log while the stream is connected. After a
-// reset, the source can keep sending heartbeats for the deleted file. The symptom is a stream that
-// is idle although it has not reached the end of the binary log. Only then does verifyIfStalled
-// call verifyAnchor. After a successful check, it stores the end position in *verified, and does
-// not check again until the end position changes.
+// reset, the source can keep sending heartbeats for the deleted file. The stream is then idle
+// although it has not reached the end of the binary log. verifyIfStalled calls verifyAnchor only if
+// the stream is in that state. After a successful check, it stores the end position in *verified,
+// and does not check again until the end position changes.
 func (f *Replicator) verifyIfStalled(ctx context.Context, st State, r *stream, src *source, end binlogEnd, verified *binlogPos) error {
 	at := binlogPos{file: end.file, position: end.position}
 	if _, idle := r.age(); !idle || at == f.anchor.get(st).pos() || at == *verified {

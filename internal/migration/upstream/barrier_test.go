@@ -49,7 +49,7 @@ func TestTransactionsPastStopPositionWait(t *testing.T) {
 
 // The wait ends with an error if the context is canceled, or if buffered transactions cannot be
 // flushed.
-func TestWaitAtStopPositionReturnsErrors(t *testing.T) {
+func TestWaitAtStopPositionEndsOnCancellationOrFlushError(t *testing.T) {
 	var b barrier
 	b.set(true, binlogPos{})
 	why := errors.New("why")

@@ -184,9 +184,10 @@ func (f *Replicator) probeSource(ctx context.Context, st *State, req *api.Follow
 	return a, nil
 }
 
-// checkUnusedGTIDs explains one reason why a source refuses to send its binary log: it ran RESET
-// MASTER after an earlier import. For example, the cluster has uuid:1-100 from that import, but the
-// source's gtid_executed is now uuid:1-5. In all other cases, the result is nil.
+// checkUnusedGTIDs looks for one reason why a source refuses to send its binary log: the source ran
+// RESET MASTER after an earlier import. For example, the cluster has uuid:1-100 from that import,
+// but the source's gtid_executed is now uuid:1-5. The result is an error that explains this
+// situation, or nil if that is not the reason.
 func (f *Replicator) checkUnusedGTIDs(ctx context.Context, st State, src *source, a sourceInfo) error {
 	uuid, invalid := gtid.ParseUUID(a.uuid)
 	has, err := src.end(ctx)

@@ -27,8 +27,9 @@ const (
 	// maxSnapshotAge limits how long a pair of snapshots stays open, because both servers must keep
 	// old row versions meanwhile.
 	maxSnapshotAge = 30 * time.Second
-	// alignTimeout limits how long replication is held back so that a row comparison can start
-	// snapshots of the source and of this node's server with the same transactions.
+	// alignTimeout limits how long a row comparison holds back replication. The comparison does so
+	// in order to start two snapshots that contain the same transactions, one on the source and one
+	// on this node's server.
 	alignTimeout = 5 * time.Second
 	// minAlignBackoff is the initial delay between two attempts to start snapshots that contain the
 	// same transactions on the source and on this node's server. Each attempt can hold up
@@ -59,9 +60,9 @@ type comparison struct {
 	asked    time.Time // the last call of the demand method
 
 	// These fields hold the source's write statistics, which are used to detect changes made with
-	// sql_log_bin = 0. They were read at the start of the running comparison and of the last
-	// complete comparison, respectively. Both are nil if the source is a PhxSQL cluster, whose
-	// clients cannot turn off the binary log.
+	// sql_log_bin = 0. The field running was read when the current comparison started, and the
+	// field complete when the last complete comparison started. Both are nil if the source is a
+	// PhxSQL cluster, whose clients cannot turn off the binary log.
 	running, complete *baseline
 	recopies          recopies
 }
@@ -111,7 +112,7 @@ func (c *comparison) coveredBaseline(st State) *baseline {
 	return c.complete
 }
 
-// skippedTables returns the tables that the last complete pass did not compare in full.
+// skippedTables returns the tables that the last finished comparison skipped, wholly or in part.
 func (c *comparison) skippedTables() []importer.Skip {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -134,9 +135,9 @@ func (c *comparison) outdated() bool {
 	return c.demanded.After(c.began)
 }
 
-// startPass starts a comparison of all rows from the first table. A comparison that is already
-// running continues instead, unless a cut-over requires one that started later. Known differences
-// are kept.
+// startPass starts a comparison of all rows from the first table. If a comparison is already
+// running, startPass restarts it only if it began too early for a cut-over; see demand. Known
+// differences are kept.
 func (c *comparison) startPass() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -156,9 +157,10 @@ func (c *comparison) compared(st State) *api.FollowCompared {
 	return &s
 }
 
-// begin prepares the comparison of rows for a new binary log stream. After a mere reconnect (see
-// State.sameSource), the comparison continues where it was. Otherwise it starts over. Until it
-// completes, the status reports the inherited differences, which an earlier leader found.
+// begin prepares the comparison of rows for a new binary log stream. If the stream has only
+// reconnected (see State.sameSource), the comparison continues where it was. Otherwise it starts
+// over. The parameter inherited holds the differences that an earlier leader found. The status
+// reports these differences until the new comparison completes.
 func (c *comparison) begin(st State, inherited []api.RowDifference) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

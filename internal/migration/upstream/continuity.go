@@ -20,8 +20,9 @@ var errDiverged = errors.New("the history of the primary cluster differs from th
 const divergedHint = "both clusters keep their data: promote this one with 'phxsql import finish --force', or recreate it and import again"
 
 const (
-	// sourceLagLimit is how long to wait for a member of the primary cluster to execute a
-	// transaction that this cluster has already received from another member.
+	// sourceLagLimit is how long a standby cluster waits for a lagging member of the primary
+	// cluster. Such a member has not yet executed a transaction that the standby has already
+	// received from another member.
 	sourceLagLimit = 3 * time.Second
 	// resendTimeout is how long the primary cluster may take to send one transaction again.
 	resendTimeout = time.Minute

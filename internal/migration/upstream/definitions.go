@@ -80,8 +80,9 @@ func readDefinitions(ctx context.Context, s table.Session, selected filter.Filte
 }
 
 // omitExpired removes from the given set the scheduled events that have expired and are defined
-// with ON COMPLETION NOT PRESERVE. The source keeps a disabled event of this kind. The cluster
-// cannot have it, because CREATE EVENT drops it at once.
+// with ON COMPLETION NOT PRESERVE. The source still has such an event if the event is disabled. The
+// cluster cannot have it, because MySQL drops an expired event of this kind as soon as it is
+// created.
 func omitExpired(ctx context.Context, s table.Session, all map[definition]bool) error {
 	expired, err := table.Strings(ctx, s, `SELECT event_schema, event_name FROM information_schema.events
 		WHERE on_completion = 'NOT PRESERVE' AND CONVERT_TZ(COALESCE(execute_at, ends), time_zone, '+00:00') <= UTC_TIMESTAMP()`)
@@ -94,10 +95,9 @@ func omitExpired(ctx context.Context, s table.Session, all map[definition]bool) 
 	return nil
 }
 
-// differingDefinitions describes the objects, columns and indexes that exist on the source but not
-// in the cluster, or the other way around. Columns and indexes are reported only for tables that
-// exist on both sides. Other objects are reported only if the cluster lacks them, because the
-// cluster may have additional objects of its own.
+// differingDefinitions describes the objects that exist on the source but not in the cluster. It
+// does not report additional objects in the cluster, which may have objects of its own. For a table
+// that exists on both sides, it also describes the columns and indexes that either side lacks.
 func differingDefinitions(source, cluster map[definition]bool) (differ []mismatch) {
 	shared := func(d definition) bool {
 		t := definition{"table", d.schema, d.table, ""}

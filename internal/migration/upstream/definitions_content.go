@@ -43,7 +43,8 @@ var (
 	exactDefaults = strings.Fields("tinyint smallint mediumint int bigint decimal char varchar date time datetime enum set")
 )
 
-// readContents reads the contents of the given definitions, and of their databases.
+// readContents reads the attributes (see the type content) of the given objects and of their
+// databases.
 func readContents(ctx context.Context, s table.Session, of map[definition]bool) (map[definition]content, error) {
 	all := map[definition]content{}
 	columns, err := table.Strings(ctx, s, columnsQuery)
@@ -96,8 +97,9 @@ func columnContent(dataType, columnType, nullable, collation, extra, value strin
 
 // differingContents lists the attributes that differ between an object on the source and the same
 // object in the cluster. It compares only attributes that both servers report. It ignores the body
-// of a stored program that was defined later in the cluster than on the source. The import created
-// that program, and may have adapted its body to the cluster's MySQL version.
+// of a stored program whose modification time is later in the cluster than on the source. The later
+// time shows that the import created the program, and the import may have adapted the body to the
+// cluster's MySQL version.
 func differingContents(source, cluster map[definition]content) (differ []mismatch) {
 	for d, theirs := range source {
 		ours := cluster[d]

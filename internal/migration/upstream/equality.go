@@ -77,7 +77,8 @@ func skippedRows(skipped []importer.Skip) (found []mismatch) {
 }
 
 // deferrable reports whether a table that the row comparison has skipped can still be compared at
-// the end of the cut-over. Writes are stopped at that time, so the table must be small.
+// the end of the cut-over. Clients cannot write during that final comparison, so the table must be
+// small enough to compare quickly.
 func deferrable(s importer.Skip) bool { return !s.Permanent && s.Rows <= maxFinalCompareRows }
 
 // checkRows refuses the cut-over if rows are known to differ between the source and the cluster. It

@@ -11,9 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// The operator must accept a table that can never be compared. Other skipped tables are included in
-// the final comparison.
-func TestTablesSkippedByComparisonBlockCutOver(t *testing.T) {
+// If the row comparison skips a table that can never be compared, the cut-over is refused until the
+// operator accepts that table. Other skipped tables are compared at the end of the cut-over.
+func TestTablesThatCannotBeComparedBlockCutOver(t *testing.T) {
 	small, keyless := table.Name{Schema: "s", Name: "small"}, table.Name{Schema: "s", Name: "keyless"}
 	c := cutover{comparison: &comparison{}}
 	c.comparison.startPass()
@@ -31,8 +31,8 @@ func TestTablesSkippedByComparisonBlockCutOver(t *testing.T) {
 	}
 }
 
-// The comparison must start after the first cut-over attempt. A retry soon afterward can use the
-// same comparison.
+// If the source may have unlogged changes, a cut-over requires a comparison of rows that started
+// after the first attempt to cut over. A second attempt soon afterward can use the same comparison.
 func TestPossibleUnloggedChangesRequireNewComparisonAtCutOver(t *testing.T) {
 	var c cutover
 	first := time.Now()
@@ -48,7 +48,8 @@ func TestPossibleUnloggedChangesRequireNewComparisonAtCutOver(t *testing.T) {
 	}
 }
 
-// A position in a file that was recreated under the same name is also ignored.
+// The anchor, which is the last position read from the source's binary log, never moves backward.
+// It also does not move into a file that was recreated under the same name.
 func TestLastReadBinlogPositionOnlyMovesForward(t *testing.T) {
 	st := State{Own: "a", Anchor: anchor{"s", "log.000002", 100, 7}}
 	var n newestAnchor

@@ -21,9 +21,9 @@ func (m *mirror) enabled(e sqladmin.Event) bool {
 	return e.Status != "DISABLED" && !m.o.Journal.Disabled().Has(e.Schema, e.Name)
 }
 
-// eventsAtStart lists the enabled scheduled events that the cluster had before the import, as
-// eventState.Own. If there was no initial copy, the list is empty, because all data in the cluster
-// is then considered to come from the source.
+// eventsAtStart returns an eventState whose field Own lists the enabled scheduled events that the
+// cluster had before the import. If there was no initial copy, the list is empty, because all data
+// in the cluster is then considered to come from the source.
 func (m *mirror) eventsAtStart(ctx context.Context) (es eventState, err error) {
 	own, end, err := m.o.Server.Session(ctx)
 	if err != nil {

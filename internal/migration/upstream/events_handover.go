@@ -74,8 +74,9 @@ func (m *mirror) importedEvents(ctx context.Context, es eventState) (enabled []s
 
 // releaseEvents returns a settings change that ends the import's control of scheduled events. Each
 // event stays enabled or disabled as it is. The argument is the new value of engine.run_events,
-// which controls the event scheduler; "" leaves it unchanged. The value "true" starts the scheduler
-// only if an import or a restore has stopped it. A scheduler that the user has stopped stays off.
+// which controls the event scheduler; "" leaves it unchanged. The value "true" takes effect only if
+// an import or a restore has stopped the scheduler. A scheduler that the user has stopped stays
+// off.
 func releaseEvents(run string) func(*journal.Settings, *entry.Change) error {
 	return func(now *journal.Settings, c *entry.Change) error {
 		eventsKey.Unset(c, now)

@@ -28,10 +28,10 @@ type formerSource struct {
 	Left sourceAtCutover `json:"left,omitzero"`
 }
 
-// recordCutover adds two things to c, the settings change that completes a cut-over. The first is
-// the information about the source that a later failback needs. The second is the end of the
-// cluster's read-only mode, which is still on if this cluster was the primary before it became a
-// standby.
+// recordCutover adds two things to c, the settings change that completes a cut-over. First, it
+// stores the information about the source that a later failback needs. Second, it turns off the
+// cluster's read-only mode. That mode is still on if this cluster was the primary before it became
+// a standby.
 func recordCutover(f *cutover, st State, left sourceAtCutover, now *journal.Settings, c *entry.Change) error {
 	settings.ReadOnlyKey.Unset(c, now)
 	former := formerSource{FormerSource: api.FormerSource{GTIDs: !st.byPosition()}, User: st.User, Left: left}
@@ -75,8 +75,9 @@ func (b *Failback) cutover() (e Ended, former formerSource, ok bool) {
 	return e, formerKey.Get(s), ok
 }
 
-// FormerSource describes the source of the last cut-over, so that the binary log server can serve
-// it as a replica. It returns nil before the first cut-over.
+// FormerSource describes the source server of the last cut-over. The binary log server needs this
+// description when that server replicates from the cluster. The result is nil before the first
+// cut-over.
 func (b *Failback) FormerSource() *binlogserver.FormerSource {
 	e, former, ok := b.cutover()
 	if !ok {

@@ -24,7 +24,8 @@ import (
 // transactions. Members apply a voided transaction as an empty transaction; see journal.VoidKey.
 // The leader voids a transaction only after every running server has repeatedly failed to apply it.
 // If any server has applied the transaction, the failure is local to one member, and is handled
-// like any other applier error. If a member is up but cannot tell, the leader waits for a limited time.
+// like any other applier error. If a member is up but cannot tell whether it has applied the
+// transaction, the leader waits for at most unknownTimeout.
 
 const (
 	// callFailure is the RPC that asks a member whether it has applied a transaction. It takes a
@@ -77,9 +78,9 @@ func (f *failureTracker) get() applyFailure {
 
 func (f *failureTracker) persists() bool { return f.get().persists }
 
-// update calls change to modify the recorded applier failure, unless the failure has been cleared
-// or replaced since the caller read it. To identify the failure that it read, the caller passes
-// that failure's field executed.
+// update calls change to modify the recorded applier failure. It does nothing if the failure has
+// been cleared or replaced since the caller read it. The first argument identifies the failure that
+// the caller read: it is the pointer in applyFailure.executed.
 func (f *failureTracker) update(executed *gtid.Set, change func(*applyFailure)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -100,7 +101,8 @@ type applier struct {
 
 // Retries reports whether the caller should handle an error of the replication applier by simply
 // restarting the applier. That is the case if the failed transaction might come from the source and
-// fail on all members, because the leader then voids it.
+// fail on all members. The leader voids such a transaction, and the restarted applier then applies
+// it as an empty one.
 //
 // Retries also tracks how long the failure has lasted, so it must be called each time the state of
 // this node's server is checked. The first argument is the server's executed GTID set. The other
@@ -252,9 +254,9 @@ type refusal struct {
 }
 
 // void cancels a transaction that the members cannot apply, and all later transactions in the log.
-// The same settings change records the consequence, which is usually a pause of the import. With
-// two separate changes, the operator could resume the import before the transaction is canceled,
-// and the next leader would pause the import again.
+// The same settings change records the consequence, which is usually a pause of the import. If the
+// pause were recorded by a separate change, the operator could resume the import before the
+// transaction is canceled. The next leader would then pause the import again.
 func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFailure, first journal.Missing) error {
 	voiding := func(c *entry.Change) error {
 		if now, leads := a.o.Leads(); !leads || now != epoch {

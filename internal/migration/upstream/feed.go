@@ -189,8 +189,9 @@ func (f *feed) empty() bool {
 }
 
 // progress describes the transactions that this feed has proposed and that are committed in the
-// cluster's log. It returns the end position of the newest one in the source's binary log, their
-// number, and the Paxos instance of the feed's newest committed value.
+// cluster's log. The result end is where the newest of them ends in the source's binary log, and
+// txns is how many there are. The last result is the log position of the feed's newest committed
+// value.
 func (f *feed) progress() (end binlogPos, txns int, at paxos.Instance) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

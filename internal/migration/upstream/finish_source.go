@@ -68,9 +68,10 @@ func (s *source) supersede(ctx context.Context) error {
 }
 
 // supersedeOutcome takes the result of source.supersede, and returns an error if the cut-over must
-// fail. Only that request proves that the primary cluster stays read-only: its master also sets
-// super_read_only temporarily, for example while its log volume is full. A failure is a mere notice
-// if the cut-over is forced, or if the primary runs a release that does not support the request.
+// fail. Only a successful supersede request proves that the primary cluster stays read-only. Seeing
+// super_read_only there is no proof, because a master also sets it temporarily, for example while
+// its log volume is full. A failed request causes only a notice if the cut-over is forced, or if
+// the primary runs a release that does not support the request.
 func supersedeOutcome(err error, force bool) ([]api.Problem, error) {
 	switch {
 	case err == nil:

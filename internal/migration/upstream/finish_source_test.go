@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// A primary cluster that does not record the cut-over may be read-only only temporarily.
+// Unless the primary cluster has recorded the cut-over, it might become writable again. The
+// cut-over must then fail, except if it is forced or the primary runs an earlier release.
 func TestCutoverFailsUnlessPrimaryClusterRecordsIt(t *testing.T) {
 	refused := &mysql.MySQLError{Number: 1105, Message: "phxsql: the cluster is not in read-only mode"}
 	earlierRelease := &mysql.MySQLError{Number: wire.CodeUnknownVariable}

@@ -101,7 +101,8 @@ func (a *applier) outcome(ctx context.Context, g gtid.GTID) error {
 	for {
 		have, err := a.o.Server.Executed(ctx)
 		// A voided (canceled) transaction is applied as an empty one, so its GTID appears in the
-		// executed set too. The check for voiding must therefore come after that set has been read.
+		// executed set too. Check for voiding only after reading that set. In the opposite order, a
+		// transaction that is voided between the two steps would be reported as applied.
 		if journal.Voided(a.o.Journal).Contains(g) {
 			s, _ := a.o.Journal.Settings()
 			r := refusalKey.Get(s)

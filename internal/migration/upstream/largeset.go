@@ -12,21 +12,24 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// A cluster's GTID set gains a UUID with each crash of a master, so it can outgrow a change of the
-// replicated settings. Such a set is stored in parts, one setting and one change for each part.
-// State.GTIDs or Ended.GTIDs then holds a reference: the common prefix of the parts' names. An
-// earlier release cannot parse the reference as a GTID set, and reports an error.
+// A cluster's GTID set gains a UUID with each crash of a master, so the set can exceed the size
+// limit for one change of the replicated settings. Such a set is split into parts. Each part is
+// stored in its own setting, by a separate change. State.GTIDs or Ended.GTIDs then holds a
+// reference instead of the set: the common prefix of the names of these settings. An earlier
+// release cannot parse the reference as a GTID set, and reports an error.
 
-// setParts is the family of the parts. A part's suffix is HASH.N, where N counts from 0.
+// setParts is the name prefix of the settings that hold the parts of a large GTID set. The rest of
+// each name is HASH.N, where HASH identifies the set and N numbers its parts from 0.
 const setParts journal.Prefix[string] = "follow.gtids."
 
 // maxSetText limits the length in bytes of a GTID set, or of a part of it, in one setting.
 const maxSetText = 24 << 10
 
-// storeSet returns the text that stands for a GTID set in a setting; see loadSet. This is the set
-// itself if it is small. Otherwise, storeSet stores the parts and returns a reference. It also
-// removes the parts of other sets that no setting refers to, so the change that stores the reference
-// must verify it with checkStored.
+// storeSet returns the text that stands for a GTID set in a setting; see loadSet. For a small set,
+// the text is the set itself. A large set is stored in parts, and the text is a reference to them.
+// storeSet also removes the parts of other sets that no setting refers to. A concurrent call can
+// thus remove the new parts before the caller has stored the reference. The settings change that
+// stores the reference must therefore call checkStored.
 func storeSet(ctx context.Context, change journal.ChangeFunc, set string) (string, error) {
 	if len(set) <= maxSetText {
 		return set, nil
@@ -82,7 +85,8 @@ func partKey(ref string, n int) journal.Key[string] {
 	return journal.Key[string](ref + "." + strconv.Itoa(n))
 }
 
-// lastCutover returns the record of the latest cut-over, with its whole GTID set.
+// lastCutover returns the record of the latest cut-over. If its GTID set is stored in parts, the
+// result holds the reassembled set.
 func lastCutover(s *journal.Settings) (Ended, bool) {
 	e, ok := endedKey.Lookup(s)
 	e.GTIDs = loadSet(s, e.GTIDs)

@@ -9,9 +9,10 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// The GTID sets of an import and of a cut-over are stored whole, although a change of settings has
-// a size limit. Small sets keep the format that earlier releases read.
-func TestGTIDSetWithManyUUIDsIsStoredWhole(t *testing.T) {
+// An import and a cut-over each store a GTID set in the replicated settings. Nothing is lost even
+// if the set exceeds the size limit for one settings change. Small sets keep the format that
+// earlier releases read.
+func TestGTIDSetWithManyUUIDsIsStoredWithoutLoss(t *testing.T) {
 	s := &journal.Settings{}
 	change := func(_ context.Context, compute func(*journal.Settings) (entry.Change, error)) (*journal.Settings, error) {
 		c, err := compute(s)

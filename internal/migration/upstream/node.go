@@ -106,9 +106,9 @@ func (n *node) voidedAt() paxos.Instance {
 	return journal.VoidKey.ChangedAt(s)
 }
 
-// awaitApplied waits until this node's server has applied the whole log. It returns errStateChanged
-// if any transaction has been voided (canceled in the log) since the caller obtained the last
-// argument from n.voidedAt.
+// awaitApplied waits until this node's server has applied the whole log. The last argument is an
+// earlier result of n.voidedAt. If any transaction has been voided (canceled in the log) since
+// then, awaitApplied returns errStateChanged.
 func (n *node) awaitApplied(ctx context.Context, limit time.Duration, voidedAt paxos.Instance) error {
 	all := n.o.Journal.Executed()
 	var queryErr error

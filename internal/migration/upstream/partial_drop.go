@@ -20,8 +20,7 @@ import (
 // therefore rewrites the statement, so that it names only the tables that the source actually
 // dropped.
 
-// These error codes occur in statements that failed on the source, but were still written to its
-// binary log.
+// MySQL 5.7 can write a failed DROP statement to its binary log, with one of these error codes.
 const (
 	errUnknownTable = 1051
 	errReferenced   = 1217

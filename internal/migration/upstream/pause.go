@@ -60,8 +60,8 @@ func pausedProblem(p *api.FollowPause) *api.Problem {
 	return &api.Problem{Name: problemPaused, Reason: string("a transaction of the source cannot be applied: " + p.Reason), Hint: pausedHint}
 }
 
-// pauseAt returns the description of an import that pauses because the statement q cannot be
-// applied. If the cause is not a statement, q is the zero value.
+// pauseAt describes a pause of the import that is caused by the statement q, which the members
+// cannot apply. If the cause is not a statement, the caller passes the zero value as q.
 func pauseAt(q query, reason string) *api.FollowPause {
 	p := &api.FollowPause{Reason: rowdata.Message(reason)}
 	if q.event != nil {

@@ -29,8 +29,8 @@ import (
 //     differ to the log, as row events.
 //  3. It removes the table from State.Stale.
 //
-// Each change of State.Stale restarts the stream and the comparison of all rows. A difference in any
-// other table has no known cause, and is only reported.
+// Each change of State.Stale restarts the stream and the comparison of all rows. If a table without
+// such computed values differs, the cause is unknown, and the difference is only reported.
 
 const (
 	// maxComputed and maxStale limit the number of tables in State.Computed and State.Stale. When
@@ -281,7 +281,7 @@ func (c *comparer) recopyTable(ctx context.Context, r importer.Recopier, name ta
 	return err == nil && res.Keyed, nil
 }
 
-// staleRows describes the stale tables as mismatches.
+// staleRows returns a mismatch for each table that is waiting to be copied again (State.Stale).
 func staleRows(st State) (found []mismatch) {
 	for _, name := range st.Stale {
 		found = append(found, mismatch{name.String(), name.String() + ": its changes are not replicated until it has been copied again"})

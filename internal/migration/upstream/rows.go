@@ -54,10 +54,10 @@ func (r *eventReader) tableMap(h binlog.Header, head []byte) error {
 
 // rows processes a row event, and omits it if its table is not replicated.
 //
-// The last row event of a statement must carry the flag STMT_END_F, but the event that carries it
-// may be one of those omitted. Events are copied as they arrive, so it is unknown which will be the
-// last one kept. If a statement involves any table that is not replicated, every kept event
-// therefore gets STMT_END_F, and is preceded by its own copy of the table map events.
+// The last row event of a statement must carry the flag STMT_END_F, but the source's last row event
+// may be omitted. Events are copied as they arrive, so it is unknown whether a kept event will turn
+// out to be the last one. If a statement involves any table that is not replicated, every kept
+// event therefore gets STMT_END_F, and is preceded by its own copy of the table map events.
 func (r *eventReader) rows(h binlog.Header, head []byte) error {
 	prefix := make([]byte, rowsPrefix)
 	if n, err := r.size(h); err != nil || n < rowsPrefix {

@@ -59,8 +59,8 @@ func (c selection) together(tables ...ddl.Name) (selected bool, err error) {
 }
 
 // definition edits a DDL or maintenance statement so that the statement affects only replicated
-// objects. It reports false if the statement names no replicated object. A statement that names no
-// database and no object in a database is kept unchanged.
+// objects. It reports false if none of the objects that the statement names is replicated. A
+// statement that names no database or database object at all is kept unchanged.
 func (c selection) definition(e *sqltext.Editor) (keep bool, err error) {
 	switch d := c.ddl; {
 	case d.Unknown && d.Kind != "":

@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// The statement is stored in a cluster setting, and a change of settings has a size limit.
+// The statement at which an import pauses is stored in a replicated setting. A long statement is
+// truncated, because a settings change has a size limit.
 func TestLongStatementThatPausesImportIsStoredTruncated(t *testing.T) {
 	var c entry.Change
 	c.Assign(string(journal.VoidKey), strings.Repeat("1", maxVoidedText))

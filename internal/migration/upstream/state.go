@@ -28,8 +28,9 @@ type State struct {
 	// cluster. The leader can replicate from any of them.
 	Others []string `json:"others,omitempty"`
 
-	// GTIDs is the GTID set that the data contained when replication began; empty if the source has
-	// no GTIDs. For a large set, it is a reference; see State.initial.
+	// GTIDs is the GTID set that the cluster's copy of the data contained when replication began.
+	// It is empty if the source has no GTIDs. A large set is stored in separate settings, and this
+	// field then refers to them. State.initial returns the set in either case.
 	GTIDs string `json:"gtids,omitempty"`
 	// File, Position, UUID and Numbers are used only if the source has no GTIDs. File and Position
 	// are the binary log position at which replication began. UUID is the source's server_uuid. The
@@ -68,9 +69,10 @@ type State struct {
 	// to proceed without the source.
 	Finishing bool `json:"finishing,omitempty"`
 	Force     bool `json:"force,omitempty"`
-	// Since is when the latest cut-over or abort began. ReadOnly means that the cluster does not
-	// change the source's read-only mode. Either the source was already read-only, or a forced
-	// cut-over found that it cannot be made read-only, for example because it is unreachable.
+	// Since is when the latest cut-over or abort began. The field ReadOnly is true if the cluster
+	// leaves the source's read-only mode as it is. That happens if the source was already
+	// read-only. It also happens if a forced cut-over cannot make the source read-only, for example
+	// because the source is unreachable.
 	Since    time.Time `json:"since,omitzero"`
 	ReadOnly bool      `json:"read_only,omitempty"`
 	// Accept names the cut-over checks that the operator has waived.
@@ -137,9 +139,10 @@ func (st State) initial() (*gtid.Set, error) { return gtid.ParseSet(loadSet(st.s
 // the GTIDs.
 func (st State) byPosition() bool { return st.GTIDs == "" }
 
-// sameSource reports whether a binary log stream or a comparison of rows that began with the State
-// st can continue with the State o. It cannot if o belongs to another import, if the list of tables
-// to copy again (Stale) has changed, or if the operator has skipped or replaced a transaction.
+// sameSource reports whether a binary log stream or a comparison of rows can continue after the
+// import's State has changed from st to o. It reports false if o belongs to another import, if the
+// list of tables to copy again (Stale) has changed, or if the operator has skipped or replaced a
+// transaction.
 func (st State) sameSource(o State) bool {
 	return st.Addr() == o.Addr() && st.Numbers == o.Numbers && st.GTIDs == o.GTIDs && st.File == o.File && st.Position == o.Position &&
 		st.Overridden == o.Overridden && st.Recopies == o.Recopies

@@ -80,8 +80,9 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 }
 
 // storesRows reports whether a DDL statement makes an earlier comparison of its table's rows
-// obsolete. That is the case if the statement can compute stored values, or can move rows to a
-// table name that has not been compared yet.
+// obsolete. That is the case for CREATE TABLE and ALTER TABLE, which can compute stored values, and
+// for RENAME TABLE, which can give rows a table name that has not been compared yet. A statement
+// that cannot be parsed counts too.
 func (q query) storesRows() bool {
 	return q.ddl.Unknown || q.ddl.Kind == ddl.Table && slices.Contains([]ddl.Verb{ddl.Create, ddl.Alter, ddl.Rename}, q.ddl.Verb)
 }

@@ -252,8 +252,8 @@ func (r *stream) reached() (file string, position uint64) {
 }
 
 // checkpoint returns the position in the source's binary log up to which all transactions are
-// committed in the cluster's log, or the zero value if that is not known yet. It also returns the
-// Paxos instance of the stream's newest committed proposal.
+// committed in the cluster's log, or the zero value if that is not known yet. The second result is
+// the position in the cluster's log of the stream's newest committed proposal.
 func (r *stream) checkpoint() (binlogPos, paxos.Instance) {
 	r.mu.Lock()
 	done, added := r.done, r.doneAdded

@@ -241,7 +241,8 @@ func TestCompressedTransactionsAreExpanded(t *testing.T) {
 		inner.rows("shop", size)
 		var events []byte
 		for packets := inner.out.Bytes(); len(packets) > 0; {
-			// The four header bytes equal the payload length, because the sequence number is 0.
+			// A packet header is a 3-byte payload length and a 1-byte sequence number. The sequence
+			// number is 0 here, so all four bytes can be read as the length.
 			end := wire.HeaderSize + int(binary.LittleEndian.Uint32(packets))
 			events, packets = append(events, packets[wire.HeaderSize+1:end]...), packets[end:]
 		}

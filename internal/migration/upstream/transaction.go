@@ -62,9 +62,10 @@ type transaction struct {
 	ifNotSole *api.FollowPause // the refusal that applies if the transaction has any other change
 
 	// The field lastInsertID is true if an Intvar event gave a value of LAST_INSERT_ID() for the
-	// next statement. Intvar events are not replicated. Unlike other session state, this value does
-	// not prove that the statement depends on it: the source also logs it if another session reads
-	// performance_schema.variables_by_thread while the statement runs.
+	// next statement. Intvar events are not replicated. Unlike events with other session state,
+	// such an event does not prove that the statement uses the value. The source also logs the
+	// event if another session reads performance_schema.variables_by_thread while the statement
+	// runs.
 	lastInsertID bool
 
 	body spool

@@ -16,8 +16,9 @@ import (
 // A session with sql_log_bin = 0 can change rows on the source after they have been compared, and
 // replication does not see such a change. The leader therefore reads the source's write statistics
 // (importer.Activity) before each comparison, and again when the cut-over has stopped writes. If
-// the two readings suggest that a table has unlogged changes, the leader compares its rows again.
-// If these tables are too large, it refuses the cut-over.
+// the two readings suggest that some tables have unlogged changes, the leader compares the rows of
+// those tables again. If the tables are too large to compare while writes are stopped, the leader
+// refuses the cut-over.
 
 const (
 	// unloggedWrites names the error with which a cut-over is refused if the source may have
@@ -86,9 +87,9 @@ func suspect(before, now importer.Activity, logged func(table.Name) bool) (s sus
 }
 
 // suspectUnlogged looks for signs of unlogged changes since the last complete comparison began. The
-// cluster's log must have the source's recent transactions. If the suspected tables are too large
-// to compare while writes are stopped, suspectUnlogged refuses the cut-over and requires a new
-// comparison.
+// check relies on the cluster having read the source's recent transactions; otherwise, a logged
+// change looks like an unlogged one. If the suspected tables are too large to compare while writes
+// are stopped, suspectUnlogged refuses the cut-over and requires a new comparison.
 func (c *cutover) suspectUnlogged(ctx context.Context, st State, accept []string) (s suspectTables, err error) {
 	base := c.comparison.coveredBaseline(st)
 	if base == nil || slices.Contains(accept, unloggedWrites) {

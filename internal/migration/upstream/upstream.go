@@ -27,7 +27,8 @@ const (
 	sourcePollInterval = 5 * time.Second        // how often the source's executed GTID set is queried
 	markInterval       = 10 * time.Second       // how often the position of a source without GTIDs is recorded in the log
 	retryDelay         = time.Second            // delay before reconnecting
-	// permanentErrorDelay replaces retryDelay for errors that need an operator.
+	// permanentErrorDelay is the delay before the next attempt to replicate, after an error that
+	// only an operator can resolve. It applies once all addresses of the source have been tried.
 	permanentErrorDelay = 30 * time.Second
 	pollInterval        = 5 * time.Millisecond // polling interval while clients may be waiting
 	// The status lists at most maxSkipped statements that were not applied, each truncated to
@@ -63,7 +64,8 @@ type Options struct {
 	Expedite func(ctx context.Context, set *gtid.Set) error
 	// Replicates reports whether this node's server is running and applies the log.
 	Replicates func() bool
-	// KeepsData reports whether this node has a server whose data is not about to be replaced.
+	// KeepsData reports whether this node has a MySQL server and will keep that server's data. It
+	// returns false if the data is about to be replaced.
 	KeepsData func() bool
 	// Members returns the members of the cluster.
 	Members func() []paxos.Member
@@ -384,17 +386,17 @@ func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source
 }
 
 // pendingMark is a checkpoint (Mark) that is not recorded in the log yet. It can be recorded only
-// after this node's server has applied all transactions before it. Reading never resumes before a
-// recorded checkpoint, so an earlier transaction that failed to apply could not be read from the
-// source again.
+// after this node's server has applied all transactions before it. A transaction that fails to
+// apply must be read from the source again. That would be impossible once a later checkpoint is
+// recorded, because reading never resumes before a recorded checkpoint.
 type pendingMark struct {
 	Mark
 	log *gtid.Set // the GTIDs that the server must apply first; nil if no checkpoint is pending
 }
 
 // markInOlderFile reports whether the stream has moved on to a newer binary log file since the last
-// checkpoint (Mark) was recorded. A new checkpoint is then urgent. A new leader would resume in the
-// older file, and the source may purge that file as soon as it has been read.
+// checkpoint (Mark) was recorded. A new checkpoint is then urgent. Without it, a new leader would
+// resume in the older file, which the source may purge as soon as the file has been read.
 func (f *Replicator) markInOlderFile(st State, r *stream) bool {
 	now, _ := f.o.Journal.Settings()
 	end, _ := r.checkpoint()

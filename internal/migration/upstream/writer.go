@@ -28,8 +28,8 @@ func (w *writer) newFeed(epoch uint64, node paxos.NodeID, fail context.CancelCau
 }
 
 // exclusively calls f while no other goroutine can propose to the log; f may call w.propose. The
-// caller passes the generation of its feed. If w.interrupt has been called since the feed was
-// created, exclusively returns errStateChanged and does not call f.
+// first argument is the value that w.generation had when the caller's feed was created. If
+// w.interrupt has been called since then, exclusively returns errStateChanged and does not call f.
 func (w *writer) exclusively(generation uint64, f func() error) error {
 	w.order.Lock()
 	defer w.order.Unlock()
